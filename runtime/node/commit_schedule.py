@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import traceback
-from collections.abc import Sequence
 
 from bloomish.runtime.network.counters import Counters
 from bloomish.runtime.node.commits import Commits
@@ -12,12 +11,9 @@ from bloomish.runtime.node.life import Life
 from bloomish.runtime.node.sender import Sender
 from bloomish.runtime.node.upkeep import Upkeep
 from bloomish.runtime.store.errors import StoreError
-from bloomish.runtime.store.store import Commit
 
 COMMIT_DELAY = 0.01
 """Maximum delay, in seconds, before committing changes whose results nobody has seen."""
-NATIVE_COMMIT_DELAY = 0.05
-"""The same for those of the native loop.  Each timer interrupts that loop."""
 
 
 class CommitSchedule:
@@ -45,14 +41,6 @@ class CommitSchedule:
             self._upkeep.committed()
         if acknowledgements and self._life.stopped is None:
             self._sender.send(acknowledgements)
-
-    def made_natively(self, commits: Sequence[Commit], fault: int | None, has_more: bool) -> None:
-        """Take note of the commits of the native loop, or raise StoreError."""
-        if commits or fault is not None:
-            self._commits.made_natively(commits, fault)
-            self._upkeep.committed()
-        if has_more:
-            self.soon(NATIVE_COMMIT_DELAY)
 
     def now_or_stop(self, wait: bool = True) -> None:
         """Commit all ticks so far, or stop the node."""

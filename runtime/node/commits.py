@@ -14,13 +14,13 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 
 from bloomish.runtime.network.counters import Counters
 from bloomish.runtime.node.core import Core
 from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.latencies import Histogram
-from bloomish.runtime.store.store import Commit, Store
+from bloomish.runtime.store.store import Store
 
 AHEAD = 1.0
 """For so many seconds a node may go on during one sync.  Then it waits, to bound its memory."""
@@ -82,14 +82,6 @@ class Commits:
         if self.is_holding or self._syncing is not None:
             self._release()
         return acknowledgements
-
-    def made_natively(self, commits: Sequence[Commit], fault: int | None) -> None:
-        """Take note of the commits of the native loop.  Raise the error of one that has failed."""
-        assert self._store is not None
-        for _, _, seconds in commits:
-            self._latency.add(seconds)
-        self._counters.commits += len(commits)
-        self._store.take_back(commits, fault)
 
     def go_on(self) -> bool:
         """Finish the commit that is synced.  Return whether the next one is due."""

@@ -106,6 +106,23 @@ class Policy(NamedTuple):
     signals: Sequence[str]
 
 
+class Unsaved(NamedTuple):
+    """What the disk lacks.  The two cores hand it to each other, and `Core` explains its fields."""
+
+    must_sync: bool
+    unsynced: bool
+    has_voted: bool
+    writes: Writes
+
+
+class Waiting(NamedTuple):
+    """The frames of a series that the native core has not finished: see the same fields."""
+
+    held: Frames
+    early: Frames
+    rows_early: int
+
+
 class Core:
     """The state of one node between two starts.
 
@@ -310,25 +327,17 @@ class Core:
             return False
         return not (self._was_asked or delivery.waiting or delivery.unfinished)
 
-    def unsaved(self) -> tuple[bool, bool, bool, Writes]:
+    def unsaved(self) -> Unsaved:
         """Return the flags and the writes with which the native core goes on."""
-        return self.must_sync, self._unsynced, self._has_voted, self._writes
+        return Unsaved(self.must_sync, self._unsynced, self._has_voted, self._writes)
 
-    def go_on_after(
-        self,
-        number: int,
-        writes: Writes,
-        saved: int,
-        flags: tuple[bool, bool, bool],
-        waiting: tuple[Frames, Frames, int],
-    ) -> None:
+    def go_on_after(self, number: int, unsaved: Unsaved, saved: int, waiting: Waiting) -> None:
         """Go on from the native core's last tick.
 
-        `saved` is the number of writes that it has committed.  `flags` are those of `unsaved`.
-        `waiting` has the held frames, the early ones, and the rows that have left early.
+        `unsaved` has all its new writes.  `saved` says how many old and new ones it has committed.
         """
         self.tick_number = number
-        self.must_sync, self._unsynced, self._has_voted = flags
+        self.must_sync, self._unsynced, self._has_voted, writes = unsaved
         for packed in writes if self.has_disk else ():
             self._follow(packed)
         del self._writes[:saved]

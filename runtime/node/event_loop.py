@@ -8,8 +8,10 @@ from collections.abc import Callable, Coroutine
 from typing import Any, TypeVar
 
 T = TypeVar("T")
-Waiter = Callable[[int, float | None], bool]
-"""Takes an epoll instance and a time-out.  Returns whether it has waited in the loop's place."""
+Events = list[tuple[selectors.SelectorKey, int]]
+Select = Callable[[float | None], Events]
+Waiter = Callable[[int, float | None, Select], Events]
+"""Takes an epoll instance, a time-out, and what waits for Python's events.  Returns these."""
 
 
 class Selector(selectors.DefaultSelector):
@@ -17,11 +19,11 @@ class Selector(selectors.DefaultSelector):
 
     waiter: Waiter | None = None
 
-    def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
+    def select(self, timeout: float | None = None) -> Events:
         """Wait for events."""
-        if timeout != 0 and self.waiter is not None and self.waiter(self.fileno(), timeout):
-            timeout = 0
-        return super().select(timeout)
+        if self.waiter is None:
+            return super().select(timeout)
+        return self.waiter(self.fileno(), timeout, super().select)
 
 
 class EventLoop(asyncio.SelectorEventLoop):

@@ -87,6 +87,8 @@ class Loop:
     ) -> None:
         self.clock = TrustedClock()
         self.tick_wanted = False
+        self.is_lent = False
+        """Whether the native loop takes the ticks that are wanted, or else calls `tick_soon`."""
         self._life, self._context, self._core = life, context, core
         self._commits, self._sender, self._repeats = commits, sender, repeats
         self._observer, self._latency = observer, latency
@@ -204,7 +206,17 @@ class Loop:
         """Take a tick at the end of the event loop's turn, so that other arrivals share it."""
         if not self.tick_wanted:
             self.tick_wanted = True
-            self._event_loop.call_soon(self._tick)
+            if not self.is_lent:
+                self.tick_soon()
+
+    def tick_soon(self) -> None:
+        """Let Python take the tick that is wanted."""
+        self._event_loop.call_soon(self._tick)
+
+    def give_tick(self) -> bool:
+        """Return whether a tick is wanted.  The caller must take it."""
+        is_wanted, self.tick_wanted, self._has_new_rows = self.tick_wanted, False, False
+        return is_wanted
 
     def tick_now(self) -> None:
         """Take a tick without waiting for other arrivals."""
@@ -212,8 +224,7 @@ class Loop:
         self._tick()
 
     def _tick(self) -> None:
-        if self.tick_wanted and self._life.begun and self._life.stopped is None:
-            self.tick_wanted = self._has_new_rows = False
+        if self._life.begun and self._life.stopped is None and self.give_tick():
             self.or_stop(self.step)
 
     def or_stop(self, steps: Callable[[], None]) -> None:
@@ -274,12 +285,12 @@ class Loop:
         if is_news or (frames and self._says_news(frames, ended)):
             self._last_progress = ended
 
-    def stepped_natively(self, has_news: bool, sent: Frames, unsent: Frames) -> None:
-        """Do what is left of the steps of the native loop."""
+    def stepped_natively(self, has_news: bool, sent: Frames, unsent: Frames, stand: bool) -> None:
+        """Do what is left of the steps of the native loop.  `stand` says that some sends do."""
         if unsent:
             self._sender.send(unsent)
         if frames := sent + unsent:
-            self._repeats.sent_something()
+            self._repeats.sent_something(stand)
         now = time.monotonic()
         if has_news or (frames and self._says_news(frames, now)):
             self._last_progress = now

@@ -2,7 +2,7 @@
 
 Whenever the event loop would wait, the engine waits in its place.  It reads rows and requests,
 ticks, commits, answers and sends: see `engine/src/node/steps.rs`.  Such a *run* ends when Python
-has work, and after `LINGER` seconds.  No other Python code of the node runs meanwhile.
+has work, or after a while.  No other Python code of the node runs meanwhile.
 
 Python owns all state.  It hands some of it over before a run, and takes note of the run afterwards.
 It also finishes a step that has turned out to be unusual, for example one whose tick has failed.
@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from functools import partial
 from math import inf
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from bloomish import _engine
 from bloomish.runtime.evaluator import Row, Series, TickFailed
@@ -26,14 +26,19 @@ from bloomish.runtime.machine_faults import WATCH
 from bloomish.runtime.native import NativeEvaluator
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.clients import Awaited
-from bloomish.runtime.node.core import Writes
+from bloomish.runtime.node.core import Unsaved, Waiting
 from bloomish.runtime.node.durable_delivery import Frames
-from bloomish.runtime.node.event_loop import EventLoop
+from bloomish.runtime.node.event_loop import EventLoop, Events, Select
 from bloomish.runtime.node.lender import Lender, Use
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.store.store import Commit
 
-LINGER = 0.025
+LINGER = 0.1
 """For how many seconds a run goes on after its first read.  Timers may be set so much later."""
+WORK = 0.02
+"""A run ends when its ticks have taken so many seconds, so that Python's work comes in parts."""
+COMMIT_DELAY = 0.05
+"""So many seconds after a run, its last changes are committed.  Each timer ends the next run."""
 LONGEST_REST = 255
 """After runs that have finished no step, the event loop skips at most so many runs."""
 
@@ -44,7 +49,9 @@ class Times(NamedTuple):
     timeout: float
     look: float
     linger: float
+    work: float
     now: float
+    wants_tick: bool
     clock_runs: bool = True
 
 
@@ -54,30 +61,38 @@ class Run:
 
     number: int
     """That of the last tick."""
-    counts: tuple[int, int, int]
-    """How many ticks, rows in, and rows out."""
+    ticks: int
+    rows_in: int
+    rows_out: int
     seconds: list[float]
     """How long each series has taken."""
     has_news: bool
     wants_tick: bool
-    writes: Writes
+    has_standing_sends: bool
+    unsaved: Unsaved
     saved: int
-    """How many writes the commits hold, with those from before the run."""
-    commits: list[tuple[bytes, bytes, float]]
+    waiting: Waiting
+    """See `Core.go_on_after` for these three."""
+    commits: list[Commit]
     fault: int | None
     """The number of the error with which the next commit has failed."""
-    flags: tuple[bool, bool, bool]
-    waiting: tuple[Frames, Frames, int]
-    """See `Core.go_on_after` for both."""
     unfinished: tuple[Series | TickFailed, float] | None
     """The ticks of a step that Python must finish, and their time."""
-    used: list[tuple[int, tuple[int, int], int, int | None, list[bytes], bytes, bytes]]
+    used: list[Use]
     inserts: list[tuple[int, int, bytes]]
     """Those without a reply: the socket, the number and the request of each."""
     unsent: Frames
     untold: list[tuple[str, list[Row]]]
     waits: list[tuple[float, int]]
     """For how many seconds answered questions have waited, and how many."""
+
+    @classmethod
+    def of(cls, fields: dict[str, Any]) -> Run:
+        """Return what the engine has reported, with names for the parts of its tuples."""
+        run = cls(**fields)
+        run.unsaved, run.waiting = Unsaved._make(run.unsaved), Waiting._make(run.waiting)
+        run.used = [*map(Use._make, run.used)]
+        return run
 
 
 @contextmanager
@@ -90,11 +105,12 @@ def native_steps(node: Node) -> Iterator[None]:
         and hasattr(_engine, "NativeLoop")
         and node.observer.recorder is None
     ):
-        loop.selector.waiter = NativeLoop(node).wait
+        loop.selector.waiter, node.loop.is_lent = NativeLoop(node).wait, True
         try:
             yield
         finally:
-            loop.selector.waiter = None
+            loop.selector.waiter, node.loop.is_lent = None, False
+            node.loop.tick_soon()
     else:
         yield
 
@@ -107,6 +123,8 @@ class NativeLoop:
         self._node, self._questions = node, node.clients.questions
         self._lender = Lender(node.transport, node.clients, node.core)
         self._rest = self._next_rest = 0
+        self._has_events = True
+        """Whether the last run has left some sockets to Python."""
         self._asked = asked = _engine.Asked()
         self._questions.asked_natively = lambda: self._lender.with_sessions(asked.copy())
         answering = [one for one in self._questions.outputs if one not in node.observer.outputs]
@@ -119,68 +137,88 @@ class NativeLoop:
             answering,
         )
 
-    def wait(self, poller: int, timeout: float | None) -> bool:
-        """Let the engine run until Python has work.  Return False if Python must take the steps."""
+    def wait(self, poller: int, timeout: float | None, select: Select) -> Events:
+        """Let the engine run until Python has work, if it may.  Return the events for Python."""
+        loop = self._node.loop
+        if (timeout != 0 or loop.tick_wanted) and (plan := self._plan(timeout)):
+            self._has_events = True
+            loop.or_stop(partial(self._run, poller, *plan))
+            return select(0) if self._has_events else []
+        if loop.tick_wanted and self._node.stopped is None:
+            loop.tick_soon()
+            return select(0)
+        return select(timeout)
+
+    def _plan(self, timeout: float | None) -> tuple[Times, Awaited] | None:
+        """Return the terms of the next run, or None if Python must take the steps."""
         if self._rest:
             self._rest -= 1
-            return False
+            return None
         node = self._node
         core, store = node.core, node.upkeep.store
-        if node.stopped is not None or node.loop.tick_wanted or not core.is_ordinary:
-            return False
+        if node.stopped is not None or not core.is_ordinary:
+            return None
         if (awaited := node.clients.awaited()) is None or not (store is None or store.can_lend):
-            return False
+            return None
         now = node.loop.time_of_tick()
         if (look := core.seconds_until_look(now)) <= 0:
-            return False
-        times = Times(inf if timeout is None else timeout, look, LINGER, now)
-        self._lender.begin()
-        node.loop.or_stop(partial(self._run, poller, times, awaited))
-        return True
+            return None
+        timeout = inf if timeout is None else timeout
+        return Times(timeout, look, LINGER, WORK, now, node.loop.give_tick()), awaited
 
     def _run(self, poller: int, times: Times, awaited: Awaited) -> None:
         core, store = self._node.core, self._node.upkeep.store
         journal = None if store is None else store.lend()
+        self._lender.begin()
         watching = WATCH.set(core.watch)
         try:
-            done = self._engine.run(self._lender, (poller, times), core.unsaved(), journal, awaited)
+            self._has_events, done = self._engine.run(
+                self._lender, (poller, times), core.unsaved(), journal, awaited
+            )
         finally:
             WATCH.reset(watching)
         if done is not None:
-            run = Run(**done)
+            run = Run.of(done)
             self._rest = 0 if run.seconds else self._next_rest
             self._next_rest = 0 if run.seconds else min(2 * self._rest + 1, LONGEST_REST)
             self._take_note(run)
 
     def _take_note(self, run: Run) -> None:
-        node, used = self._node, [*map(Use._make, run.used)]
+        node = self._node
         self._questions.asked |= self._lender.with_sessions(self._asked.take())
-        node.core.go_on_after(run.number, run.writes, run.saved, run.flags, run.waiting)
-        for use in used:  # first, or the last word after a failed commit could cut into a frame
+        node.core.go_on_after(run.number, run.unsaved, run.saved, run.waiting)
+        for use in run.used:  # first, or the last word after a failed commit could cut into a frame
             self._lender.take_back(use)
-        node.commits.made_natively(run.commits, run.fault, has_more=run.flags[1])
-        self._lender.take_inserts(run.inserts)
         self._count(run)
-        for packed in run.writes:
+        if node.upkeep.store is not None and (run.commits or run.fault is not None):
+            node.upkeep.store.take_back(run.commits, run.fault)
+            node.upkeep.committed()
+        if run.unsaved.unsynced:
+            node.commits.soon(COMMIT_DELAY)
+        self._lender.take_inserts(run.inserts)
+        for packed in run.unsaved.writes:
             node.clients.tables_changed(packed)
         for output, rows in run.untold:
             self._questions.answer(output, rows)
-        sent = [("", body) for use in used for body in use.sent]
-        node.loop.stepped_natively(run.has_news, sent, run.unsent)
+        sent = [("", body) for use in run.used for body in use.sent]
+        node.loop.stepped_natively(run.has_news, sent, run.unsent, run.has_standing_sends)
         if run.unfinished is not None:
             node.loop.step(*run.unfinished)
         if run.wants_tick:
             node.loop.wake()
         if node.stopped is None:
-            self._lender.pass_on(used)
+            self._lender.pass_on(run.used)
 
     def _count(self, run: Run) -> None:
         counters, latencies = self._node.counters, self._node.latencies
-        counters.ticks += run.counts[0]
-        counters.native_ticks += run.counts[0]
-        counters.rows_in += run.counts[1]
-        counters.rows_out += run.counts[2]
+        counters.ticks += run.ticks
+        counters.native_ticks += run.ticks
+        counters.rows_in += run.rows_in
+        counters.rows_out += run.rows_out
+        counters.commits += len(run.commits)
         for seconds in run.seconds:
             latencies.tick.add(seconds)
+        for _, _, seconds in run.commits:
+            latencies.commit.add(seconds)
         for seconds, questions in run.waits:
             latencies.answer.add(seconds, questions)

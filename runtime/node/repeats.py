@@ -44,11 +44,11 @@ class Repeats:
             self._sender.send(self._core.delivery.due())
             self._durable.sent_something()
 
-    def sent_something(self) -> None:
+    def sent_something(self, may_stand: bool = True) -> None:
         """Look soon, because a tick has sent rows."""
-        if self._core.commits_series:
+        if self._core.delivery.sends:
             self._durable.sent_something()
-        if self._standing is not None:
+        if self._standing is not None and may_stand:
             self._standing.sent_something()
 
     def repeat_to(self, peer: str) -> None:

@@ -57,8 +57,8 @@ from bloomish.runtime.store.syncer import Syncer, timed_sync
 log = logging.getLogger("bloomish.store")
 TIDY_STEP = 0.01
 """Seconds that one call of `tidy` may spend on moving a journal."""
-SLOW_SYNC = 0.001
-"""If syncs take more seconds than this, handing them to another thread saves time."""
+SLOW_SYNC = 0.005
+"""If syncs take more seconds than this, another thread does them, and Python takes the steps."""
 LOST_COMMITS = (
     "  help: start a replica of a log with an empty data folder, then `bloomish members replace`.  "
     "For any other node, put back a complete copy"

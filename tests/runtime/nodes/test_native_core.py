@@ -10,6 +10,7 @@ from collections import Counter
 from copy import copy
 from dataclasses import replace
 from functools import cache
+from itertools import product
 from random import Random
 
 import pytest
@@ -23,6 +24,7 @@ from bloomish.runtime.network.framing import (
     Kind,
     framed,
     pack,
+    unpack,
 )
 from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.core import Core, Sync
@@ -30,6 +32,7 @@ from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.latencies import Latencies
 from bloomish.runtime.node.native_loop import Run, Times
 from bloomish.runtime.node.questions import Questions
+from bloomish.runtime.node.replies import packed_rows, update
 from bloomish.runtime.node.sessions import insert_start
 from bloomish.runtime.node.traffic import Traffic
 from bloomish.runtime.store.changes import LongValues, unpack_changes
@@ -41,6 +44,9 @@ from tests.operations.machines import Software
 from tests.operations.workloads import WORKLOADS
 
 CLIENT, PEERS = "the client", "any peer"
+WATCH_REQUEST = 1
+FOR_PYTHON = "counter.total"
+"""An output that is shown, and that the native loop cannot send."""
 
 
 class Twin:
@@ -48,7 +54,7 @@ class Twin:
 
     reads_batches = True
 
-    def __init__(self, software, name, folder):
+    def __init__(self, software, name, folder, watches):
         self.name, self.evaluator, program = name, software.evaluator(name), software.program
         self.store, self.left = None, []
         """What has left: where to, the bytes, and after how many commits."""
@@ -64,7 +70,10 @@ class Twin:
         latencies = Latencies()
         self.questions = Questions(program, (), latencies.answer, Traffic(program, latencies))
         outputs = {one.name for one in program.collections if one.kind == "output"}
-        self.evaluator.hide(outputs - {*self.questions.outputs, "counter.total"})  # one is watched
+        others = [one.name for one in program.collections if one.name in outputs - {FOR_PYTHON}]
+        others = [one for one in others if one not in self.questions.outputs]
+        self.watched, self.inserts = others if watches else [], []
+        self.evaluator.hide({*others} - {*self.watched})
         self.session = ClientSession(self)
         self.session.prefix = "session"
         insert_start(program, self.evaluator, 1.0, "disk")
@@ -92,21 +101,37 @@ class Twin:
         else:
             assert not self.evaluator.receive(body).refused
 
-    def step(self, now, frames=(), requests=b""):
+    def step(self, now, frames=(), requests=()):
         for frame in frames:
             self.arrives(*frame)
-        span = 0, len(requests)
-        assert (
-            self.questions.take(self.evaluator, self.session, bytearray(requests), span) == span[1]
-        )
+        for body in requests:
+            _, number, verb, arguments = unpack(body)
+            if verb == "insert":
+                self.evaluator.insert(*arguments)
+                self.inserts.append(number)
+            else:
+                data = bytearray(framed(body))
+                assert self.questions.take(self.evaluator, self.session, data, (0, len(data)))
         return self.finish(now, None)
 
+    def is_seen(self, done):
+        return bool(self.inserts or (done.shown and (self.watched or self.questions)))
+
+    def tell(self, ticks):
+        for tick, output in product(ticks, self.watched):
+            added = [*tick.events.get(output, ()), *tick.added.get(output, ())]
+            parts = packed_rows(added, tick.removed.get(output, ()), False)
+            self.send_all([update(WATCH_REQUEST, tick.number, rest) for rest in parts])
+        while self.inserts:
+            self.send_all([pack([Kind.REPLY, self.inserts.pop(0), None, [0, []]])])
+        self.questions.find_answers(ticks)
+
     def finish(self, now, done):
-        ready = self.core.tick(now, lambda done: bool(done.shown and self.questions), done)
+        ready = self.core.tick(now, self.is_seen, done)
         if ready.sync is Sync.NOW or self.core.delivery.unfinished:
             self.commit()
         frames = self.core.frames(ready)
-        self.questions.find_answers(ready.done.shown)
+        self.tell(ready.done.shown)
         self.send(frames)
 
     def commit(self):
@@ -127,14 +152,15 @@ class Twin:
 class NativeTwin(Twin):
     """A replica that lends sockets to the native loop.  It sees each write as if it used TLS."""
 
-    def __init__(self, software, name, folder, seen):
-        super().__init__(software, name, folder)
+    def __init__(self, software, name, folder, watches, seen):
+        super().__init__(software, name, folder, watches)
         self.seen, self.poller, self.asked = seen, select.epoll(), _engine.Asked()
         self.pairs = {one: socket.socketpair() for one in (CLIENT, PEERS, *software.founders)}
         self.names = {ours.fileno(): one for one, (ours, _) in self.pairs.items()}
         for one in (CLIENT, PEERS):
             self.poller.register(self.pairs[one][0], select.EPOLLIN)
-        self.has_called, inputs = self.core.has_called, ([*self.questions.inputs], [])
+        insertable = [one.name for one in software.program.collections if one.kind == "input"]
+        self.has_called, inputs = self.core.has_called, ([*self.questions.inputs], insertable)
         self.native = _engine.NativeLoop(
             self.evaluator.engine, self.asked, self.core.policy(), inputs, [*self.questions.outputs]
         )
@@ -161,28 +187,35 @@ class NativeTwin(Twin):
             data = data[end:]
         return b"."
 
+    def watchers(self, output):
+        self.seen["native update"] += 1
+        return [(self.socket_to(CLIENT), WATCH_REQUEST)]
+
     def take_older(self, names):
         found = (self.questions.asked.pop(name, None) for name in names)
         return [one and (self.socket_to(CLIENT), *one[1:]) for one in found]
 
-    def step(self, now, frames=(), requests=b""):
+    def step(self, now, frames=(), requests=()):
         core, store = self.core, self.store
-        if not ((frames or requests) and core.is_ordinary and core.seconds_until_look(now) > 0):
+        if not (core.is_ordinary and core.seconds_until_look(now) > 0):
             return super().step(now, frames, requests)
-        for name, data in (PEERS, b"".join(framed(b) for _, b in frames)), (CLIENT, requests):
-            self.pairs[name][1].sendall(data)
-        times = self.poller.fileno(), Times(0.0, 60.0, 0.0, now, clock_runs=False)
-        awaited = len(self.questions.asked), [], False, False
+        for name, bodies in (PEERS, [body for _, body in frames]), (CLIENT, requests):
+            self.pairs[name][1].sendall(b"".join(map(framed, bodies)))
+        wants_tick = not (frames or requests)
+        times = self.poller.fileno(), Times(0.0, 60.0, 0.0, 1.0, now, wants_tick, clock_runs=False)
+        awaited = len(self.questions.asked), self.watched, False, False
         watching = WATCH.set(core.watch)
-        run = Run(**self.native.run(self, times, core.unsaved(), store and store.lend(), awaited))
+        _, done = self.native.run(self, times, core.unsaved(), store and store.lend(), awaited)
         WATCH.reset(watching)
+        run = Run.of(done)
+        self.inserts = [number for _, number, _ in run.inserts]
         for name, (_, number, since) in self.asked.take().items():
             self.questions.asked[name] = self.session, number, since
-        core.go_on_after(run.number, run.writes, run.saved, run.flags, run.waiting)
+        core.go_on_after(run.number, run.unsaved, run.saved, run.waiting)
         if run.commits:
             store.take_back(run.commits, run.fault)
-        for to, _, _, _, sent, *_ in run.used:
-            assert not sent or self.pairs[self.names[to]][1].recv(1000)
+        for use in run.used:
+            assert not use.bytes_out or self.pairs[self.names[use.socket]][1].recv(1000)
         assert not (run.unsent or run.untold)
         self.seen["native commit"] += len(run.commits)
         self.seen["native answer"] += len(run.waits)
@@ -209,8 +242,8 @@ def run_twins(workload, seed, folder, steps=500):
     work, flying, now = WORKLOADS[workload](), [], 1.0
     pairs = {
         name: (
-            Twin(one, name, folder and folder / "python"),
-            NativeTwin(other, name, folder and folder / "native", seen),
+            Twin(one, name, folder and folder / "python", name == one.founders[0]),
+            NativeTwin(other, name, folder and folder / "native", name == one.founders[0], seen),
         )
         for name in one.founders
     }
@@ -221,9 +254,10 @@ def run_twins(workload, seed, folder, steps=500):
         name, row = write.input, write.row(word)
         if work.hostile and chance.random() < 0.2:
             name, row = work.hostile(chance, word)
-        if name not in pairs[one.founders[0]][0].questions.inputs:
-            return b""
-        return framed(pack([Kind.REQUEST, number, "ask", [name, row, False]]))
+        if name not in pairs[one.founders[0]][0].questions.inputs or chance.random() < 0.2:
+            seen["insert"] += 1
+            return pack([Kind.REQUEST, number, "insert", [name, [row]]])
+        return pack([Kind.REQUEST, number, "ask", [name, row, False]])
 
     def fails_at_times(word):
         if word.startswith("word") and word.rstrip("!").endswith("7"):
@@ -237,7 +271,7 @@ def run_twins(workload, seed, folder, steps=500):
         flying = [frame for frame in flying if frame not in mine]
         frames = [(sender, body) for _, sender, body in mine if chance.random() < 0.97]
         count = chance.choice([0, 0, 0, 1, 4]) if number > 30 else 0
-        requests = b"".join(request(10 * number + nth) for nth in range(count))
+        requests = [request(10 * number + nth) for nth in range(count)]
         beats, commits, repeats = (chance.random() < share for share in (0.15, 0.05, 0.05))
         for twin in pairs[name]:
             for periodic in one.periodics if beats else ():
@@ -277,6 +311,7 @@ def quick_disk(monkeypatch):
 def test_both_cores_decide_the_same(workload, tmp_path):
     seen = run_twins(workload, 1, tmp_path)
     assert min(seen["native step"], seen["native commit"], seen["native answer"]) > 10, seen
+    assert seen["insert"] and (seen["native update"] or workload != "shared_state"), seen
 
 
 @pytest.mark.slow

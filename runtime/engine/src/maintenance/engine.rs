@@ -16,7 +16,7 @@ use crate::relations::relation::Relation;
 use crate::values::convert::Converted;
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
-use crate::values::references::PackedTuples;
+use crate::values::references::LongValues;
 use crate::values::word::{Word, NONE};
 use pyo3::prelude::*;
 use std::sync::{Arc, Weak};
@@ -31,7 +31,7 @@ pub struct Engine {
     pub interner: Interner,
     pub externals: Arc<Externals>,
     converted: Converted,
-    pub packed: PackedTuples,
+    pub long: LongValues,
     /// The calls that make the next tick fail, and the number of that tick.
     overdue: Vec<Overdue>,
     overdue_at: i64,
@@ -176,7 +176,7 @@ impl Engine {
             overdue: Vec::new(),
             overdue_at: 0,
             converted: Converted::default(),
-            packed: PackedTuples::default(),
+            long: LongValues::default(),
             queue: vec![Vec::new(); stood.len()],
             stood,
             here,
@@ -490,6 +490,11 @@ impl Engine {
         count
     }
 
+    pub fn has_standing_sends(&self) -> bool {
+        let mut standing = self.plan.sends.iter().filter_map(|send| send.repeated());
+        standing.any(|place| !self.relations[place].is_empty())
+    }
+
     /// Queue all standing sends again.
     pub fn resend(&mut self) -> usize {
         let plan = Arc::clone(&self.plan);
@@ -591,7 +596,7 @@ impl Engine {
         }
         self.mark_snapshots();
         self.interner.forget_unmarked();
-        self.packed.forget_unmarked(&self.interner);
+        self.long.forget_unmarked(&self.interner);
     }
 }
 

@@ -28,7 +28,11 @@ pub struct Times {
     look: f64,
     /// This time counts from the first read.
     linger: f64,
+    /// Only the time of ticks counts.
+    work: f64,
     now: f64,
+    /// Whether the first tick is due without any read.
+    pub wants_tick: bool,
     clock_runs: bool,
 }
 
@@ -85,6 +89,8 @@ pub struct Done {
     pub rows_out: usize,
     /// How long each series has taken.
     pub seconds: Vec<f64>,
+    /// The sum of these.
+    work: f64,
     pub commits: Vec<Commit>,
     /// How many of the core's writes these commits hold.
     pub saved: usize,
@@ -119,14 +125,16 @@ pub struct Steps<'a> {
 
 impl Steps<'_> {
     /// Take steps until Python has work. `room` takes the bytes of one read.
-    pub fn run(&mut self, poller: RawFd, times: &Times, room: &mut [u8]) {
+    ///
+    /// Return whether that work may be on a socket.
+    pub fn run(&mut self, poller: RawFd, times: &Times, room: &mut [u8]) -> bool {
         let (began, mut end) = (uptime(), times.timeout);
         loop {
             let patience = if self.outlet.wants_tick { 0.0 } else { end - (uptime() - began) };
             let (sockets, mut has_other_work) = wait(poller, patience);
             let passed = uptime() - began;
             if passed >= times.look {
-                return;
+                return true;
             }
             end = end.min(passed + times.linger);
             for socket in sockets {
@@ -135,8 +143,9 @@ impl Steps<'_> {
             if self.outlet.wants_tick && !self.outlet.links.need_python {
                 self.step(times.now + if times.clock_runs { uptime() - began } else { 0.0 });
             }
-            if has_other_work || self.outlet.links.need_python || uptime() - began >= end {
-                return;
+            let is_over = self.done.work >= times.work || uptime() - began >= end;
+            if has_other_work || self.outlet.links.need_python || is_over {
+                return has_other_work;
             }
         }
     }
@@ -193,7 +202,8 @@ impl Steps<'_> {
         };
         self.count(&series, monotonic() - began);
         let may_answer = !series.shown.is_empty() && self.answers.are_awaited();
-        let is_seen = may_answer || !updates.is_empty() || !self.done.inserts.is_empty();
+        let may_update = !series.shown.is_empty() && self.updates.has_watchers();
+        let is_seen = may_answer || may_update || !self.done.inserts.is_empty();
         if self.core(now).is_urgent(&series, is_seen) && !self.commit() {
             self.outlet.links.need_python = true;
             return;
@@ -239,6 +249,7 @@ impl Steps<'_> {
         done.rows_in += series.rows_in;
         done.rows_out += series.rows_out + std::mem::take(&mut self.state.rows_early);
         done.seconds.push(seconds);
+        done.work += seconds;
         done.has_news |= series.again || !series.shown.is_empty();
     }
 

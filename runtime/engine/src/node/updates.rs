@@ -28,6 +28,10 @@ impl Updates {
         Updates(watched.map(|output| (output, None)).collect())
     }
 
+    pub fn has_watchers(&self) -> bool {
+        !self.0.is_empty()
+    }
+
     pub fn is_watched(&self, output: usize) -> bool {
         self.0.iter().any(|one| one.0 == output)
     }

@@ -108,7 +108,8 @@ impl NativeLoop {
         })
     }
 
-    /// Take steps. Return the fields of a `Run`, or `None` if no socket was read.
+    /// Take steps. Return whether Python must look at the sockets, and the fields of a `Run` if
+    /// anything has happened.
     fn run<'py>(
         &mut self,
         lender: &Bound<'py, PyAny>,
@@ -116,7 +117,7 @@ impl NativeLoop {
         unsaved: Unsaved<'py>,
         journal: Option<(Journal, Bound<'py, PyDict>)>,
         awaited: Awaited,
-    ) -> PyResult<Option<Bound<'py, PyDict>>> {
+    ) -> PyResult<(bool, Option<Bound<'py, PyDict>>)> {
         let py = lender.py();
         let (journal, long) = journal.unzip();
         long.map(|long| self.follow(long)).transpose()?;
@@ -131,6 +132,7 @@ impl NativeLoop {
         let mut links = Links::new(&gil, lender.as_unbound());
         self.sockets.iter().for_each(|&socket| _ = links.get(socket));
         self.peers.iter().for_each(|peer| _ = links.to(peer));
+        let (poller, times) = times;
         let mut steps = Steps {
             engine,
             post,
@@ -143,13 +145,13 @@ impl NativeLoop {
             state: State { must_sync, unsynced, has_voted, writes, ..State::default() },
             journal,
             known: &mut self.known,
-            outlet: Outlet { gil: &gil, links, unsent: Vec::new(), wants_tick: false },
+            outlet: Outlet { gil: &gil, links, unsent: Vec::new(), wants_tick: times.wants_tick },
             answers: Answers { asked: self.asked.get(), older, waits: vec![], untold: vec![] },
             done: Done::default(),
         };
         // SAFETY: a run has Python objects only within `Gil::with`, and within a tick.
         unsafe { gil.release() };
-        steps.run(times.0, &times.1, &mut self.room);
+        let has_other_work = steps.run(poller, &times, &mut self.room);
         gil.py();
         let Steps { state, outlet, answers: Answers { waits, untold, .. }, done, .. } = steps;
         let Outlet { links: Links { sockets, peers, error, .. }, unsent, wants_tick, .. } = outlet;
@@ -158,16 +160,17 @@ impl NativeLoop {
         }
         let used = sockets.into_iter().filter_map(|(at, link)| Some((at, link?)));
         let used: Vec<_> = used.filter(|(_, link)| link.is_used).collect();
-        if used.is_empty() {
-            return Ok(None);
+        if used.is_empty() && !times.wants_tick {
+            return Ok((has_other_work, None));
         }
         self.sockets = used.iter().map(|one| one.0).collect();
         let is_used = |socket: Option<RawFd>| socket.is_some_and(|at| self.sockets.contains(&at));
         self.peers = peers.into_iter().filter(|one| is_used(one.1)).map(|one| one.0).collect();
         let run = report(py, &node, done)?;
-        let writes = state.writes[inherited..].iter().map(|changes| node.packed(py, changes));
-        run.set_item("writes", writes.collect::<PyResult<Vec<_>>>()?)?;
-        run.set_item("flags", (state.must_sync, state.unsynced, state.has_voted))?;
+        let mut long = Default::default();
+        let writes = state.writes[inherited..].iter().map(|one| node.packed(py, one, &mut long));
+        let writes = writes.collect::<PyResult<Vec<_>>>()?;
+        run.set_item("unsaved", (state.must_sync, state.unsynced, state.has_voted, writes))?;
         let (held, early) = (named(&node.engine, state.held), named(&node.engine, state.early));
         run.set_item("waiting", (held, early, state.rows_early))?;
         run.set_item("used", used.into_iter().map(use_of).collect::<Vec<_>>())?;
@@ -175,7 +178,7 @@ impl NativeLoop {
         run.set_item("wants_tick", wants_tick)?;
         run.set_item("waits", waits)?;
         run.set_item("untold", node.untold(py, &untold)?)?;
-        Ok(Some(run))
+        Ok((has_other_work, Some(run)))
     }
 }
 
@@ -203,7 +206,10 @@ fn outputs<'a>(engine: &'a Engine, names: &'a [String]) -> impl Iterator<Item = 
 fn report<'py>(py: Python<'py>, node: &Node, done: Done) -> PyResult<Bound<'py, PyDict>> {
     let run = PyDict::new(py);
     run.set_item("number", node.engine.number)?;
-    run.set_item("counts", (done.ticks, done.rows_in, done.rows_out))?;
+    run.set_item("ticks", done.ticks)?;
+    run.set_item("rows_in", done.rows_in)?;
+    run.set_item("rows_out", done.rows_out)?;
+    run.set_item("has_standing_sends", node.engine.has_standing_sends())?;
     run.set_item("seconds", done.seconds)?;
     run.set_item("commits", done.commits)?;
     run.set_item("inserts", done.inserts)?;

@@ -148,8 +148,15 @@ impl Node {
     }
 
     /// Return packed changes by table, as a store writes them.
-    pub fn packed<'py>(&self, py: Python<'py>, all: &[Changes]) -> PyResult<Bound<'py, PyDict>> {
-        let (dict, mut long) = (PyDict::new(py), HashMap::<u64, Bound<PyBytes>, Mixer>::default());
+    ///
+    /// `long` has the values that were copied for earlier changes, by their serial numbers.
+    pub fn packed<'py>(
+        &self,
+        py: Python<'py>,
+        all: &[Changes],
+        long: &mut HashMap<u64, Bound<'py, PyBytes>, Mixer>,
+    ) -> PyResult<Bound<'py, PyDict>> {
+        let dict = PyDict::new(py);
         for changes in all {
             let mut packed = PyBytes::new(py, &changes.rows).into_any();
             if !changes.long.is_empty() {
@@ -182,7 +189,7 @@ impl Node {
             series.rows_out,
             series.ticks,
             shown.collect::<PyResult<Vec<_>>>()?,
-            self.packed(py, changes)?,
+            self.packed(py, changes, &mut HashMap::default())?,
         ))
     }
 

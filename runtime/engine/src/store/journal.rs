@@ -5,7 +5,7 @@
 
 use crate::maintenance::engine::Engine;
 use crate::store::digest::chained;
-use crate::values::references::Packer;
+use crate::values::references::{Long, Packer};
 use crate::values::wire::{put_array, put_str};
 use crate::values::word::Mixer;
 use hashbrown::HashSet;
@@ -14,7 +14,6 @@ use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{FromRawFd, RawFd};
 use std::os::unix::fs::FileExt;
-use std::sync::Arc;
 use std::time::Instant;
 
 const DEFINES: u8 = 0xC1;
@@ -28,17 +27,17 @@ const CHECKSUM_BYTES: usize = 16;
 pub struct Changes {
     pub table: usize,
     pub rows: Vec<u8>,
-    /// The long values that the rows refer to: the serial number, the form and the bytes of each.
-    pub long: Vec<(u64, u8, Arc<[u8]>)>,
+    /// The long values that the rows refer to.
+    pub long: Vec<Long>,
 }
 
 /// Return the changes of durable tables since the last call.
 pub fn take_changes(engine: &mut Engine) -> Vec<Changes> {
     let mut found: Vec<Changes> = Vec::new();
     for (table, removed, added) in engine.take_durable() {
-        let Engine { plan, interner, packed: tuples, .. } = engine;
+        let Engine { plan, interner, long, .. } = engine;
         let key = plan.relations[plan.tables[table].relation].key;
-        let (mut rows, mut packer) = (Vec::with_capacity(1 << 10), Packer::new(interner, tuples));
+        let (mut rows, mut packer) = (Vec::with_capacity(1 << 10), Packer::new(interner, long));
         put_array(&mut rows, 2);
         for some in [removed, added] {
             put_array(&mut rows, some.len());
@@ -46,14 +45,7 @@ pub fn take_changes(engine: &mut Engine) -> Vec<Changes> {
                 packer.row(&mut rows, &row, key);
             }
         }
-        let long = packer.referred.into_iter().map(|(serial, value)| {
-            let known = found.iter().find_map(|one| {
-                one.long.binary_search_by_key(&serial, |long| long.0).ok().map(|at| &one.long[at])
-            });
-            known.cloned().unwrap_or_else(|| (serial, value.content().0, value.shared()))
-        });
-        let long = long.collect();
-        found.push(Changes { table, rows, long });
+        found.push(Changes { table, rows, long: packer.referred.into_values().collect() });
     }
     found
 }
@@ -102,14 +94,22 @@ impl Journal {
     pub fn commit(&mut self, content: Vec<u8>) -> io::Result<Commit> {
         let checksum = chained(&self.checksum, &content);
         let length = u32::try_from(content.len()).map_err(io::Error::other)?;
-        let mut record = [&length.to_le_bytes(), &checksum[..], &content].concat();
-        let end = self.end + record.len() as u64;
+        let header = [&length.to_le_bytes(), &checksum[..]].concat();
+        let end = self.end + (header.len() + content.len()) as u64;
+        let mut room = Vec::new();
         if end > self.size {
             self.size = end.next_multiple_of(STEP);
-            record.resize((self.size - self.end) as usize, 0);
+            room.resize((self.size - end) as usize, 0);
         }
-        let file = borrowed(self.file);
-        file.write_all_at(&record, self.end)?;
+        let (file, parts) = (borrowed(self.file), [&header[..], &content, &room]);
+        if content.len() as u64 <= STEP {
+            file.write_all_at(&parts.concat(), self.end)?;
+        } else {
+            // More calls take less time than a copy.
+            let write =
+                |at, part: &[u8]| file.write_all_at(part, at).map(|()| at + part.len() as u64);
+            parts.into_iter().try_fold(self.end, write)?;
+        }
         let began = Instant::now();
         file.sync_data()?;
         let seconds = began.elapsed().as_secs_f64();

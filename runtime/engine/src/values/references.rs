@@ -1,13 +1,13 @@
 //! Writes rows for a journal, with a reference in the place of each long value.
 //!
 //! `runtime/store/changes.py` defines the form. A log has each batch as a vote and as an entry, and
-//! removes both again. So a long tuple is packed once, and then only referred to.
+//! removes both again. So a long value is packed or copied once, and then only referred to.
 
 use crate::values::interner::{next_serial, Interner};
 use crate::values::wire::{put_array, put_length, put_word};
 use crate::values::word::{Mixer, Text, Value, Word};
 use hashbrown::HashMap;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// The marks of sets, and of references to long values.
@@ -17,73 +17,58 @@ pub const REFERENCE: u8 = 0;
 /// A tuple is long if it has so many items, takes so many bytes, and holds no other long value.
 const LONG_ITEMS: usize = 8;
 const LONG_BYTES: usize = 1 << 10;
-/// So many bytes of packed tuples are remembered. A forgotten tuple gets a new serial number.
+/// So many bytes of long values are remembered. A forgotten tuple gets a new serial number.
 const REMEMBERED: usize = 1 << 22;
+/// The forms of long values.
+const BYTES: u8 = 0;
+const TEXT: u8 = 1;
+const TUPLE: u8 = 2;
 
-/// The long tuples that were packed last: the serial number and the bytes of each.
+/// What a reference stands for: the serial number, the form and the bytes of a value.
+pub type Long = (u64, u8, Arc<[u8]>);
+
+/// The long values that were referred to last.
 #[derive(Default)]
-pub struct PackedTuples {
-    known: HashMap<Word, (u64, Arc<[u8]>), Mixer>,
+pub struct LongValues {
+    known: HashMap<Word, Long, Mixer>,
+    /// Their words, the oldest first.
+    order: VecDeque<Word>,
     bytes: usize,
 }
 
-impl PackedTuples {
-    fn add(&mut self, word: Word, bytes: &[u8]) -> (u64, Arc<[u8]>) {
-        if self.bytes > REMEMBERED {
-            *self = PackedTuples::default();
+impl LongValues {
+    fn add(&mut self, word: Word, long: Long) -> Long {
+        while self.bytes > REMEMBERED {
+            let oldest = self.order.pop_front().and_then(|word| self.known.remove(&word));
+            self.bytes -= oldest.expect("some value has these bytes").2.len();
         }
-        let found = (next_serial(), Arc::from(bytes));
-        self.bytes += bytes.len();
-        self.known.insert(word, found.clone());
-        found
+        self.bytes += long.2.len();
+        self.order.push_back(word);
+        self.known.insert(word, long.clone());
+        long
     }
 
-    /// Forget the tuples that a sweep frees, because their words will stand for other values.
+    /// Forget the values that a sweep frees, because their words will stand for other values.
     pub fn forget_unmarked(&mut self, interner: &Interner) {
         self.known.retain(|&word, _| interner.is_marked(word));
-        self.bytes = self.known.values().map(|(_, bytes)| bytes.len()).sum();
-    }
-}
-
-/// What a reference stands for.
-pub enum Long<'i> {
-    Bytes(&'i [u8]),
-    Text(&'i str),
-    Tuple(Arc<[u8]>),
-}
-
-impl Long<'_> {
-    /// Return the number of its form, and its bytes.
-    pub fn content(&self) -> (u8, &[u8]) {
-        match self {
-            Long::Bytes(bytes) => (0, bytes),
-            Long::Text(text) => (1, text.as_bytes()),
-            Long::Tuple(packed) => (2, packed),
-        }
-    }
-
-    /// Return its bytes, so that they outlive the interner's.
-    pub fn shared(&self) -> Arc<[u8]> {
-        match self {
-            Long::Tuple(packed) => Arc::clone(packed),
-            _ => Arc::from(self.content().1),
-        }
+        self.order.retain(|&word| interner.is_marked(word));
+        self.bytes = self.known.values().map(|long| long.2.len()).sum();
     }
 }
 
 /// Writes rows so that the reader can tell sets from tuples.
 pub struct Packer<'i> {
     interner: &'i Interner,
-    tuples: &'i mut PackedTuples,
+    long: &'i mut LongValues,
     /// The values that were written as references, by their serial numbers.
-    pub referred: BTreeMap<u64, Long<'i>>,
+    pub referred: BTreeMap<u64, Long>,
     /// How many references were written.
     references: usize,
 }
 
 impl<'i> Packer<'i> {
-    pub fn new(interner: &'i Interner, tuples: &'i mut PackedTuples) -> Packer<'i> {
-        Packer { interner, tuples, referred: BTreeMap::new(), references: 0 }
+    pub fn new(interner: &'i Interner, long: &'i mut LongValues) -> Packer<'i> {
+        Packer { interner, long, referred: BTreeMap::new(), references: 0 }
     }
 
     /// Write a row. Its first `key` values have no references, so that equal keys have equal bytes.
@@ -97,7 +82,7 @@ impl<'i> Packer<'i> {
     fn value(&mut self, out: &mut Vec<u8>, word: Word, refers: bool) {
         let interner = self.interner;
         let key = if refers { 0 } else { usize::MAX };
-        let long = match interner.value(word) {
+        let (form, bytes) = match interner.value(word) {
             Value::Tuple(items) if refers && items.len() >= LONG_ITEMS => {
                 return self.wide_tuple(out, word, items);
             }
@@ -109,37 +94,39 @@ impl<'i> Packer<'i> {
                 out.push(SET);
                 return out.extend_from_slice(&content);
             }
-            Value::Str(Text::Long(text)) if refers => Long::Text(text),
-            Value::Bytes(bytes) if refers => Long::Bytes(bytes),
+            Value::Str(Text::Long(text)) if refers => (TEXT, text.as_bytes()),
+            Value::Bytes(bytes) if refers => (BYTES, bytes),
             _ => return put_word(out, interner, word),
         };
-        match interner.serial(word, long.content().1.len()) {
-            Some(serial) => self.refer(out, serial, long),
-            None => put_word(out, interner, word),
-        }
+        let Some(serial) = interner.serial(word, bytes.len()) else {
+            return put_word(out, interner, word);
+        };
+        let known = self.long.known.get(&word).cloned();
+        let long = known.unwrap_or_else(|| self.long.add(word, (serial, form, bytes.into())));
+        self.refer(out, long);
     }
 
     /// Write a tuple that may be long.
     fn wide_tuple(&mut self, out: &mut Vec<u8>, word: Word, items: &[Word]) {
-        let mut packed = self.tuples.known.get(&word).cloned();
+        let mut packed = self.long.known.get(&word).cloned();
         if packed.is_none() {
             let (start, before) = (out.len(), self.references);
             self.row(out, items, 0);
             if self.references == before && out.len() - start >= LONG_BYTES {
-                packed = Some(self.tuples.add(word, &out[start..]));
+                packed = Some(self.long.add(word, (next_serial(), TUPLE, out[start..].into())));
                 out.truncate(start);
             }
         }
-        if let Some((serial, bytes)) = packed {
-            self.refer(out, serial, Long::Tuple(bytes));
+        if let Some(long) = packed {
+            self.refer(out, long);
         }
     }
 
-    fn refer(&mut self, out: &mut Vec<u8>, serial: u64, long: Long<'i>) {
+    fn refer(&mut self, out: &mut Vec<u8>, long: Long) {
         out.extend_from_slice(&[0xC7, 12, REFERENCE]);
-        out.extend_from_slice(&serial.to_le_bytes());
-        out.extend_from_slice(&(long.content().1.len() as u32).to_le_bytes());
-        self.referred.insert(serial, long);
+        out.extend_from_slice(&long.0.to_le_bytes());
+        out.extend_from_slice(&(long.2.len() as u32).to_le_bytes());
+        self.referred.insert(long.0, long);
         self.references += 1;
     }
 }
