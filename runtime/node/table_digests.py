@@ -9,15 +9,16 @@ All work waits in a queue and happens in short steps, between which the node goe
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict, deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import islice
 from sys import maxsize
 
 from bloomish.runtime.evaluator import Evaluator, Row
 from bloomish.runtime.selection import Selection
-from bloomish.runtime.store.changes import join_changes, unpack_changes
-from bloomish.runtime.store.tables import DIGESTS, digest_of
+from bloomish.runtime.store.changes import join_changes
+from bloomish.runtime.store.tables import DIGESTS, stored_table
+from bloomish.runtime.store.translating import Translator
 
 Digests = Mapping[str, str]
 """The digest of each table."""
@@ -34,7 +35,8 @@ class TableDigests:
     def __init__(self, evaluator: Evaluator, tables: Sequence[str], has_disk: bool) -> None:
         self._evaluator = evaluator
         declared = {one.name: one for one in evaluator.program.collections}
-        self._digest = {name: digest_of(declared[name]) for name in tables}
+        self._tables = {name: stored_table(declared[name], name, None) for name in tables}
+        self._translator = Translator(self._tables)
         self.follows_writes = has_disk and all(declared[name].durable for name in tables)
         """Whether commits report all changes.  Otherwise each reading needs a scan."""
         self._commits: list[dict[str, bytes]] = []
@@ -48,7 +50,7 @@ class TableDigests:
 
     def follow(self, packed: Mapping[str, bytes]) -> None:
         """Take the changes of a commit."""
-        if self.follows_writes and (names := packed.keys() & self._digest):
+        if self.follows_writes and (names := packed.keys() & self._tables):
             self._commits.append({name: packed[name] for name in names})
 
     def catch_up(self) -> None:
@@ -66,7 +68,7 @@ class TableDigests:
         self.catch_up()
         is_needed = self._base is None or not self.follows_writes
         if is_needed or (scan and self._slow_scan is None):
-            copies = self._evaluator.select([*map(Selection, self._digest)], maxsize)
+            copies = self._evaluator.select([*map(Selection, self._tables)], maxsize)
             self._queue.append(self._begin_scan(copies, is_needed))
         self._queue.append(self._give(take))
 
@@ -85,12 +87,7 @@ class TableDigests:
 
     def _add(self, commits: Sequence[Mapping[str, bytes]]) -> Iterator[None]:
         for some in _in_steps(commits):
-            changes = defaultdict[str, tuple[list[Row], list[Row]]](lambda: ([], []))
-            for name, (removed, added) in unpack_changes(join_changes(*some)):
-                changes[name][0].extend(removed)
-                changes[name][1].extend(added)
-            for name, (removed, added) in changes.items():
-                self._written[name] += self._digest[name](added) - self._digest[name](removed)
+            self._written.update(self._translator.digests(join_changes(*some)))
             yield
 
     def _begin_scan(self, copies: Sequence[Iterator[list[Row]]], at_once: bool) -> Iterator[None]:
@@ -101,10 +98,10 @@ class TableDigests:
             self._slow_scan = scan
 
     def _scan(self, copies: Sequence[Iterator[list[Row]]], written: Counter[str]) -> Iterator[None]:
-        base = {name: -written[name] for name in self._digest}
-        for (name, digest), steps in zip(self._digest.items(), copies, strict=True):
+        base = {name: -written[name] for name in self._tables}
+        for (name, table), steps in zip(self._tables.items(), copies, strict=True):
             for rows in filter(None, steps):
-                base[name] += digest(rows)
+                base[name] += table.digest(table.to_sql(rows))
                 yield
         self._base = base
 

@@ -323,8 +323,8 @@ class Database:
         """
         try:
             self._db.execute("BEGIN IMMEDIATE")
-            for name, removed, added in changes:
-                change = self._write_rows(self.tables[name], removed, added)
+            for name, removed, added, change in changes:
+                self._write_rows(self.tables[name], removed, added)
                 self._digests[name] = (self._digests[name] + change) % DIGESTS
                 yield
             self._db.execute(SET_META, ("state", self._state(last, omitted)))
@@ -367,24 +367,20 @@ class Database:
             except sqlite3.Error as fault:  # the next start undoes it
                 raise self._error(fault) from fault
 
-    def _write_rows(self, table: StoredTable, removed: Sequence[Row], added: Sequence[Row]) -> int:
-        """Change some rows of a table.  Return the difference that they make to its digest."""
-        old, new = table.to_sql(removed), table.to_sql(added)
-        change = table.digest(new) - table.digest(old)
+    def _write_rows(self, table: StoredTable, old: list[SqlRow], new: list[SqlRow]) -> None:
         if old and new and table.key is not None:
             # Replace a row whose key stays: that is one statement instead of two.
             key = table.key
             old_keys, new_keys = set(map(key, old)), set(map(key, new))
             if old_keys == new_keys:
                 self._db.executemany(table.replace, new)
-                return change
+                return
             self._db.executemany(table.replace, [row for row in new if key(row) in old_keys])
             old = [row for row in old if key(row) not in new_keys]
             new = [row for row in new if key(row) not in old_keys]
         if old and self._db.executemany(table.delete, old).rowcount != len(old):
             raise self._error("a row that should be deleted is missing", table.name)
         insert_rows(self._db, quoted(table.sql_name), new)
-        return change
 
     def _proof(self, last: CommitId, digests: Mapping[str, int], omitted: Omitted | None) -> str:
         """Return a checksum of the last commit and all tables' digests.

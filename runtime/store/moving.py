@@ -13,14 +13,17 @@ import time
 from collections.abc import Generator, Iterator
 from itertools import count
 
-from bloomish.runtime.store.changes import turned_removals
+from bloomish.runtime.store.changes import TUPLE, turned_removals
 from bloomish.runtime.store.commit_marker import CommitId
 from bloomish.runtime.store.database import Database, Omitted
 from bloomish.runtime.store.journal import Journal
 from bloomish.runtime.store.net import PART, NetChanges
 
-PATIENCE = 2.0
-"""A journal with long values waits for so many seconds, or until the next one is half full."""
+PATIENCE, BRIEF_PATIENCE = 2.0, 0.5
+"""A journal with long values waits for so many seconds, or until the next one is half full.
+
+The second limit holds if all are tuples, such as batches.  They cost less than a hurried move.
+"""
 
 
 class Moving:
@@ -37,7 +40,8 @@ class Moving:
         self._written = self._commits = self._hurried_at = 0
         self._journal, self._database, self._last = journal, database, last
         self._later = later if journal.long else None
-        self._until = time.monotonic() + PATIENCE
+        has_only_tuples = all(place.form == TUPLE for place, _ in journal.long.values())
+        self._until = time.monotonic() + (BRIEF_PATIENCE if has_only_tuples else PATIENCE)
         self._steps = self._all()
 
     def _all(self) -> Iterator[bool | None]:

@@ -5,12 +5,13 @@ Most rows change again and again, or are gone soon, such as the commands of a lo
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from functools import partial
 
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.store.changes import Find, join_changes, pack_changes, unpack_changes
 from bloomish.runtime.store.tables import ENGINE, StoredTable
+from bloomish.runtime.store.translating import SqlChanges, Translator
 
 if ENGINE:
     from bloomish import _engine
@@ -54,7 +55,7 @@ class NetInPython:
 
 
 class NetChanges:
-    """The changes of many commits together.  The engine unpacks only the rows that are left.
+    """The changes of many commits together.  The engine translates only the rows that are left.
 
     `add` takes the changes of a commit without its long values.  `find` returns those.
     """
@@ -62,7 +63,7 @@ class NetChanges:
     def __init__(self, tables: Mapping[str, StoredTable], find: Find) -> None:
         keys = [(name, table.key_places) for name, table in tables.items()]
         self._net = _engine.Net(keys) if ENGINE else NetInPython(tables, find)
-        self.add, self._find = self._net.add, find
+        self.add, self._find, self._translator = self._net.add, find, Translator(tables)
 
     def __len__(self) -> int:
         """Return about how many parts `__iter__` yields."""
@@ -72,8 +73,7 @@ class NetChanges:
         """Yield the changes of a table, a few at a time.  Equal keys stay together."""
         return iter(partial(self._net.part, max(FEW, len(self._net) // PARTS)), b"")
 
-    def __iter__(self) -> Iterator[tuple[str, Sequence[Row], Sequence[Row]]]:
-        """Yield the table, the removed rows and the added rows of each part."""
+    def __iter__(self) -> Iterator[SqlChanges]:
+        """Yield the same parts for SQL."""
         for part in self.parts():
-            ((name, (removed, added)),) = unpack_changes(part, self._find)
-            yield name, removed, added
+            yield from self._translator.rows(part, self._find)

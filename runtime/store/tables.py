@@ -127,14 +127,6 @@ class StoredTable:
         return self.digest(_translated([column.as_written for column in self.columns], rows))
 
 
-def digest_of(collection: ir.Collection) -> Callable[[Iterable[Row]], int]:
-    """Return the function that sums the digests of a table's rows, as a store would."""
-    keys = _keys(collection)
-    plain = (_plain_column(one.type, at in keys) for at, one in enumerate(collection.columns))
-    to_sql, salt = [one.to_sql if one else _json_writer() for one in plain], _salt(collection)
-    return lambda rows: _digest(salt, _translated(to_sql, rows))
-
-
 def _salt(collection: ir.Collection) -> bytes:
     return ascii(collection.name).encode() + b"\0"
 
@@ -187,8 +179,8 @@ def quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
 
 
-def stored_table(collection: ir.Collection, sql_name: str, values: Values) -> StoredTable:
-    """Return the SQL table of a durable collection."""
+def stored_table(collection: ir.Collection, sql_name: str, values: Values | None) -> StoredTable:
+    """Return the SQL table of a durable collection.  Without `values`, it only writes."""
     keys = _keys(collection)
     columns = tuple(
         _column(column.type, values, place in keys)
@@ -258,23 +250,19 @@ def _plain_column(type_: ir.Type, key: bool) -> SqlColumn | None:
     return _PLAIN.get(plain.name) if isinstance(plain, ir.Plain) else None
 
 
-def _column(type_: ir.Type, values: Values, key: bool) -> SqlColumn:
+def _column(type_: ir.Type, values: Values | None, key: bool) -> SqlColumn:
     if plain := _plain_column(type_, key):
         return plain
-    conform = values.conform(type_)
+    conform = _unchanged if values is None else values.conform(type_)
 
     def read(text: str) -> object:
         return conform(_from_json(json.loads(text)))
 
-    if not ENGINE:
-        return SqlColumn("TEXT", _json_writer(), read, _unchanged)
     shape = _shape(type_)
-    quickly = partial(_engine.from_json, shape, read)
-    return SqlColumn("TEXT", _json_writer(), quickly, _unchanged, (shape,))
-
-
-def _json_writer() -> Callable[[Any], str]:
-    return partial(_engine.to_json, _json, _in_order) if ENGINE else _json
+    if not ENGINE:
+        return SqlColumn("TEXT", _json, read, _unchanged, (shape,))
+    write = partial(_engine.to_json, _json, _in_order)
+    return SqlColumn("TEXT", write, partial(_engine.from_json, shape, read), _unchanged, (shape,))
 
 
 def _shape(type_: ir.Type) -> object:

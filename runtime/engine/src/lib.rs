@@ -16,7 +16,7 @@
 //! | check the arguments of a call | `python/arguments.rs` | `runtime/service/wire.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/reference/frames.py` |
 //! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
-//! | write JSON for SQLite, and digests | `store/json.rs`, `digest.rs` | `runtime/store/tables.py` |
+//! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/tables.py` |
 //! | read a store | `store/pages.rs` | `sqlite3` |
 //!
 //! Python also takes over what is unusual: a question that comes again or does not fit its columns,
@@ -83,11 +83,13 @@ mod maintenance {
 
 /// What `runtime/store` does for each row. It can do all of that without the engine, too.
 mod store {
+    pub mod cells;
     pub mod changes;
     pub mod digest;
     pub mod journal;
     pub mod json;
     pub mod pages;
+    pub mod sql;
     pub mod sync;
 }
 
@@ -137,6 +139,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<python::arguments::Forms>()?;
     module.add_class::<store::changes::Net>()?;
     module.add_class::<store::pages::Pages>()?;
+    module.add_class::<store::sql::Translator>()?;
     module.add_function(wrap_pyfunction!(store::digest::digest, module)?)?;
     module.add_function(wrap_pyfunction!(store::digest::checksum, module)?)?;
     module.add_function(wrap_pyfunction!(store::json::to_json, module)?)?;

@@ -72,6 +72,24 @@ def test_a_large_commit_does_not_move_much_of_the_full_journal(
     assert rows(tmp_path) == [*range(last + last // 4)]
 
 
+def test_a_small_commit_after_large_ones_moves_little(tmp_path, monkeypatch) -> None:
+    """After a load, most of the next journal is used, and most of the full one is left."""
+    monkeypatch.setattr(journal, "ROOM", 200_000)
+    store, last = opened(tmp_path), 0
+    while store._moving is None or store._journal.room > journal.ROOM // 5:
+        commit(store, added(*range(last, last := last + 1_000)))
+        store._unmoved = 0
+    moved, write_rows = [], Database._write_rows
+    monkeypatch.setattr(
+        Database, "_write_rows", lambda *args: moved.extend(args[3]) or write_rows(*args)
+    )
+    for number in range(last, last + 3):
+        commit(store, added(number))
+    assert len(moved) < last // 20
+    store.close()
+    assert rows(tmp_path) == [*range(last + 3)]
+
+
 def test_what_a_node_has_read_is_synced(tmp_path: Path) -> None:
     """Others may hear of it, and the process that wrote it may have been killed before its sync."""
     store = opened(tmp_path / "store")

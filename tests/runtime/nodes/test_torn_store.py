@@ -264,7 +264,7 @@ def test_no_commit_waits_until_a_journal_is_empty(
     monkeypatch.setattr(journal, "ROOM", 20_000)
     write, moved = Database._write_rows, 0
 
-    def counts(self: Database, *args: Any) -> int:
+    def counts(self: Database, *args: Any) -> None:
         nonlocal moved
         moved += 1
         return write(self, *args)

@@ -2,10 +2,10 @@
 //!
 //! `NetInPython` in `runtime/store/net.py` defines this, and `changes.py` the form of the changes.
 
+use crate::values::interner::hash_bytes;
 use crate::values::references::{REFERENCE, SET};
 use crate::values::wire::{put_array, put_str};
-use crate::values::word::Mixer;
-use hashbrown::HashMap;
+use hashbrown::hash_table::{Entry, HashTable};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
@@ -23,10 +23,22 @@ type Place = (usize, Range<usize>);
 struct Table {
     name: String,
     key: Vec<usize>,
-    /// For each key: its place in `rows`.
-    known: HashMap<Box<[u8]>, usize, Mixer>,
+    /// The bytes of all keys, and for each key its hash and its place in `rows`.
+    keys: Vec<u8>,
+    known: HashTable<(u32, u32)>,
+    rows: Vec<Keyed>,
+}
+
+struct Keyed {
+    key: Range<usize>,
     /// The row that was there at first, and the row that is there now.
-    rows: Vec<[Option<Place>; 2]>,
+    rows: [Option<Place>; 2],
+}
+
+impl Keyed {
+    fn has_rows(&self) -> bool {
+        self.rows.iter().any(Option::is_some)
+    }
 }
 
 impl Table {
@@ -34,10 +46,35 @@ impl Table {
     ///
     /// SQLite then visits each page once. Keys in a random order take three times as long.
     fn in_order(&self) -> Vec<usize> {
-        let has_rows = |(_, &place): &(_, &usize)| self.rows[place].iter().any(Option::is_some);
-        let mut keys: Vec<_> = self.known.iter().filter(has_rows).collect();
-        keys.sort_unstable_by_key(|&(key, _)| key);
-        keys.into_iter().map(|(_, &place)| place).collect()
+        let with_rows = self.rows.iter().zip(0..).filter(|(one, _)| one.has_rows());
+        let keyed = with_rows.map(|(one, place)| {
+            let key = &self.keys[one.key.clone()];
+            (key.first_chunk().map(|start| u64::from_be_bytes(*start)), key, place)
+        });
+        let mut keys: Vec<_> = keyed.collect();
+        keys.sort_unstable();
+        keys.into_iter().map(|(.., place)| place).collect()
+    }
+
+    /// Take a row, whose key is at the end of `keys`, from `start` on.
+    fn take(&mut self, start: usize, row: Place, is_added: bool) {
+        let Table { keys, known, rows, .. } = self;
+        let hash = hash_bytes(0, &keys[start..]) as u32;
+        let wide = |&(hash, _): &(u32, u32)| u64::from(hash) << 32 | u64::from(hash);
+        let is_same = |&(other, place): &(u32, u32)| {
+            other == hash && keys[rows[place as usize].key.clone()] == keys[start..]
+        };
+        match known.entry(wide(&(hash, 0)), is_same, wide) {
+            Entry::Occupied(entry) => {
+                rows[entry.get().1 as usize].rows[1] = is_added.then_some(row);
+                keys.truncate(start);
+            }
+            Entry::Vacant(entry) => {
+                entry.insert((hash, rows.len() as u32));
+                let both = if is_added { [None, Some(row)] } else { [Some(row), None] };
+                rows.push(Keyed { key: start..keys.len(), rows: both });
+            }
+        }
     }
 }
 
@@ -66,8 +103,7 @@ impl Net {
 
     /// Return how many keys have rows to remove or to add.
     fn __len__(&self) -> usize {
-        let rows = self.tables.iter().flat_map(|table| &table.rows);
-        rows.filter(|rows| rows.iter().any(Option::is_some)).count()
+        self.tables.iter().flat_map(|table| &table.rows).filter(|one| one.has_rows()).count()
     }
 
     /// Return the changes of the next few keys of one table, or nothing at the end.
@@ -79,7 +115,7 @@ impl Net {
             while keys < few && size < LONG {
                 let Some(place) = left.next() else { break };
                 let bytes = |(commit, span): Place| &self.commits[commit][span];
-                let [before, after] = table.rows[place].clone().map(|row| row.map(bytes));
+                let [before, after] = table.rows[place].rows.clone().map(|row| row.map(bytes));
                 if before != after {
                     found[0].extend(before);
                     found[1].extend(after);
@@ -105,7 +141,7 @@ impl Net {
 impl Net {
     fn read_last(&mut self) -> Option<()> {
         let (commit, all) = (self.commits.len() - 1, &self.commits.last()?[..]);
-        let (mut rest, mut key) = (all, Vec::new());
+        let mut rest = all;
         while !rest.is_empty() {
             let Item::Text(name) = item(&mut rest)? else {
                 return None;
@@ -114,22 +150,14 @@ impl Net {
             (array(&mut rest)? == 2).then_some(())?;
             for is_added in [false, true] {
                 for _ in 0..array(&mut rest)? {
-                    let start = all.len() - rest.len();
-                    key.clear();
+                    let (start, key) = (all.len() - rest.len(), table.keys.len());
                     for column in 0..array(&mut rest)? {
                         match table.key.contains(&column) {
-                            true => canonical(&mut rest, &mut key)?,
+                            true => canonical(&mut rest, &mut table.keys)?,
                             false => skip(&mut rest)?,
                         }
                     }
-                    let row = Some((commit, start..all.len() - rest.len()));
-                    match table.known.get(&key[..]) {
-                        Some(&place) => table.rows[place][1] = row.filter(|_| is_added),
-                        None => {
-                            table.known.insert(key[..].into(), table.rows.len());
-                            table.rows.push(if is_added { [None, row] } else { [row, None] });
-                        }
-                    }
+                    table.take(key, (commit, start..all.len() - rest.len()), is_added);
                 }
             }
         }

@@ -60,13 +60,23 @@ fn put<'py>(text: &mut Vec<u8>, value: &Any<'py>, in_order: &Any<'py>, depth: us
     } else if value.is_none() {
         text.extend(b"null");
     } else if let Ok(bytes) = value.cast_exact::<PyBytes>() {
-        text.extend(BYTES.bytes());
-        text.extend(bytes.as_bytes().iter().flat_map(|&byte| hex(byte)));
-        text.extend(b"\"}");
+        put_bytes(text, bytes.as_bytes());
     } else {
-        value.cast_exact::<PyFloat>().ok().filter(|float| float.value().is_finite())?;
-        text.extend(value.repr().ok()?.to_str().ok()?.bytes());
+        put_float(value.py(), text, value.cast_exact::<PyFloat>().ok()?.value())?;
     }
+    Some(())
+}
+
+pub fn put_bytes(text: &mut Vec<u8>, bytes: &[u8]) {
+    text.extend(BYTES.bytes());
+    text.extend(bytes.iter().flat_map(|&byte| hex(byte)));
+    text.extend(b"\"}");
+}
+
+/// Write a float, unless it is infinite.
+pub fn put_float(py: Python, text: &mut Vec<u8>, float: f64) -> Option<()> {
+    let shown = PyFloat::new(py, float).repr().ok().filter(|_| float.is_finite())?;
+    text.extend(shown.to_str().ok()?.bytes());
     Some(())
 }
 
@@ -74,7 +84,7 @@ fn is_special(byte: u8) -> bool {
     (byte < b' ') | (byte == b'"') | (byte == b'\\')
 }
 
-fn put_string(text: &mut Vec<u8>, mut rest: &[u8]) {
+pub fn put_string(text: &mut Vec<u8>, mut rest: &[u8]) {
     text.reserve(rest.len() + 64);
     text.push(b'"');
     loop {

@@ -3,7 +3,8 @@
 //! Python's `sqlite3` takes several times as long. This reader need not be trusted: the store
 //! compares the digest of what it finds. The format is at <https://sqlite.org/fileformat2.html>.
 
-use crate::store::digest::{put_bytes, put_str, put_value, Sum};
+use crate::store::cells::Cell;
+use crate::store::digest::Sum;
 use crate::store::json::{plain_string, shaped};
 use crate::values::convert::{from_python, quick};
 use crate::values::interner::{hash_bytes, Interner};
@@ -12,8 +13,7 @@ use crate::values::word::Word;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
-use pyo3::types::{PyBool, PyBytes, PyFloat, PyInt, PyString, PyTuple};
-use std::io::Write;
+use pyo3::types::PyTuple;
 
 /// The first byte of the pages of such a table.
 const INNER: u8 = 2;
@@ -72,16 +72,6 @@ impl Column {
 fn of_json(py: Python, interner: &mut Interner, text: &str, type_: &Type) -> Option<Word> {
     let word = from_python(interner, &shaped(text, py.None().bind(py))?).ok()?;
     conform(interner, &mut NoCallbacks, word, type_).ok()
-}
-
-#[derive(Clone, Copy)]
-enum Cell<'b> {
-    Null,
-    Bool(bool),
-    Int(i64),
-    Float(f64),
-    Text(&'b str),
-    Blob(&'b [u8]),
 }
 
 /// An iterator of rows. The engine takes them without making Python objects.
@@ -203,31 +193,6 @@ impl Pages {
 fn tuple<'py>(py: Python<'py>, row: &[Cell], columns: &[Column]) -> PyResult<Bound<'py, PyTuple>> {
     let values = row.iter().zip(columns).map(|(&cell, column)| column.value(py, cell));
     PyTuple::new(py, values.collect::<PyResult<Vec<_>>>()?)
-}
-
-impl Cell<'_> {
-    fn value<'py>(self, py: Python<'py>) -> Bound<'py, PyAny> {
-        match self {
-            Cell::Null => py.None().into_bound(py),
-            Cell::Bool(truth) => PyBool::new(py, truth).to_owned().into_any(),
-            Cell::Int(int) => PyInt::new(py, int).into_any(),
-            Cell::Float(float) => PyFloat::new(py, float).into_any(),
-            Cell::Text(text) => PyString::new(py, text).into_any(),
-            Cell::Blob(bytes) => PyBytes::new(py, bytes).into_any(),
-        }
-    }
-
-    fn put(self, py: Python<'_>, text: &mut Vec<u8>) -> PyResult<()> {
-        match self {
-            Cell::Null => text.extend(b"None"),
-            Cell::Bool(truth) => text.extend(if truth { &b"True"[..] } else { b"False" }),
-            Cell::Int(int) => write!(text, "{int}")?,
-            Cell::Float(_) => put_value(text, &self.value(py))?,
-            Cell::Text(string) => put_str(text, string)?,
-            Cell::Blob(bytes) => put_bytes(text, bytes),
-        }
-        Ok(())
-    }
 }
 
 /// A walk through the pages of a table. Python names it by the reader of pages and the root.

@@ -235,6 +235,11 @@ impl<'b> Reader<'b> {
         Ok(())
     }
 
+    /// Return the next byte, and leave it there.
+    pub fn peek(&self) -> Option<u8> {
+        self.bytes.first().copied()
+    }
+
     pub fn at_end(&self) -> bool {
         self.bytes.is_empty()
     }
@@ -295,6 +300,17 @@ impl<'b> Reader<'b> {
         self.take(length)
     }
 
+    pub fn blob(&mut self) -> Taken<&'b [u8]> {
+        let code @ 0xC4..=0xC6 = self.byte()? else { return Err(Odd) };
+        let length = self.length(1 << (code - 0xC4))?;
+        self.take(length)
+    }
+
+    pub fn float(&mut self) -> Taken<f64> {
+        self.expect(&[0xCB])?;
+        Some(f64::from_bits(self.number(8)?)).filter(|float| !float.is_nan()).ok_or(Odd)
+    }
+
     #[inline(always)]
     pub fn int(&mut self) -> Taken<i64> {
         match self.byte()? {
@@ -350,24 +366,12 @@ impl<'b> Reader<'b> {
                 let text = self.text()?;
                 interner.text(text).ok_or(Odd)
             }
-            Type::Float => match self.byte()? {
-                0xCB => {
-                    let float = f64::from_bits(self.number(8)?);
-                    if float.is_nan() {
-                        return Err(Odd);
-                    }
-                    Ok(interner.float(float))
-                }
-                _ => Err(Odd),
-            },
+            Type::Float => self.float().map(|float| interner.float(float)),
             Type::Bool => match self.byte()? {
                 code @ 0xC2..=0xC3 => Ok(bool_word(code == 0xC3)),
                 _ => Err(Odd),
             },
-            Type::Bytes => match self.any(interner, 0)? {
-                word if matches!(interner.value(word), Value::Bytes(_)) => Ok(word),
-                _ => Err(Odd),
-            },
+            Type::Bytes => self.blob().map(|bytes| interner.bytes(bytes)),
             Type::Tuple(types) => {
                 if self.array()? != types.len() {
                     return Err(Odd);
@@ -459,7 +463,7 @@ impl<'b> Reader<'b> {
     }
 
     fn has_short_array(&self) -> bool {
-        matches!(self.bytes.first(), Some(0x90..=0x9F))
+        matches!(self.peek(), Some(0x90..=0x9F))
     }
 
     /// Read up to `most` short arrays in a row, such as the commands of a batch, as `items`.

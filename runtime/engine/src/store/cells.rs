@@ -1,0 +1,42 @@
+//! The values that SQLite stores.
+
+use crate::store::digest::{put_bytes, put_str, put_value};
+use pyo3::prelude::*;
+use pyo3::types::{PyBool, PyBytes, PyFloat, PyInt, PyString};
+use std::io::Write;
+
+#[derive(Clone, Copy)]
+pub enum Cell<'b> {
+    Null,
+    Bool(bool),
+    Int(i64),
+    Float(f64),
+    Text(&'b str),
+    Blob(&'b [u8]),
+}
+
+impl Cell<'_> {
+    pub fn value<'py>(self, py: Python<'py>) -> Bound<'py, PyAny> {
+        match self {
+            Cell::Null => py.None().into_bound(py),
+            Cell::Bool(truth) => PyBool::new(py, truth).to_owned().into_any(),
+            Cell::Int(int) => PyInt::new(py, int).into_any(),
+            Cell::Float(float) => PyFloat::new(py, float).into_any(),
+            Cell::Text(text) => PyString::new(py, text).into_any(),
+            Cell::Blob(bytes) => PyBytes::new(py, bytes).into_any(),
+        }
+    }
+
+    /// Write the text that a digest covers.
+    pub fn put(self, py: Python<'_>, text: &mut Vec<u8>) -> PyResult<()> {
+        match self {
+            Cell::Null => text.extend(b"None"),
+            Cell::Bool(truth) => text.extend(if truth { &b"True"[..] } else { b"False" }),
+            Cell::Int(int) => write!(text, "{int}")?,
+            Cell::Float(_) => put_value(text, &self.value(py))?,
+            Cell::Text(string) => put_str(text, string)?,
+            Cell::Blob(bytes) => put_bytes(text, bytes),
+        }
+        Ok(())
+    }
+}

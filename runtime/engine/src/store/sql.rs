@@ -1,0 +1,144 @@
+//! Translates packed changes for SQLite, and sums their digests.
+//!
+//! `runtime/store/tables.py` defines both. It also takes over at a set, a scalar or a long value.
+
+use crate::store::cells::Cell;
+use crate::store::digest::Sum;
+use crate::store::json::{put_bytes, put_float, put_string};
+use crate::values::wire::Reader;
+use pyo3::exceptions::PyValueError;
+use pyo3::prelude::*;
+use pyo3::types::PyTuple;
+use std::io::Write;
+
+/// Python decides about values that nest deeper.
+const DEEPEST: usize = 16;
+
+type Rows<'py> = Vec<Bound<'py, PyTuple>>;
+
+/// The name of a table, the salt of its digests, and for each column whether it has JSON.
+#[derive(FromPyObject)]
+struct Table(String, Vec<u8>, Vec<bool>);
+
+/// The removed or the added rows of one table.
+#[derive(Default)]
+struct Side<'py> {
+    rows: Rows<'py>,
+    sum: Sum,
+}
+
+#[pyclass(frozen)]
+pub struct Translator {
+    tables: Vec<Table>,
+}
+
+#[pymethods]
+impl Translator {
+    #[new]
+    fn new(tables: Vec<Table>) -> Translator {
+        Translator { tables }
+    }
+
+    /// Return for each table in some joined changes: its name, the removed rows, the added rows,
+    /// and what they add to its digest. Leave out the rows unless they are `wanted`.
+    fn translate<'py>(
+        &self,
+        py: Python<'py>,
+        joined: &[u8],
+        wanted: bool,
+    ) -> Option<Vec<(&str, Rows<'py>, Rows<'py>, u64)>> {
+        let mut found: Vec<(&Table, [Side; 2])> = Vec::new();
+        let (mut reader, mut text) = (Reader::new(joined), Vec::new());
+        while !reader.at_end() {
+            let name = reader.str().ok()?;
+            if found.iter().all(|(table, _)| table.0 != name) {
+                found.push((self.tables.iter().find(|table| table.0 == name)?, Default::default()));
+            }
+            let (table, sides) = found.iter_mut().find(|(table, _)| table.0 == name)?;
+            (reader.array().ok()? == sides.len()).then_some(())?;
+            for side in sides {
+                for _ in 0..reader.array().ok()? {
+                    side.take_row(py, &mut reader, table, wanted, &mut text)?;
+                }
+            }
+        }
+        let totals = found.into_iter().map(|(table, [mut old, mut new])| {
+            (&table.0[..], old.rows, new.rows, new.sum.total().wrapping_sub(old.sum.total()))
+        });
+        Some(totals.collect())
+    }
+}
+
+impl<'py> Side<'py> {
+    /// Read a row. `text` is room for its JSON.
+    fn take_row(
+        &mut self,
+        py: Python<'py>,
+        reader: &mut Reader,
+        Table(_, salt, has_json): &Table,
+        wanted: bool,
+        text: &mut Vec<u8>,
+    ) -> Option<()> {
+        (reader.array().ok()? == has_json.len()).then_some(())?;
+        let mut values = Vec::with_capacity(if wanted { has_json.len() } else { 0 });
+        let put = |hashed: &mut Vec<u8>, place: usize| {
+            let cell = if has_json[place] { json(py, reader, text) } else { plain(reader) };
+            let cell = cell.ok_or_else(|| PyValueError::new_err("an unusual value"))?;
+            values.extend(wanted.then(|| match cell {
+                Cell::Bool(truth) => Cell::Int(truth.into()).value(py), // it is bound much sooner
+                _ => cell.value(py),
+            }));
+            cell.put(py, hashed)
+        };
+        self.sum.add(salt, has_json.len(), put).ok()?;
+        if wanted {
+            self.rows.push(PyTuple::new(py, values).ok()?);
+        }
+        Some(())
+    }
+}
+
+/// Read a value as a column of its own type has it.
+fn plain<'b>(reader: &mut Reader<'b>) -> Option<Cell<'b>> {
+    cell(reader).map(|cell| if let Cell::Float(f) = cell { Cell::Float(f + 0.0) } else { cell })
+}
+
+/// Read a value as JSON.
+fn json<'t>(py: Python, reader: &mut Reader, text: &'t mut Vec<u8>) -> Option<Cell<'t>> {
+    text.clear();
+    put_json(py, reader, text, DEEPEST)?;
+    std::str::from_utf8(text).ok().map(Cell::Text)
+}
+
+fn put_json(py: Python, reader: &mut Reader, text: &mut Vec<u8>, depth: usize) -> Option<()> {
+    if matches!(reader.peek()?, 0x90..=0x9F | 0xDC | 0xDD) {
+        text.push(b'[');
+        for place in 0..reader.array().ok()? {
+            text.extend((place > 0).then_some(b','));
+            put_json(py, reader, text, depth.checked_sub(1)?)?;
+        }
+        text.push(b']');
+        return Some(());
+    }
+    match cell(reader)? {
+        Cell::Null => text.extend(b"null"),
+        Cell::Bool(truth) => write!(text, "{truth}").ok()?,
+        Cell::Int(int) => write!(text, "{int}").ok()?,
+        Cell::Float(float) => put_float(py, text, float)?,
+        Cell::Text(string) => put_string(text, string.as_bytes()),
+        Cell::Blob(bytes) => put_bytes(text, bytes),
+    }
+    Some(())
+}
+
+fn cell<'b>(reader: &mut Reader<'b>) -> Option<Cell<'b>> {
+    let cell = match reader.peek()? {
+        0xC0 => reader.expect(&[0xC0]).map(|()| Cell::Null),
+        code @ (0xC2 | 0xC3) => reader.expect(&[code]).map(|()| Cell::Bool(code == 0xC3)),
+        0xCB => reader.float().map(Cell::Float),
+        0xA0..=0xBF | 0xD9..=0xDB => reader.str().map(Cell::Text),
+        0xC4..=0xC6 => reader.blob().map(Cell::Blob),
+        _ => reader.int().map(Cell::Int),
+    };
+    cell.ok()
+}

@@ -1,0 +1,63 @@
+"""Turns packed changes into rows for SQL, and into changes of digests.
+
+The engine does that without unpacking them, unless they have a set, a scalar or a long value.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.store.changes import Find, unpack_changes
+from bloomish.runtime.store.tables import DIGESTS, ENGINE, SqlRow, StoredTable
+
+if ENGINE:
+    from bloomish import _engine
+
+
+class SqlChanges(NamedTuple):
+    """The changes of one table."""
+
+    table: str
+    removed: list[SqlRow]
+    added: list[SqlRow]
+    digest: int
+    """What they add to the table's digest."""
+
+
+class Translator:
+    """Translates the changes of some tables."""
+
+    def __init__(self, tables: Mapping[str, StoredTable]) -> None:
+        self._tables = tables
+        described = [
+            (name, table.salt, [column.shape is not None for column in table.columns])
+            for name, table in tables.items()
+        ]
+        self._engine = _engine.Translator(described) if ENGINE else None
+
+    def rows(self, joined: bytes, find: Find) -> list[SqlChanges]:
+        """Return the changes of each table.  `find` returns their long values."""
+        found = self._engine and self._engine.translate(joined, True)
+        return [*map(SqlChanges._make, found)] if found else self.in_python(joined, find)
+
+    def digests(self, joined: bytes) -> dict[str, int]:
+        """Return what some changes add to the digest of each table."""
+        found = self._engine and self._engine.translate(joined, False)
+        return {table: digest for table, _, _, digest in found or self.in_python(joined, None)}
+
+    def in_python(self, joined: bytes, find: Find | None) -> list[SqlChanges]:
+        """Do what `rows` does."""
+        changes = defaultdict[str, tuple[list[Row], list[Row]]](lambda: ([], []))
+        for name, (removed, added) in unpack_changes(joined, find):
+            changes[name][0].extend(removed)
+            changes[name][1].extend(added)
+        found = []
+        for name, both in changes.items():
+            table = self._tables[name]
+            old, new = map(table.to_sql, both)
+            digest = (table.digest(new) - table.digest(old)) % DIGESTS
+            found.append(SqlChanges(name, old, new, digest))
+        return found

@@ -1,0 +1,49 @@
+"""The engine makes the same rows for SQL, and the same digests, as Python does."""
+
+from datetime import date
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from bloomish import Any, Key, Program, table
+from bloomish.lattices.values import Values
+from bloomish.runtime.store.changes import join_changes, pack_changes
+from bloomish.runtime.store.tables import stored_table
+from bloomish.runtime.store.translating import Translator
+
+
+class Mixed(Program):
+    plain = table(key=Key(int), text=str, share=float, data=bytes, yes=bool, maybe=int | None)
+    loose = table(value=Any)
+
+
+TABLES = {one.name: stored_table(one, one.name, Values()) for one in Mixed.ir.collections}
+INTS, FLOATS = st.integers(-(2**63), 2**63 - 1), st.floats(allow_nan=False)
+PLAIN = st.tuples(INTS, st.text(), FLOATS, st.binary(), st.booleans(), st.none() | INTS)
+SIMPLE = st.one_of(st.none(), st.booleans(), INTS, FLOATS, st.text(), st.binary())
+LOOSE = st.tuples(st.recursive(SIMPLE, lambda inner: st.lists(inner, max_size=20).map(tuple)))
+
+
+def changes_of(rows):
+    return st.tuples(st.lists(rows, max_size=3), st.lists(rows, max_size=3))
+
+
+COMMITS = st.fixed_dictionaries({"plain": changes_of(PLAIN), "loose": changes_of(LOOSE)})
+
+
+@given(st.lists(COMMITS, min_size=1, max_size=2))
+def test_both_translate_alike(commits):
+    joined, translator = join_changes(*map(pack_changes, commits)), Translator(TABLES)
+    wanted = translator.in_python(joined, None)
+    assert translator.rows(joined, None) == wanted
+    assert translator.digests(joined) == {one.table: one.digest for one in wanted}
+
+
+def test_python_takes_over_only_at_unusual_values():
+    def is_native(value):
+        joined = join_changes(pack_changes({"loose": ([], [(value,)])}))
+        assert len(Translator(TABLES).rows(joined, None)[0].added) == 1
+        return Translator(TABLES)._engine.translate(joined, True) is not None
+
+    assert is_native(("ok", "", ((0, (1.5, b"\0", None, True)),)))
+    assert not any(map(is_native, [frozenset({1}), date(2020, 1, 1), (float("inf"),)]))
