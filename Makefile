@@ -20,7 +20,8 @@ PYTEST = -m pytest -n $(AT_ONCE) --dist worksteal
 SELECTION := --tier quick tests/releases/test_surface.py tests/releases/test_formats.py \
 	tests/language/test_messages.py tests/analysis/sql/test_verdicts.py \
 	tests/readers/test_pydatalog.py tests/runtime/nodes/test_digests.py \
-	tests/runtime/nodes/test_certificates.py tests/runtime/nodes/test_framing.py
+	tests/runtime/nodes/test_certificates.py tests/runtime/nodes/test_framing.py \
+	tests/runtime/nodes/test_waking.py
 DEPENDENCIES = $(BIN)/python -c 'import tomllib; \
 	print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")'
 

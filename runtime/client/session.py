@@ -31,6 +31,7 @@ from bloomish.ir.service import REPLY
 from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
 from bloomish.runtime.client.keepalive import keep_watch
+from bloomish.runtime.client.waking import set_results
 from bloomish.runtime.client.watch import ToItems, Watch
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB, Row
 from bloomish.runtime.network.framing import EFFECTS, Kind, pack
@@ -536,11 +537,8 @@ class Session:
 
     def answered(self, output: str, numbers: Sequence[int], rows: Sequence[Row]) -> None:
         """Handle the answers to several questions.  For `confirm`, they count as one."""
-        take = self._requests.pop
-        for number, row in zip(numbers, rows, strict=True):
-            request = take(number, None)
-            if request is not None and not request.answer.done():
-                request.answer.set_result((output, row))
+        take, pairs = self._requests.pop, zip(numbers, rows, strict=True)
+        set_results([(one.answer, (output, row)) for n, row in pairs if (one := take(n, None))])
         self._count_answer()
 
     def _count_answer(self) -> None:

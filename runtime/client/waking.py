@@ -1,0 +1,36 @@
+"""Completes many futures with one callback of the event loop.
+
+`set_result` asks the loop for a callback per future.  That takes a fifth of a client's time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable, Iterator
+from contextvars import Context
+from typing import Any
+
+Waiter = tuple[Context, Callable[[Any], object], asyncio.Future[Any]]
+
+
+def set_results(results: Iterable[tuple[asyncio.Future[Any], object]]) -> None:
+    """Give each future its result, unless it is done.  Those who wait go on soon, in order."""
+    waiters: list[Waiter] = []
+    for future, result in results:
+        if future.done():
+            continue
+        for callback, context in getattr(future, "_callbacks", None) or ():  # it is private
+            future.remove_done_callback(callback)
+            waiters.append((context, callback, future))
+        future.set_result(result)
+    if waiters:
+        waiters[0][2].get_loop().call_soon(_wake, iter(waiters))
+
+
+def _wake(waiters: Iterator[Waiter]) -> None:
+    for context, callback, future in waiters:
+        try:
+            context.run(callback, future)
+        except BaseException:  # the loop handles it, and the others must still go on
+            future.get_loop().call_soon(_wake, waiters)
+            raise
