@@ -12,6 +12,7 @@ import logging
 import os
 import pickle
 import stat
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache, lru_cache
@@ -37,8 +38,8 @@ Planned = tuple[CompiledCluster, tuple[str, ...]]
 """A coordinated deployment, and the warnings about it."""
 logger = logging.getLogger("bloomish.coordination")
 PACKAGE = Path(__file__).resolve().parent.parent
-KEPT = 200
-"""How many files of each kind stay.  Those that were not used for longest are forgotten."""
+KEPT, RECENT = 200, 3600.0
+"""So many files of each kind stay, and all that were used within so many seconds."""
 _IN_MEMORY = 8
 """How many files of each kind stay decoded.  Nodes in one process then share their program."""
 _CHECKSUM_BYTES = 16
@@ -177,8 +178,14 @@ def _write(file: Path, content: bytes) -> None:
     with NamedTemporaryFile(dir=file.parent, delete=False) as draft:
         draft.write(content)
     Path(draft.name).replace(file)
+    if file.name.startswith("0"):  # for one file in 16, because there may be thousands
+        _forget_old(file.parent, file.suffix)
+
+
+def _forget_old(folder: Path, suffix: str) -> None:
     with suppress(FileNotFoundError):  # another process forgets the same files
-        known = sorted(file.parent.glob(f"*{file.suffix}"), key=lambda path: path.stat().st_mtime)
-        for path in known[:-KEPT]:
-            path.unlink()
-            path.with_suffix(".lock").unlink(missing_ok=True)
+        known = sorted((path.stat().st_mtime, path) for path in folder.glob(f"*{suffix}"))
+        for used, path in known[:-KEPT]:
+            if abs(time.time() - used) > RECENT:
+                path.unlink()
+                path.with_suffix(".lock").unlink(missing_ok=True)

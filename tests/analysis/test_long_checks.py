@@ -1,11 +1,12 @@
 """A long check says how far it is, and its report is remembered."""
 
+import os
 from dataclasses import replace
 
 import pytest
 
 from benchmarks.analysis import modules
-from bloomish.analysis import check
+from bloomish.analysis import check, remembered
 from bloomish.analysis.progress import shown_by
 from bloomish.cli import check as command
 
@@ -27,3 +28,20 @@ def test_a_report_is_remembered_until_the_program_or_an_option_changes(monkeypat
     for other, form in ((program, "json"), (replace(program, rules=program.rules[1:]), "text")):
         with pytest.raises(TypeError, match="not callable"):
             command.report_on(other, 1, False, form, False)
+
+
+def test_the_cache_forgets_only_files_that_are_both_old_and_many(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+    monkeypatch.setattr(remembered, "KEPT", 5)
+
+    def files_after(questions):
+        for question in questions:
+            assert remembered.remembered_data(f"{question}", lambda: "answer") == "answer"
+        return {*tmp_path.glob("*/*.json")}
+
+    old = files_after(range(100))
+    assert len(old) == 100
+    for file in old:
+        os.utime(file, (0, 0))
+    kept = files_after([0, *range(100, 500)])
+    assert len(kept) == 401 and len(kept & old) == 1
