@@ -53,7 +53,8 @@ def inserted_clocks(program: ir.Program) -> list[str]:
     columns = {one.name: one.columns for one in program.collections}
 
     def readers(sources: set[str], shape: tuple[ir.Column, ...]) -> set[str]:
-        rules = (rule for rule in program.rules if columns[rule.head] == shape)
+        shaped = {name for name in columns if columns[name] == shape}
+        rules = (rule for rule in program.rules if rule.head in shaped)
         return {r.head for r in rules if any(one.collection in sources for one in atoms_of(r))}
 
     delivered = {name for guard in program.guards for name in guard.ordered}

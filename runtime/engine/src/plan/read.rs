@@ -17,6 +17,13 @@ use pyo3::types::PyTuple;
 
 type Any<'a, 'py> = &'a Bound<'py, PyAny>;
 
+/// Read an attribute. Python finds it much sooner if it knows the name already.
+macro_rules! field {
+    ($value:expr, $name:literal) => {
+        $value.getattr(pyo3::intern!($value.py(), $name))
+    };
+}
+
 fn bad(what: &str) -> PyErr {
     PyValueError::new_err(format!("plan: {what}"))
 }
@@ -185,31 +192,31 @@ fn read_operands(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Box<[(
     pairs.iter().map(|(place, operand)| Ok((*place, read_operand(operand, interner)?))).collect()
 }
 
-/// Read an attribute that is a list of numbers, or of pairs of them.
-fn numbers<'py, T: FromPyObjectOwned<'py>>(value: Any<'_, 'py>, name: &str) -> PyResult<Box<[T]>> {
-    value.getattr(name)?.extract::<Vec<T>>().map(Into::into)
+/// Read a list of numbers, or of pairs of them.
+fn numbers<'py, T: FromPyObjectOwned<'py>>(value: Any<'_, 'py>) -> PyResult<Box<[T]>> {
+    value.extract::<Vec<T>>().map(Into::into)
 }
 
 fn read_atom(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Atom> {
-    let key = list(&value.getattr("key")?)?;
+    let key = list(&field!(value, "key")?)?;
     Ok(Atom {
-        literal: value.getattr("literal")?.extract()?,
-        relation: value.getattr("relation")?.extract()?,
-        same: value.getattr("same")?.extract()?,
-        ordered: value.getattr("ordered")?.extract()?,
-        access: match value.getattr("access")?.extract::<i64>()? {
+        literal: field!(value, "literal")?.extract()?,
+        relation: field!(value, "relation")?.extract()?,
+        same: field!(value, "same")?.extract()?,
+        ordered: field!(value, "ordered")?.extract()?,
+        access: match field!(value, "access")?.extract::<i64>()? {
             -1 => Access::Scan,
             -2 => Access::Primary,
             -3 => Access::Delta,
             slot => Access::Index(slot as usize),
         },
-        columns: numbers(value, "columns")?,
+        columns: numbers(&field!(value, "columns")?)?,
         key: key.iter().map(|operand| read_operand(operand, interner)).collect::<PyResult<_>>()?,
-        binds: numbers(value, "binds")?,
-        checks: read_operands(&value.getattr("checks")?, interner)?,
-        equal: numbers(value, "equal")?,
+        binds: numbers(&field!(value, "binds")?)?,
+        checks: read_operands(&field!(value, "checks")?, interner)?,
+        equal: numbers(&field!(value, "equal")?)?,
         carried: Box::default(),
-        order: read_order(&value.getattr("order")?, interner)?.map(Box::new),
+        order: read_order(&field!(value, "order")?, interner)?.map(Box::new),
     })
 }
 
@@ -222,9 +229,9 @@ fn read_order(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Option<Or
         (!bound.is_none()).then(|| read_operand(&bound, interner)).transpose()
     };
     Ok(Some(Order {
-        column: value.getattr("column")?.extract()?,
-        descending: value.getattr("descending")?.extract()?,
-        first: value.getattr("first")?.extract()?,
+        column: field!(value, "column")?.extract()?,
+        descending: field!(value, "descending")?.extract()?,
+        first: field!(value, "first")?.extract()?,
         least: bound("least")?,
         most: bound("most")?,
         start: bound("start")?,
@@ -236,33 +243,33 @@ fn read_each(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Each> {
         Operand::Const(word) => Ok((place, word)),
         Operand::Reg(_) => Err(bad("each: a constant was expected")),
     };
-    let equal = read_operands(&value.getattr("equal")?, interner)?;
+    let equal = read_operands(&field!(value, "equal")?, interner)?;
     Ok(Each {
-        source: read_expr(&value.getattr("source")?, interner)?,
-        count: value.getattr("width")?.extract()?,
-        binds: numbers(value, "binds")?,
-        same: read_operands(&value.getattr("same")?, interner)?,
+        source: read_expr(&field!(value, "source")?, interner)?,
+        count: field!(value, "width")?.extract()?,
+        binds: numbers(&field!(value, "binds")?)?,
+        same: read_operands(&field!(value, "same")?, interner)?,
         equal: equal.iter().map(constant).collect::<PyResult<_>>()?,
-        uses: numbers(value, "uses")?,
+        uses: numbers(&field!(value, "uses")?)?,
         carried: Box::default(),
     })
 }
 
 fn read_step(step: Any<'_, '_>, interner: &mut Interner) -> PyResult<Step> {
-    let kind: String = step.getattr("kind")?.extract()?;
+    let kind: String = field!(step, "kind")?.extract()?;
     Ok(match kind.as_str() {
         "rows" => Step::Rows(read_atom(step, interner)?),
         "absent" => Step::Absent(read_atom(step, interner)?),
         "each" => Step::Each(read_each(step, interner)?),
         "test" => Step::Test {
-            test: read_expr(&step.getattr("test")?, interner)?,
-            uses: numbers(step, "uses")?,
+            test: read_expr(&field!(step, "test")?, interner)?,
+            uses: numbers(&field!(step, "uses")?)?,
         },
         "same" | "let" => {
-            let reg = step.getattr("register")?.extract()?;
-            let value = read_expr(&step.getattr("value")?, interner)?;
-            let type_ = optional_type(&step.getattr("type")?, interner)?;
-            let uses = numbers(step, "uses")?;
+            let reg = field!(step, "register")?.extract()?;
+            let value = read_expr(&field!(step, "value")?, interner)?;
+            let type_ = optional_type(&field!(step, "type")?, interner)?;
+            let uses = numbers(&field!(step, "uses")?)?;
             match kind == "let" {
                 true => Step::Let { reg, value, type_, uses },
                 false => Step::Same { reg, value, type_, uses },
@@ -279,20 +286,20 @@ fn read_steps(value: Any<'_, '_>, head: &[HeadArg], interner: &mut Interner) -> 
 }
 
 fn read_relation(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RelationPlan> {
-    let kind: String = value.getattr("kind")?.extract()?;
+    let kind: String = field!(value, "kind")?.extract()?;
     let mut merges = Vec::new();
-    for merge in list(&value.getattr("merges")?)? {
+    for merge in list(&field!(value, "merges")?)? {
         let (column, lattice): (usize, Bound<'_, PyAny>) = merge.extract()?;
         merges.push((column, read_lattice(&lattice, interner)?));
     }
     let mut types = Vec::new();
-    for type_ in list(&value.getattr("types")?)? {
+    for type_ in list(&field!(value, "types")?)? {
         types.push(read_type(&type_, interner)?);
     }
     Ok(RelationPlan {
-        name: value.getattr("name")?.extract()?,
-        arity: value.getattr("arity")?.extract()?,
-        key: value.getattr("key")?.extract()?,
+        name: field!(value, "name")?.extract()?,
+        arity: field!(value, "arity")?.extract()?,
+        key: field!(value, "key")?.extract()?,
         kind: match kind.as_str() {
             "base" => Kind::Base,
             "table" => Kind::Table,
@@ -300,21 +307,21 @@ fn read_relation(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Relati
             "event" => Kind::Event,
             _ => return Err(bad(&kind)),
         },
-        ephemeral: value.getattr("ephemeral")?.extract()?,
-        tracked: value.getattr("tracked")?.extract()?,
-        ranked: value.getattr("ranked")?.extract()?,
-        sourced: value.getattr("sourced")?.extract()?,
-        metered: value.getattr("metered")?.extract()?,
-        plain: value.getattr("plain")?.extract()?,
+        ephemeral: field!(value, "ephemeral")?.extract()?,
+        tracked: field!(value, "tracked")?.extract()?,
+        ranked: field!(value, "ranked")?.extract()?,
+        sourced: field!(value, "sourced")?.extract()?,
+        metered: field!(value, "metered")?.extract()?,
+        plain: field!(value, "plain")?.extract()?,
         merges,
-        indexes: value.getattr("indexes")?.extract()?,
+        indexes: field!(value, "indexes")?.extract()?,
         types,
     })
 }
 
 fn read_aggregate(value: Any<'_, '_>) -> PyResult<AggregatePlan> {
     let mut columns = Vec::new();
-    for column in list(&value.getattr("columns")?)? {
+    for column in list(&field!(value, "columns")?)? {
         let (name, at, by, others): (String, usize, usize, Vec<usize>) = column.extract()?;
         let name = match name.as_str() {
             "count" => AggregateName::Count,
@@ -333,76 +340,76 @@ fn read_aggregate(value: Any<'_, '_>) -> PyResult<AggregatePlan> {
         columns.push(AggregateColumn { name, value: at, by, others });
     }
     Ok(AggregatePlan {
-        group: value.getattr("group")?.extract()?,
-        plain: value.getattr("plain")?.extract()?,
+        group: field!(value, "group")?.extract()?,
+        plain: field!(value, "plain")?.extract()?,
         ranks: columns.iter().any(|c| c.name == AggregateName::Index),
         columns,
-        rule: value.getattr("rule")?.extract()?,
-        running: value.getattr("running")?.extract()?,
+        rule: field!(value, "rule")?.extract()?,
+        running: field!(value, "running")?.extract()?,
     })
 }
 
 fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> {
     let mut args = Vec::new();
-    for arg in list(&value.getattr("args")?)? {
+    for arg in list(&field!(value, "args")?)? {
         let (expr, known): (Bound<'_, PyAny>, bool) = arg.extract()?;
         args.push(HeadArg { value: read_expr(&expr, interner)?, known });
     }
     let mut deltas = Vec::new();
-    for delta in list(&value.getattr("deltas")?)? {
+    for delta in list(&field!(value, "deltas")?)? {
         deltas.push(DeltaPlan {
-            literal: delta.getattr("literal")?.extract()?,
-            relation: delta.getattr("relation")?.extract()?,
-            negated: delta.getattr("negated")?.extract()?,
-            same: delta.getattr("same")?.extract()?,
-            steps: read_steps(&delta.getattr("steps")?, &args, interner)?,
+            literal: field!(delta, "literal")?.extract()?,
+            relation: field!(delta, "relation")?.extract()?,
+            negated: field!(delta, "negated")?.extract()?,
+            same: field!(delta, "same")?.extract()?,
+            steps: read_steps(&field!(delta, "steps")?, &args, interner)?,
         });
     }
-    let bound = value.getattr("bound")?;
-    let aggregate = value.getattr("aggregate")?;
-    let registers: u16 = value.getattr("registers")?.extract()?;
+    let bound = field!(value, "bound")?;
+    let aggregate = field!(value, "aggregate")?;
+    let registers: u16 = field!(value, "registers")?.extract()?;
     let head = Head::new(&args, registers);
     Ok(RulePlan {
-        name: value.getattr("name")?.extract()?,
-        head: value.getattr("head")?.extract()?,
+        name: field!(value, "name")?.extract()?,
+        head: field!(value, "head")?.extract()?,
         registers: usize::from(registers) + head.computed.len(),
-        each_tick: value.getattr("each_tick")?.extract()?,
-        full: read_steps(&value.getattr("full")?, &args, interner)?,
+        each_tick: field!(value, "each_tick")?.extract()?,
+        full: read_steps(&field!(value, "full")?, &args, interner)?,
         deltas: deltas.into(),
         bound: match bound.is_none() {
             true => None,
             false => Some(BoundPlan {
-                width: bound.getattr("width")?.extract()?,
-                register: bound.getattr("register")?.extract()?,
-                steps: read_steps(&bound.getattr("steps")?, &args, interner)?,
+                width: field!(bound, "width")?.extract()?,
+                register: field!(bound, "register")?.extract()?,
+                steps: read_steps(&field!(bound, "steps")?, &args, interner)?,
             }),
         },
         aggregate: match aggregate.is_none() {
             true => None,
             false => Some(Box::new(read_aggregate(&aggregate)?)),
         },
-        reads: numbers(value, "reads")?,
-        copies: value.getattr("copies")?.extract()?,
-        calls: numbers(value, "calls")?,
-        lenient: value.getattr("lenient")?.extract()?,
+        reads: numbers(&field!(value, "reads")?)?,
+        copies: field!(value, "copies")?.extract()?,
+        calls: numbers(&field!(value, "calls")?)?,
+        lenient: field!(value, "lenient")?.extract()?,
         args: head,
     })
 }
 
 fn read_facts(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<FactsPlan> {
     let mut rows = Vec::new();
-    for row in list(&value.getattr("rows")?)? {
+    for row in list(&field!(value, "rows")?)? {
         for item in list(&row)? {
             rows.push(constant(&item, interner)?);
         }
     }
     Ok(FactsPlan {
-        relation: value.getattr("relation")?.extract()?,
+        relation: field!(value, "relation")?.extract()?,
         rows,
-        at: value.getattr("at")?.extract()?,
-        table: value.getattr("table")?.extract()?,
-        durable: value.getattr("durable")?.extract()?,
-        roster: value.getattr("roster")?.extract()?,
+        at: field!(value, "at")?.extract()?,
+        table: field!(value, "table")?.extract()?,
+        durable: field!(value, "durable")?.extract()?,
+        roster: field!(value, "roster")?.extract()?,
     })
 }
 
@@ -425,14 +432,14 @@ pub fn read_plan(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Plan> 
         relations,
         rules,
         facts,
-        strata: value.getattr("strata")?.extract()?,
-        tables: value.getattr("tables")?.extract()?,
-        staged: value.getattr("staged")?.extract()?,
-        sends: value.getattr("sends")?.extract()?,
-        outputs: value.getattr("outputs")?.extract()?,
-        arrivals: value.getattr("arrivals")?.extract()?,
-        contents: value.getattr("contents")?.extract()?,
-        budget: value.getattr("budget")?.extract()?,
-        last_time: value.getattr("last_time")?.extract()?,
+        strata: field!(value, "strata")?.extract()?,
+        tables: field!(value, "tables")?.extract()?,
+        staged: field!(value, "staged")?.extract()?,
+        sends: field!(value, "sends")?.extract()?,
+        outputs: field!(value, "outputs")?.extract()?,
+        arrivals: field!(value, "arrivals")?.extract()?,
+        contents: field!(value, "contents")?.extract()?,
+        budget: field!(value, "budget")?.extract()?,
+        last_time: field!(value, "last_time")?.extract()?,
     })
 }
