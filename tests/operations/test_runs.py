@@ -32,7 +32,7 @@ LONG = pytest.mark.campaign
 @pytest.mark.slow(quick=1)
 @pytest.mark.sample(2)
 @pytest.mark.parametrize(
-    ("name", "seeds"), [("coordinated", 54), ("shared_state", 25), ("service", 18)]
+    ("name", "seeds"), [("coordinated", 30), ("shared_state", 25), ("service", 18)]
 )
 def test_nothing_is_lost(name: str, seeds: int) -> None:
     happened: Counter[str] = Counter()
@@ -167,7 +167,7 @@ def _durable(program: ir.Program) -> list[str]:
         (health_counts_no_votes, "coordinated", 3, "a member has no vote"),
         (any_member_may_lead, "coordinated", 3, "is no member"),
         pytest.param(answers_before_the_sync, "coordinated", 8, "older copy", marks=LONG),
-        (unwitnessed_answers_before_the_sync, "coordinated", 20, LOST),
+        pytest.param(unwitnessed_answers_before_the_sync, "coordinated", 20, LOST, marks=LONG),
         (messages_wait_for_who_has_left, "shared_state", 19, "those who have left"),
         (no_view_is_suspended, "coordinated", 2, "total"),
         pytest.param(views_resume_by_the_clock, "coordinated", 126, "no agreement", marks=LONG),

@@ -596,7 +596,7 @@ def test_a_planted_bug_of_changes_is_found(
 
 
 @pytest.mark.slow
-@pytest.mark.sample(2)
+@pytest.mark.sample("a decision taken for an older vote")
 @pytest.mark.parametrize("bug", BUGS, ids=lambda bug: bug.name)
 def test_a_planted_bug_is_found(bug: Bug, tmp_path: Path) -> None:
     assert found(campaign(planted(bug, "multipaxos:cluster", tmp_path)), bug) is not None
