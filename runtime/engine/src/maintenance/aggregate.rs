@@ -12,8 +12,7 @@ use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::operators::Arith;
 use crate::values::scalar::Scalar;
-use crate::values::word::{alike, handle_of, same_words, Mixer, Value, Word, NONE};
-use hashbrown::HashMap;
+use crate::values::word::{alike, handle_of, same_words, Value, Word, NONE};
 use std::cmp::Ordering;
 
 /// Return the matches so that those with the same first `width` columns follow each other.
@@ -377,45 +376,43 @@ fn group_rows(
     }
     let plain = aggregate.plain.len();
     let groups = grouped(matches.to_vec(), plain, &mut Relation::new(0, 0, false, false, 0));
-    let ranked: Vec<Option<Ranks>> = aggregate
-        .columns
-        .iter()
-        .map(|column| (column.name == AggregateName::Index).then(|| ranks(env, column, matches)))
-        .collect();
-    let mut base = Vec::new();
+    let (mut made, mut base) = (Vec::new(), Vec::new());
     for members in groups.chunk_by(alike_in(plain)) {
         base.clear();
         one_row(env, rule, aggregate, members, &mut base)?;
-        for found in members {
-            let start = rows.len();
-            rows.extend_from_slice(&base);
-            for (place, (column, ranks)) in aggregate.columns.iter().zip(&ranked).enumerate() {
-                if let Some(ranks) = ranks {
-                    let others: Vec<Word> = column.others.iter().map(|&at| found[at]).collect();
-                    rows[start + plain + place] = ranks[&others][&found[column.value]];
-                }
-            }
+        members.iter().for_each(|_| made.extend_from_slice(&base));
+    }
+    let (arity, mut order) = (base.len(), (0..groups.len()).collect::<Vec<_>>());
+    for (column, place) in aggregate.columns.iter().zip(plain..) {
+        if column.name == AggregateName::Index {
+            let give = |at: usize, rank| made[at * arity + place] = rank;
+            rank(env.interner, column, &groups, &mut order, give);
         }
     }
+    // Rows that come in the order of their ranks spare later rules most of their sorting.
+    order.iter().for_each(|&at| rows.extend_from_slice(&made[at * arity..][..arity]));
     Ok(())
 }
 
-type Ranks = HashMap<Vec<Word>, HashMap<Word, Word, Mixer>, Mixer>;
-
-/// Return the rank of each distinct value, for each combination of the other columns.
-fn ranks(env: &mut Env, column: &AggregateColumn, matches: &[&[Word]]) -> Ranks {
-    let mut found: HashMap<Vec<Word>, Vec<Word>, Mixer> = HashMap::default();
-    for row in matches {
-        let others = column.others.iter().map(|&at| row[at]).collect();
-        found.entry(others).or_default().push(row[column.value]);
-    }
-    let ranked = found.into_iter().map(|(others, mut values)| {
-        values.sort_unstable_by(|&a, &b| env.interner.cmp(a, b));
-        values.dedup();
-        let ranks = values.into_iter().enumerate();
-        (others, ranks.map(|(rank, value)| (value, env.interner.int(rank as i64))).collect())
+/// Sort the places of matches. Give each the rank of its value among the distinct values that have
+/// the same other columns.
+fn rank(
+    interner: &mut Interner,
+    column: &AggregateColumn,
+    matches: &[&[Word]],
+    order: &mut [usize],
+    mut give: impl FnMut(usize, Word),
+) {
+    let others = |at: usize| column.others.iter().map(move |&place| matches[at][place]);
+    let value = |at: usize| matches[at][column.value];
+    order.sort_unstable_by(|&a, &b| {
+        others(a).cmp(others(b)).then_with(|| interner.cmp(value(a), value(b)))
     });
-    ranked.collect()
+    for alike in order.chunk_by(|&a, &b| others(a).eq(others(b))) {
+        for (equal, rank) in alike.chunk_by(|&a, &b| value(a) == value(b)).zip(0..) {
+            equal.iter().for_each(|&at| give(at, interner.int(rank)));
+        }
+    }
 }
 
 fn one_row(
