@@ -45,6 +45,8 @@ from tests.operations.workloads import WORKLOADS
 
 CLIENT, PEERS = "the client", "any peer"
 WATCH_REQUEST = 1
+SOCKET_BUFFER = 100_000
+"""A socket takes so many bytes before somebody reads it."""
 FOR_PYTHON = "counter.total"
 """An output that is shown, and that the native loop cannot send."""
 
@@ -197,7 +199,8 @@ class NativeTwin(Twin):
 
     def step(self, now, frames=(), requests=()):
         core, store = self.core, self.store
-        if not (core.is_ordinary and core.seconds_until_look(now) > 0):
+        is_short = sum(len(body) for _, body in frames) < SOCKET_BUFFER
+        if not (is_short and core.is_ordinary and core.seconds_until_look(now) > 0):
             return super().step(now, frames, requests)
         for name, bodies in (PEERS, [body for _, body in frames]), (CLIENT, requests):
             self.pairs[name][1].sendall(b"".join(map(framed, bodies)))
