@@ -93,8 +93,12 @@ class Journal:
 
     @property
     def early_room(self) -> int:
-        """The room in which the other journal should become empty.  The rest is a reserve."""
-        return max(self.room - ROOM // 4, self.room // 2)
+        """The room in which the rows of the other journal should reach SQLite.
+
+        The last quarter is for SQLite's own commit.  A little is always left, or else one small
+        commit would have to finish a move that is late.
+        """
+        return max(self.room - ROOM // 4, ROOM // 64)
 
     def write(self, commit: CommitId, content: bytes) -> None:
         """Write the next commit.  Then sync `file`, and call `synced`."""

@@ -91,7 +91,7 @@ class Moving:
         share = min(written, self._written // self._commits)
         for taken in count(1):
             self._left -= 1
-            if next(self._steps, True) or taken * max(room, 0) > self._left * share:
+            if next(self._steps, True) or taken * room > self._left * share:
                 return
 
     def hurry(self, seconds: float, unless_moved: bool) -> None:
