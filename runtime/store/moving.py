@@ -24,6 +24,8 @@ PATIENCE, BRIEF_PATIENCE = 2.0, 0.5
 
 The second limit holds if all are tuples, such as batches.  They cost less than a hurried move.
 """
+AHEAD = 8
+"""The steps before those for SQLite count so many times, so that they use little of the room."""
 
 
 class Moving:
@@ -35,8 +37,8 @@ class Moving:
     def __init__(
         self, journal: Journal, database: Database, last: CommitId, later: Journal | None = None
     ) -> None:
-        self._left = 8 * len(journal.contents)
-        """How many steps are left.  At first it is far more, so that those for SQLite get time."""
+        self._left = AHEAD * len(journal.contents)
+        """How many steps are left."""
         self._written = self._commits = self._hurried_at = 0
         self._journal, self._database, self._last = journal, database, last
         self._later = later if journal.long else None
@@ -70,11 +72,11 @@ class Moving:
     def _omit(self, changes: NetChanges, later: Journal) -> Generator[None, None, Omitted | None]:
         """Remove the rows with long values that the later journal has removed so far."""
         ahead, contents = NetChanges(self._database.tables, later.find), later.contents[:]
-        self._left = 4 * len(contents)
+        self._left = AHEAD * len(contents)
         for content in contents:
             ahead.add(content)
             yield
-        rows = []
+        rows, self._left = [], AHEAD * len(ahead)
         for part in ahead.parts():
             removing, adding = turned_removals(part)
             changes.add(removing)
