@@ -7,7 +7,7 @@ import random
 import shutil
 import sqlite3
 from contextlib import closing
-from itertools import product
+from itertools import count, islice, product
 from pathlib import Path
 from typing import Any
 
@@ -168,3 +168,24 @@ def test_a_long_value_that_the_journal_has_lost_does_not_reach_sqlite(tmp_path: 
     writer.store.close()
     with pytest.raises(database.StoreError, match="commit 1 was acknowledged"):
         Writer(tmp_path, Copies)
+
+
+@with_engine
+def test_a_move_with_long_values_ends_before_the_next_journal_is_full(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise the commit that fills it waits for the rest."""
+    monkeypatch.setattr(journal, "ROOM", 200_000)
+    monkeypatch.setattr(moving, "PATIENCE", 0.0)
+    writer, keys = Writer(tmp_path, Copies), count()
+    store, rooms = writer.store, []
+    while len(rooms) < 3:
+        writer.put(next(keys), "long" * 1_000)
+        for key in islice(keys, 100):
+            writer.put(key, "")
+        full, was_moving = store._other, bool(store._other.contents)
+        store.commit()
+        if was_moving and not full.contents:
+            rooms.append(store._journal.room if store._other is full else 0)
+    store.close()
+    assert min(rooms) > 0
