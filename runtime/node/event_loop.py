@@ -11,7 +11,7 @@ T = TypeVar("T")
 Events = list[tuple[selectors.SelectorKey, int]]
 Select = Callable[[float | None], Events]
 Waiter = Callable[[int, float | None, Select], Events]
-"""Takes an epoll instance, a time-out, and what waits for Python's events.  Returns these."""
+"""Takes an epoll instance, a time-out and Python's own `select`.  Returns Python's events."""
 
 
 class Selector(selectors.DefaultSelector):

@@ -88,7 +88,7 @@ class Loop:
         self.clock = TrustedClock()
         self.tick_wanted = False
         self.is_lent = False
-        """Whether the native loop takes the ticks that are wanted, or else calls `tick_soon`."""
+        """Whether the native loop takes wanted ticks.  It calls `tick_soon` if it cannot."""
         self._life, self._context, self._core = life, context, core
         self._commits, self._sender, self._repeats = commits, sender, repeats
         self._observer, self._latency = observer, latency
@@ -286,7 +286,7 @@ class Loop:
             self._last_progress = ended
 
     def stepped_natively(self, has_news: bool, sent: Frames, unsent: Frames, stand: bool) -> None:
-        """Do what is left of the steps of the native loop.  `stand` says that some sends do."""
+        """Finish the steps of the native loop.  `stand` says whether it has standing sends."""
         if unsent:
             self._sender.send(unsent)
         if frames := sent + unsent:

@@ -22,10 +22,11 @@ from bloomish.runtime.store.net import PART, NetChanges
 PATIENCE, BRIEF_PATIENCE = 2.0, 0.5
 """A journal with long values waits for so many seconds, or until the next one is half full.
 
-The second limit holds if all are tuples, such as batches.  They cost less than a hurried move.
+`BRIEF_PATIENCE` applies if all long values are tuples, such as batches.  Moving those to SQLite
+costs less than hurrying a move that began late.
 """
 AHEAD = 8
-"""The steps before those for SQLite count so many times, so that they use little of the room."""
+"""Steps that prepare a move count so many times.  So they end early, and SQLite gets time."""
 
 
 class Moving:
