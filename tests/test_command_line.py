@@ -29,7 +29,9 @@ def test_an_unexpected_exception_has_a_status_of_its_own(
     assert "Traceback" in capsys.readouterr().err
 
 
-def test_a_full_disk_is_no_bug() -> None:
+@pytest.mark.parametrize("unbuffered", ["", "1"])
+def test_a_full_disk_is_no_bug(unbuffered: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTHONUNBUFFERED", unbuffered)
     with open("/dev/full", "w") as full:
         command = [sys.executable, "-m", "bloomish", "show", QUORUM]
         done = subprocess.run(command, stdout=full, stderr=subprocess.PIPE, text=True)

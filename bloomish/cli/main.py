@@ -165,6 +165,10 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     sys.setrecursionlimit(3_000)  # several calls for each level of the deepest expression
     gc.set_threshold(50_000)  # imports make many objects that stay, so collecting is in vain
     status = run(arguments)
+    try:
+        sys.stdout.flush()
+    except OSError:  # `run` has reported it.  Python would do so again, and exit with 120
+        _discard_output()
     gc.freeze()  # otherwise Python looks for garbage at its exit, for a fifth of a short command
     sys.exit(status)
 
@@ -187,7 +191,7 @@ def run(arguments: Sequence[str] | None = None) -> int:
         click.echo(f"bloomish: {error}", err=True)
         return 2
     except (PipeClosed, BrokenPipeError):
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        _discard_output()
         return 141
     except OSError as error:  # such as a full disk
         _report(error, "reading or writing failed")
@@ -196,6 +200,10 @@ def run(arguments: Sequence[str] | None = None) -> int:
         _report(error, "this is a bug in bloomish")
         return INTERNAL_ERROR
     return status if isinstance(status, int) else 0
+
+
+def _discard_output() -> None:
+    os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
 def _report(error: Exception, what: str) -> None:
