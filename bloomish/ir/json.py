@@ -11,6 +11,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import math
+from functools import lru_cache
 from typing import Any
 
 from bloomish import ir
@@ -38,13 +39,21 @@ def to_json(value: Any, *, spans: bool = True, indent: int | None = None) -> str
     encoded = _encode(value, spans)
     if isinstance(encoded, dict):
         encoded = {"bloomish_ir": FORMAT, **encoded}
-    return json.dumps(encoded, indent=indent, ensure_ascii=False, allow_nan=False)
+    return json.dumps(
+        encoded, indent=indent, ensure_ascii=False, allow_nan=False, check_circular=False
+    )
 
 
 @once_per_program
 def stored_text(program: ir.Program) -> str:
     """Return a program as a store keeps it."""
     return to_json(program, spans=False)
+
+
+@lru_cache(4)  # a start asks several times, for each version that its store has
+def stored_program(text: str) -> Any:
+    """Return what `stored_text` wrote; raise BloomishError for any other text."""
+    return from_json(text)
 
 
 def from_json(text: str) -> Any:

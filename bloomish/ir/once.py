@@ -1,4 +1,4 @@
-"""Remembers what was computed from a program, because simulated nodes ask at each start."""
+"""Remembers what was computed from a program or a rule, because each start of a node asks again."""
 
 from __future__ import annotations
 
@@ -9,20 +9,30 @@ from typing import TypeVar
 from bloomish import ir
 
 T = TypeVar("T")
-KEPT = 8
-"""For how many programs a result is kept."""
+Part = TypeVar("Part", ir.Program, ir.Rule)
+PROGRAMS, RULES = 8, 4096
+"""For how many programs, and for how many rules, a result is kept."""
 
 
 def once_per_program(compute: Callable[[ir.Program], T]) -> Callable[[ir.Program], T]:
     """Cache a function by the identity of its program.  Hashing one would take too long."""
-    known: dict[int, tuple[ir.Program, T]] = {}
+    return _by_identity(compute, PROGRAMS)
+
+
+def once_per_rule(compute: Callable[[ir.Rule], T]) -> Callable[[ir.Rule], T]:
+    """Cache a function by the identity of its rule.  A pass keeps most rules of a program."""
+    return _by_identity(compute, RULES)
+
+
+def _by_identity(compute: Callable[[Part], T], most: int) -> Callable[[Part], T]:
+    known: dict[int, tuple[Part, T]] = {}
 
     @wraps(compute)
-    def cached(program: ir.Program) -> T:
-        if (found := known.get(id(program))) is None:
-            if len(known) >= KEPT:
+    def cached(part: Part) -> T:
+        if (found := known.get(id(part))) is None:
+            if len(known) >= most:
                 known.clear()
-            found = known[id(program)] = program, compute(program)
+            found = known[id(part)] = part, compute(part)
         return found[1]
 
     return cached

@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, assert_never
 
 from bloomish import ir
+from bloomish.ir.once import once_per_rule
 
 Node = ir.HeadArg | ir.Literal | ir.Rule
 NOTHING: frozenset[str] = frozenset()
@@ -77,7 +78,14 @@ def variables_of(node: Node) -> frozenset[str]:
 
 def mentions(node: Node, *kinds: type) -> bool:
     """Return whether an expression of one of these classes occurs in a node."""
+    if isinstance(node, ir.Rule):
+        return not _kinds_in(node).isdisjoint(kinds)
     return not set(kinds).isdisjoint(map(type, walk(node)))
+
+
+@once_per_rule
+def _kinds_in(rule: ir.Rule) -> frozenset[type]:
+    return frozenset(map(type, walk(rule)))
 
 
 def atoms_of(rule: ir.Rule) -> list[ir.Atom]:

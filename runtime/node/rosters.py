@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import mentions, walk
 from bloomish.programs.log.interface import CONFIGURATION, FOUNDERS, MEMBERS
 from bloomish.runtime.node.membership import log_prefixes
 
@@ -29,7 +29,8 @@ def following_members(program: ir.Program) -> ir.Program:
         return program
     founders = declared[log + FOUNDERS]
     protocols = tuple(f"{guard.scope}." for guard in program.guards if guard.scope)
-    sized = {part.of for rule in program.rules for part in walk(rule) if isinstance(part, ir.Size)}
+    counting = (rule for rule in program.rules if mentions(rule, ir.Size))
+    sized = {part.of for rule in counting for part in walk(rule) if isinstance(part, ir.Size)}
     rosters = {
         one.name
         for one in program.collections
@@ -44,10 +45,14 @@ def following_members(program: ir.Program) -> ir.Program:
             return replace(literal, collection=CURRENT)
         return literal
 
+    def changed(rule: ir.Rule) -> ir.Rule:
+        body = tuple(map(following, rule.body))
+        return rule if body == rule.body else replace(rule, body=body)
+
     node = (ir.Var("node"),)
     unknown = ir.Atom(log + CONFIGURATION, (ir.Wild(),), negated=True)
     rules = (
-        *(replace(rule, body=tuple(map(following, rule.body))) for rule in program.rules),
+        *map(changed, program.rules),
         ir.Rule("-members", CURRENT, node, "<=", (ir.Atom(log + MEMBERS, node),)),
         ir.Rule("-declared", CURRENT, node, "<=", (ir.Atom(founders.name, node), unknown)),
     )

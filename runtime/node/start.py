@@ -24,6 +24,7 @@ from secrets import token_hex
 from bloomish import ir
 from bloomish.analysis.load import CannotBeCoordinated, load_target
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.once import once_per_program
 from bloomish.programs.log.interface import (
     ADOPTED,
     FOUNDED,
@@ -138,7 +139,7 @@ def make_node(
     )
 
     def evaluator_of(one: Version) -> tuple[Evaluator, SuspendedViews]:
-        rules, suspended = rules_of_node(one.program)
+        rules, suspended = _shared_rules(one.program)
         made = make_evaluator(
             rules,
             one.externals,
@@ -148,7 +149,7 @@ def make_node(
             which=options.evaluator,
             plans=SharedPlans(declared, one.name),
         )
-        return made, suspended
+        return made, replace(suspended, views={})
 
     evaluator, suspended = prepared or evaluator_of(version)
     handover.trial = trial = MigrationTrial.of(program, newest, evaluator)
@@ -200,6 +201,10 @@ def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     """Return a program with the rules that the runtime adds, and the views that it may suspend."""
     program = giving_in_steps(following_members(with_doubts(with_sessions(program))))
     return suspendable(with_absences(with_pauses(program)))
+
+
+_shared_rules = once_per_program(rules_of_node)
+"""With the same rules, the nodes of one process also share their plan."""
 
 
 def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tuple[Roles, Version]:

@@ -18,7 +18,8 @@ from typing import Any, cast
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
-from bloomish.ir.json import from_json, stored_text
+from bloomish.ir.json import stored_program, stored_text
+from bloomish.ir.once import once_per_program
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.runtime.evaluator import Evaluator, Row
@@ -90,25 +91,33 @@ def version_of(program: ir.Program, externals: Externals) -> Version:
 
     That of a replica has digests of its functions, and nothing that does not matter to the log.
     """
-    if membership_inputs(program, NEW_DISK):
-        functions = (
-            replace(one, digest=_code_digest(one.path, externals.functions[one.name]))
-            for one in program.functions
-        )
-        lattices = (
-            replace(one, digest=_code_digest(one.path, externals.lattices[one.name]))
-            for one in program.lattices
-        )
-        program = replace(
+    if not membership_inputs(program, NEW_DISK):
+        return Version(program, externals)
+    functions = tuple(
+        replace(one, digest=_code_digest(one.path, externals.functions[one.name]))
+        for one in program.functions
+    )
+    lattices = tuple(
+        replace(one, digest=_code_digest(one.path, externals.lattices[one.name]))
+        for one in program.lattices
+    )
+    if (functions, lattices) not in (known := _versions(program)):
+        known[functions, lattices] = replace(
             program,
-            functions=tuple(functions),
-            lattices=tuple(lattices),
+            functions=functions,
+            lattices=lattices,
             collections=tuple(replace(one, doc="") for one in program.collections),
             doc="",
             classes=(),
             modules=(),
         )
-    return Version(program, externals)
+    return Version(known[functions, lattices], externals)
+
+
+@once_per_program
+def _versions(program: ir.Program) -> dict[object, ir.Program]:
+    """Return the versions of a program so far, so that the nodes of one process share them."""
+    return {}
 
 
 def open_version(
@@ -134,7 +143,7 @@ def open_version(
     offered[digest(text)] = text
     if demanded:
         offered = {runs: offered[runs]}
-    programs = {name: from_json(text) for name, text in offered.items()}
+    programs = {name: stored_program(text) for name, text in offered.items()}
     for name, program in programs.items():
         # A trial may call an upgrade off, and then the operator must be able to take it back.
         if name == runs or not needs_trial(programs[runs], program):

@@ -9,6 +9,7 @@ from bloomish import ir
 from bloomish.analysis.remembered import remembered_object
 from bloomish.checks.waking import waking_events
 from bloomish.ir.externals import Externals
+from bloomish.ir.once import once_per_program
 from bloomish.runtime.plan.callbacks import CallbackTable, Function, Recipes
 from bloomish.runtime.plan.data import Plan
 from bloomish.runtime.plan.planner import plan
@@ -29,6 +30,16 @@ class Planned(NamedTuple):
     waking: Sequence[str]
 
 
+Compiled = tuple[Plan, "ReadPlan", Recipes, Sequence[str]]
+"""The part of that which depends on neither the node nor the Python functions."""
+
+
+@once_per_program
+def _compiled(program: ir.Program) -> dict[str, Compiled]:
+    """Return what this process has made of a program so far, for each set of rosters."""
+    return {}
+
+
 class SharedPlans:
     """Plans each program once, because that takes longer than many a simulated run.
 
@@ -46,19 +57,26 @@ class SharedPlans:
         if id(program) in self._known:
             return self._known[id(program)][1]
 
-        from bloomish._engine import ReadPlan  # an installation may lack the engine
-
-        def anew() -> tuple[Plan, Recipes, Sequence[str]]:
-            made, callbacks = plan(program, externals, self._rosters, node, seed)
-            return made, callbacks.recipes, waking_events(program)
-
-        # A plan holds the bottom of each lattice of the user's, which no version covers.
-        is_kept = self._version and not program.lattices
-        question = f"plan {self._version} {sorted(self._rosters.items())}"
         callbacks = CallbackTable(program, externals, self._rosters, node, seed)
-        made, callbacks.recipes, waking = remembered_object(question, anew) if is_kept else anew()
+        made, read, callbacks.recipes, waking = self._compile(program, externals)
         schemas = {c.name: CollectionSchema(c, callbacks.values) for c in program.collections}
-        planned = Planned(made, ReadPlan(made), callbacks, callbacks.functions(), schemas, waking)
+        planned = Planned(made, read, callbacks, callbacks.functions(), schemas, waking)
         if "random" not in callbacks.recipes.names:
             self._known[id(program)] = program, planned
         return planned
+
+    def _compile(self, program: ir.Program, externals: Externals) -> Compiled:
+        from bloomish._engine import ReadPlan  # an installation may lack the engine
+
+        def anew() -> tuple[Plan, Recipes, Sequence[str]]:
+            made, callbacks = plan(program, externals, self._rosters)
+            return made, callbacks.recipes, waking_events(program)
+
+        # A plan holds the bottom of each lattice of the user's, which no version covers.
+        known = {} if program.lattices else _compiled(program)
+        if (rosters := str(sorted(self._rosters.items()))) not in known:
+            is_kept = self._version and not program.lattices
+            question = f"plan {self._version} {rosters}"
+            made, recipes, waking = remembered_object(question, anew) if is_kept else anew()
+            known[rosters] = made, ReadPlan(made), recipes, waking
+        return known[rosters]

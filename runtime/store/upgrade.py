@@ -14,14 +14,13 @@ import re
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
-from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
 from bloomish import ir
 from bloomish.checks.partition import moved_answers
 from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.json import from_json, stored_text
+from bloomish.ir.json import stored_program, stored_text
 from bloomish.ir.migrations import CLOSING, new_migrations, old_tables, stored_name
 from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS, SERVING, moved_rows
 from bloomish.ir.signatures import EARLIER, changed_signatures, forgotten_keys
@@ -112,10 +111,9 @@ def saved_program(path: Path) -> ir.Program | None:
     return _program_in(saved_note(path, PROGRAM))
 
 
-@lru_cache(1)  # a start asks several times
 def _program_in(text: str) -> ir.Program | None:
     try:
-        program = from_json(text) if text else None
+        program = stored_program(text) if text else None
     except BloomishError:
         return None
     return program if isinstance(program, ir.Program) else None

@@ -13,6 +13,7 @@ from bloomish.analysis.load import load_target
 from bloomish.analysis.replicated import replicated
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
+from bloomish.ir.once import once_per_program
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluator import Evaluator
 from bloomish.runtime.evaluators import make_evaluator
@@ -103,7 +104,7 @@ class SimulatedCluster:
     def _probed(self) -> Mapping[int, ir.Program]:
         """The programs with their probes, by the identity of the programs without."""
         programs = {id(member.program): member.program for member in self.members}
-        return {key: with_sessions(with_probes(program)) for key, program in programs.items()}
+        return {key: _as_simulated(program) for key, program in programs.items()}
 
     @cached_property
     def results(self) -> ResultWatcher:
@@ -131,6 +132,12 @@ class SimulatedCluster:
             names = {c.name: c.wire or c.name for c in member.program.collections}
             wires |= {names[rule.head] for rule in member.program.rules if rule.op == "<~"}
         return wires
+
+
+@once_per_program
+def _as_simulated(program: ir.Program) -> ir.Program:
+    """Return a program with its probes.  Clusters of the same program then share its plan."""
+    return with_sessions(with_probes(program))
 
 
 def load_cluster(
