@@ -8,11 +8,13 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from typing import Any
 
 import pytest
 from hypothesis import HealthCheck, settings
+
+from tests.nursery import forking
 
 # How fast values are drawn depends on how busy the machine is, and says nothing about the product.
 # Each run draws the same values, so a failure can be repeated.
@@ -57,6 +59,13 @@ def pytest_collection_finish() -> None:
     """Keep the garbage collector from looking at thousands of collected tests again and again."""
     gc.freeze()
     gc.enable()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def nursery() -> Iterator[None]:
+    """Let the processes of tests begin without imports."""
+    with forking() if sys.platform == "linux" else nullcontext():
+        yield
 
 
 @pytest.fixture

@@ -20,6 +20,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import subprocess
 import sys
 import textwrap
@@ -30,6 +31,7 @@ from pathlib import Path
 ROOT = Path(__file__).parent.parent
 FENCE = re.compile(r"^```(\w*)[ ]?(.*)$")
 FILE_NAME = re.compile(r"^(?:#|--|//) (\S+\.\w+)\s*$")
+PLAIN_COMMAND = re.compile(r"""bloomish(?:[\w .,:=/-]|'[^']*'|"[^"$`\\!]*")*""")
 SECONDS = 180
 WHEEL = os.environ.get("BLOOMISH_PYTHON")
 """A Python that has only a wheel, if `make release` runs the pages."""
@@ -131,9 +133,18 @@ def run_console(block: Block, folder: Path) -> None:
         if command.startswith(("make ", "git ", "pip ")):
             continue  # set-up, which CI runs itself
         last = position == len(commands) - 1
-        output = execute(block, command, folder, int(wanted[1]) if wanted and last else 0)
+        output = execute(
+            block, _for_nursery(block, command), folder, int(wanted[1]) if wanted and last else 0
+        )
         if shown.strip():
             assert matches(shown, output), f"{block.where}: {command}\nprinted:\n{output}"
+
+
+def _for_nursery(block: Block, command: str) -> list[str] | str:
+    """Return a command of bloomish as words, if it needs no shell.  The README always gets one."""
+    if WHEEL or block.page == ROOT / "README.md" or not PLAIN_COMMAND.fullmatch(command):
+        return command
+    return [str(PYTHON), "-P", "-m", *shlex.split(command)]
 
 
 def matches(shown: str, output: str) -> bool:

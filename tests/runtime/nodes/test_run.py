@@ -332,7 +332,7 @@ def test_ctrl_c_ends_a_run_of_which_a_node_does_not_answer(presses: int) -> None
     with run:
         assert run.stderr is not None
         assert any("ready" in line for line in iter(run.stderr.readline, ""))
-        nodes = psutil.Process(run.pid).children()
+        nodes = [one for one in psutil.Process(run.pid).children() if "node" in one.cmdline()]
         nodes[0].suspend()
         run.send_signal(signal.SIGINT)
         if presses == 2:
