@@ -227,11 +227,11 @@ class Loop:
         if self._life.begun and self._life.stopped is None and self.give_tick():
             self.or_stop(self.step)
 
-    def or_stop(self, steps: Callable[[], None]) -> None:
-        """Take steps.  The node stops if this cannot be done."""
+    def or_stop(self, steps: Callable[[], object]) -> object:
+        """Take steps, and return their result.  If they fail, stop the node and return None."""
         life = self._life
         try:
-            steps()
+            return steps()
         except UnrecoverableTick as stuck:
             failure = self._observer.explained(stuck.failure)
             life.stop(f"a tick fails even without arrived rows: {failure}")
@@ -239,6 +239,7 @@ class Loop:
             life.stop(f"cannot commit a tick: {fault}")
         except Exception:
             life.stop(f"a tick ended in a bug of bloomish:\n{traceback.format_exc()}")
+        return None
 
     def step(self, ticked: Series | TickFailed | None = None, now: float = 0.0) -> None:
         """Tick, write and sync, answer and send.  The native loop may have `ticked` at `now`."""

@@ -123,8 +123,6 @@ class NativeLoop:
         self._node, self._questions = node, node.clients.questions
         self._lender = Lender(node.transport, node.clients, node.core)
         self._rest = self._next_rest = 0
-        self._has_events = True
-        """Whether the last run has left some sockets to Python."""
         self._asked = asked = _engine.Asked()
         self._questions.asked_natively = lambda: self._lender.with_sessions(asked.copy())
         answering = [one for one in self._questions.outputs if one not in node.observer.outputs]
@@ -141,9 +139,8 @@ class NativeLoop:
         """Let the engine run until Python has work, if it may.  Return the events for Python."""
         loop = self._node.loop
         if (timeout != 0 or loop.tick_wanted) and (plan := self._plan(timeout)):
-            self._has_events = True
-            loop.or_stop(partial(self._run, poller, *plan))
-            return select(0) if self._has_events else []
+            leaves_sockets = loop.or_stop(partial(self._run, poller, *plan))
+            return [] if leaves_sockets is False else select(0)
         if loop.tick_wanted and self._node.stopped is None:
             loop.tick_soon()
             return select(0)
@@ -166,13 +163,14 @@ class NativeLoop:
         timeout = inf if timeout is None else timeout
         return Times(timeout, look, LINGER, WORK, now, node.loop.give_tick()), awaited
 
-    def _run(self, poller: int, times: Times, awaited: Awaited) -> None:
+    def _run(self, poller: int, times: Times, awaited: Awaited) -> bool:
+        """Let the engine run.  Return whether it has left some sockets to Python."""
         core, store = self._node.core, self._node.upkeep.store
         journal = None if store is None else store.lend()
         self._lender.begin()
         watching = WATCH.set(core.watch)
         try:
-            self._has_events, done = self._engine.run(
+            leaves_sockets, done = self._engine.run(
                 self._lender, (poller, times), core.unsaved(), journal, awaited
             )
         finally:
@@ -182,6 +180,7 @@ class NativeLoop:
             self._rest = 0 if run.seconds else self._next_rest
             self._next_rest = 0 if run.seconds else min(2 * self._rest + 1, LONGEST_REST)
             self._take_note(run)
+        return leaves_sockets
 
     def _take_note(self, run: Run) -> None:
         node = self._node
