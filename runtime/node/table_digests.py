@@ -16,7 +16,7 @@ from sys import maxsize
 
 from bloomish.runtime.evaluator import Evaluator, Row
 from bloomish.runtime.selection import Selection
-from bloomish.runtime.store.changes import join_changes
+from bloomish.runtime.store.changes import size_of
 from bloomish.runtime.store.tables import DIGESTS, stored_table
 from bloomish.runtime.store.translating import Translator
 
@@ -87,7 +87,7 @@ class TableDigests:
 
     def _add(self, commits: Sequence[Mapping[str, bytes]]) -> Iterator[None]:
         for some in _in_steps(commits):
-            self._written.update(self._translator.digests(join_changes(*some)))
+            self._written.update(self._translator.digests(some))
             yield
 
     def _begin_scan(self, copies: Sequence[Iterator[list[Row]]], at_once: bool) -> Iterator[None]:
@@ -115,7 +115,7 @@ class TableDigests:
 def _in_steps(commits: Sequence[Mapping[str, bytes]]) -> Iterator[Sequence[Mapping[str, bytes]]]:
     start = size = 0
     for end, commit in enumerate(commits, start=1):
-        size += sum(map(len, commit.values()))
+        size += size_of(commit)
         if size >= STEP_BYTES or end == len(commits):
             yield commits[start:end]
             start, size = end, 0

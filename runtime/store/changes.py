@@ -81,11 +81,16 @@ def referring(packed: bytes, long: Mapping[int, tuple[int, bytes]]) -> bytes:
     return found
 
 
+def referred_to(*packed: Mapping[str, bytes]) -> dict[int, tuple[int, bytes]]:
+    """Return the long values of some changes by serial number: the form of each, and its bytes."""
+    referring = (rows for one in packed for rows in one.values() if type(rows) is _Referring)
+    return {serial: value for rows in referring for serial, value in rows.long.items()}
+
+
 def size_of(packed: Mapping[str, bytes]) -> int:
     """Return how many bytes some changes have, with the long values that they refer to."""
-    referring = (rows for rows in packed.values() if type(rows) is _Referring)
-    long = {serial: len(one[1]) for rows in referring for serial, one in rows.long.items()}
-    return sum(map(len, packed.values())) + sum(long.values())
+    long = referred_to(packed).values()
+    return sum(map(len, packed.values())) + sum(len(value) for _, value in long)
 
 
 def pack_changes(changes: Changes) -> dict[str, bytes]:

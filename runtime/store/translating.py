@@ -1,16 +1,17 @@
 """Turns packed changes into rows for SQL, and into changes of digests.
 
-The engine does that without unpacking them, unless they have a set, a scalar or a long value.
+The engine does that without unpacking them, unless they have a set or a scalar.  Python also reads
+the long values of a journal.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from bloomish.runtime.evaluator import Row
-from bloomish.runtime.store.changes import Find, unpack_changes
+from bloomish.runtime.store.changes import Find, join_changes, referred_to, unpack_changes
 from bloomish.runtime.store.tables import DIGESTS, ENGINE, SqlRow, StoredTable
 
 if ENGINE:
@@ -40,13 +41,16 @@ class Translator:
 
     def rows(self, joined: bytes, find: Find) -> list[SqlChanges]:
         """Return the changes of each table.  `find` returns their long values."""
-        found = self._engine and self._engine.translate(joined, True)
+        found = self._engine and self._engine.translate(joined, {}, True)
         return [*map(SqlChanges._make, found)] if found else self.in_python(joined, find)
 
-    def digests(self, joined: bytes) -> dict[str, int]:
+    def digests(self, commits: Sequence[Mapping[str, bytes]]) -> dict[str, int]:
         """Return what some changes add to the digest of each table."""
-        found = self._engine and self._engine.translate(joined, False)
-        return {table: digest for table, _, _, digest in found or self.in_python(joined, None)}
+        long = referred_to(*commits)
+        joined = join_changes(*commits, known=long)
+        found = self._engine and self._engine.translate(joined, long, False)
+        changes = found or self.in_python(join_changes(*commits), None)
+        return {table: digest for table, _, _, digest in changes}
 
     def in_python(self, joined: bytes, find: Find | None) -> list[SqlChanges]:
         """Do what `rows` does."""

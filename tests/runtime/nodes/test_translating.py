@@ -1,13 +1,15 @@
 """The engine makes the same rows for SQL, and the same digests, as Python does."""
 
+import struct
 from datetime import date
 
-from hypothesis import given
+import msgpack
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from bloomish import Any, Key, Program, table
 from bloomish.lattices.values import Values
-from bloomish.runtime.store.changes import join_changes, pack_changes
+from bloomish.runtime.store.changes import join_changes, pack_changes, referring
 from bloomish.runtime.store.tables import stored_table
 from bloomish.runtime.store.translating import Translator
 
@@ -36,14 +38,52 @@ def test_both_translate_alike(commits):
     joined, translator = join_changes(*map(pack_changes, commits)), Translator(TABLES)
     wanted = translator.in_python(joined, None)
     assert translator.rows(joined, None) == wanted
-    assert translator.digests(joined) == {one.table: one.digest for one in wanted}
+    assert translator.digests([*map(pack_changes, commits)]) == {
+        one.table: one.digest for one in wanted
+    }
+
+
+def with_references(changes):
+    """Pack changes with a reference for each text and bytes, and for each tuple of three items."""
+    long = {}
+
+    def referred(value):
+        if isinstance(value, tuple) and len(value) != 3:
+            return tuple(map(referred, value))
+        if not isinstance(value, (bytes, str, tuple)):
+            return value
+        form = (bytes, str, tuple).index(type(value))
+        long[len(long)] = form, (bytes, str.encode, msgpack.packb)[form](value)
+        return msgpack.ExtType(0, struct.pack("<QI", len(long) - 1, len(long[len(long) - 1][1])))
+
+    return {
+        name: referring(
+            msgpack.packb([[[*map(referred, row)] for row in side] for side in both]), long
+        )
+        for name, both in changes.items()
+    }
+
+
+@settings(max_examples=40)
+@given(COMMITS)
+def test_references_change_no_digest(changes):
+    translator = Translator(TABLES)
+    wanted = translator.in_python(join_changes(pack_changes(changes)), None)
+    found = translator.digests([with_references(changes)])
+    assert found == {one.table: one.digest for one in wanted}
+
+
+def test_the_engine_follows_references():
+    translator, row = Translator(TABLES), (("text", b"bytes", (1, "a", None), 4),)
+    translator.in_python = None
+    assert translator.digests([with_references({"loose": ([], [row])})])["loose"]
 
 
 def test_python_takes_over_only_at_unusual_values():
     def is_native(value):
         joined = join_changes(pack_changes({"loose": ([], [(value,)])}))
         assert len(Translator(TABLES).rows(joined, None)[0].added) == 1
-        return Translator(TABLES)._engine.translate(joined, True) is not None
+        return Translator(TABLES)._engine.translate(joined, {}, True) is not None
 
     assert is_native(("ok", "", ((0, (1.5, b"\0", None, True)),)))
     assert not any(map(is_native, [frozenset({1}), date(2020, 1, 1), (float("inf"),)]))

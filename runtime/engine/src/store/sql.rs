@@ -1,20 +1,32 @@
 //! Translates packed changes for SQLite, and sums their digests.
 //!
-//! `runtime/store/tables.py` defines both. It also takes over at a set, a scalar or a long value.
+//! `runtime/store/tables.py` defines both. It also takes over at a set, a scalar, or a long value
+//! that is only in a journal.
 
 use crate::store::cells::Cell;
 use crate::store::digest::Sum;
 use crate::store::json::{put_bytes, put_float, put_string};
+use crate::values::references::{BYTES, REFERENCE, TEXT, TUPLE};
 use crate::values::wire::Reader;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
-use pyo3::types::PyTuple;
+use pyo3::types::{PyBytes, PyTuple};
+use std::collections::HashMap;
 use std::io::Write;
 
 /// Python decides about values that nest deeper.
 const DEEPEST: usize = 16;
 
 type Rows<'py> = Vec<Bound<'py, PyTuple>>;
+/// The form and the bytes of long values, by their serial numbers.
+type Long<'py> = HashMap<u64, (u8, Bound<'py, PyBytes>)>;
+
+/// Reads packed values, and follows their references.
+struct Source<'b, 'py> {
+    py: Python<'py>,
+    reader: Reader<'b>,
+    long: &'b Long<'py>,
+}
 
 /// The name of a table, the salt of its digests, and for each column whether it has JSON.
 #[derive(FromPyObject)]
@@ -45,20 +57,22 @@ impl Translator {
         &self,
         py: Python<'py>,
         joined: &[u8],
+        long: Long<'py>,
         wanted: bool,
     ) -> Option<Vec<(&str, Rows<'py>, Rows<'py>, u64)>> {
         let mut found: Vec<(&Table, [Side; 2])> = Vec::new();
-        let (mut reader, mut text) = (Reader::new(joined), Vec::new());
-        while !reader.at_end() {
-            let name = reader.str().ok()?;
+        let mut source = Source { py, reader: Reader::new(joined), long: &long };
+        let mut text = Vec::new();
+        while !source.reader.at_end() {
+            let name = source.reader.str().ok()?;
             if found.iter().all(|(table, _)| table.0 != name) {
                 found.push((self.tables.iter().find(|table| table.0 == name)?, Default::default()));
             }
             let (table, sides) = found.iter_mut().find(|(table, _)| table.0 == name)?;
-            (reader.array().ok()? == sides.len()).then_some(())?;
+            (source.reader.array().ok()? == sides.len()).then_some(())?;
             for side in sides {
-                for _ in 0..reader.array().ok()? {
-                    side.take_row(py, &mut reader, table, wanted, &mut text)?;
+                for _ in 0..source.reader.array().ok()? {
+                    side.take_row(&mut source, table, wanted, &mut text)?;
                 }
             }
         }
@@ -73,16 +87,16 @@ impl<'py> Side<'py> {
     /// Read a row. `text` is room for its JSON.
     fn take_row(
         &mut self,
-        py: Python<'py>,
-        reader: &mut Reader,
+        source: &mut Source<'_, 'py>,
         Table(_, salt, has_json): &Table,
         wanted: bool,
         text: &mut Vec<u8>,
     ) -> Option<()> {
-        (reader.array().ok()? == has_json.len()).then_some(())?;
+        let py = source.py;
+        (source.reader.array().ok()? == has_json.len()).then_some(())?;
         let mut values = Vec::with_capacity(if wanted { has_json.len() } else { 0 });
         let put = |hashed: &mut Vec<u8>, place: usize| {
-            let cell = if has_json[place] { json(py, reader, text) } else { plain(reader) };
+            let cell = if has_json[place] { source.json(text) } else { source.plain() };
             let cell = cell.ok_or_else(|| PyValueError::new_err("an unusual value"))?;
             values.extend(wanted.then(|| match cell {
                 Cell::Bool(truth) => Cell::Int(truth.into()).value(py), // it is bound much sooner
@@ -98,47 +112,77 @@ impl<'py> Side<'py> {
     }
 }
 
-/// Read a value as a column of its own type has it.
-fn plain<'b>(reader: &mut Reader<'b>) -> Option<Cell<'b>> {
-    cell(reader).map(|cell| if let Cell::Float(f) = cell { Cell::Float(f + 0.0) } else { cell })
-}
+impl<'b> Source<'b, '_> {
+    /// Read a value as a column of its own type has it.
+    fn plain(&mut self) -> Option<Cell<'b>> {
+        self.cell().map(|cell| if let Cell::Float(f) = cell { Cell::Float(f + 0.0) } else { cell })
+    }
 
-/// Read a value as JSON.
-fn json<'t>(py: Python, reader: &mut Reader, text: &'t mut Vec<u8>) -> Option<Cell<'t>> {
-    text.clear();
-    put_json(py, reader, text, DEEPEST)?;
-    std::str::from_utf8(text).ok().map(Cell::Text)
-}
+    /// Read a value as JSON.
+    fn json<'t>(&mut self, text: &'t mut Vec<u8>) -> Option<Cell<'t>> {
+        text.clear();
+        self.put_json(text, DEEPEST)?;
+        std::str::from_utf8(text).ok().map(Cell::Text)
+    }
 
-fn put_json(py: Python, reader: &mut Reader, text: &mut Vec<u8>, depth: usize) -> Option<()> {
-    if matches!(reader.peek()?, 0x90..=0x9F | 0xDC | 0xDD) {
+    fn put_json(&mut self, text: &mut Vec<u8>, depth: usize) -> Option<()> {
+        let cell = match self.reader.peek()? {
+            0x90..=0x9F | 0xDC | 0xDD => return self.put_array(text, depth),
+            0xC7 => match self.referred()? {
+                (TUPLE, packed) => {
+                    return Source { reader: Reader::new(packed), ..*self }.put_array(text, depth);
+                }
+                long => long_cell(long)?,
+            },
+            _ => self.cell()?,
+        };
+        match cell {
+            Cell::Null => text.extend(b"null"),
+            Cell::Bool(truth) => write!(text, "{truth}").ok()?,
+            Cell::Int(int) => write!(text, "{int}").ok()?,
+            Cell::Float(float) => put_float(self.py, text, float)?,
+            Cell::Text(string) => put_string(text, string.as_bytes()),
+            Cell::Blob(bytes) => put_bytes(text, bytes),
+        }
+        Some(())
+    }
+
+    fn put_array(&mut self, text: &mut Vec<u8>, depth: usize) -> Option<()> {
         text.push(b'[');
-        for place in 0..reader.array().ok()? {
+        for place in 0..self.reader.array().ok()? {
             text.extend((place > 0).then_some(b','));
-            put_json(py, reader, text, depth.checked_sub(1)?)?;
+            self.put_json(text, depth.checked_sub(1)?)?;
         }
         text.push(b']');
-        return Some(());
+        Some(())
     }
-    match cell(reader)? {
-        Cell::Null => text.extend(b"null"),
-        Cell::Bool(truth) => write!(text, "{truth}").ok()?,
-        Cell::Int(int) => write!(text, "{int}").ok()?,
-        Cell::Float(float) => put_float(py, text, float)?,
-        Cell::Text(string) => put_string(text, string.as_bytes()),
-        Cell::Blob(bytes) => put_bytes(text, bytes),
+
+    fn cell(&mut self) -> Option<Cell<'b>> {
+        let reader = &mut self.reader;
+        let cell = match reader.peek()? {
+            0xC0 => reader.expect(&[0xC0]).map(|()| Cell::Null),
+            code @ (0xC2 | 0xC3) => reader.expect(&[code]).map(|()| Cell::Bool(code == 0xC3)),
+            0xCB => reader.float().map(Cell::Float),
+            0xA0..=0xBF | 0xD9..=0xDB => reader.str().map(Cell::Text),
+            0xC4..=0xC6 => reader.blob().map(Cell::Blob),
+            0xC7 => return long_cell(self.referred()?),
+            _ => reader.int().map(Cell::Int),
+        };
+        cell.ok()
     }
-    Some(())
+
+    /// Read a reference. Return the form and the bytes of its value.
+    fn referred(&mut self) -> Option<(u8, &'b [u8])> {
+        self.reader.expect(&[0xC7, 12, REFERENCE]).ok()?;
+        let serial = u64::from_le_bytes(*self.reader.take(12).ok()?.first_chunk()?);
+        self.long.get(&serial).map(|(form, bytes)| (*form, bytes.as_bytes()))
+    }
 }
 
-fn cell<'b>(reader: &mut Reader<'b>) -> Option<Cell<'b>> {
-    let cell = match reader.peek()? {
-        0xC0 => reader.expect(&[0xC0]).map(|()| Cell::Null),
-        code @ (0xC2 | 0xC3) => reader.expect(&[code]).map(|()| Cell::Bool(code == 0xC3)),
-        0xCB => reader.float().map(Cell::Float),
-        0xA0..=0xBF | 0xD9..=0xDB => reader.str().map(Cell::Text),
-        0xC4..=0xC6 => reader.blob().map(Cell::Blob),
-        _ => reader.int().map(Cell::Int),
-    };
-    cell.ok()
+fn long_cell((form, bytes): (u8, &[u8])) -> Option<Cell<'_>> {
+    match form {
+        BYTES => Some(Cell::Blob(bytes)),
+        TEXT => std::str::from_utf8(bytes).ok().map(Cell::Text),
+        _ => None,
+    }
 }

@@ -20,9 +20,9 @@ const LONG_BYTES: usize = 1 << 10;
 /// So many bytes of long values are remembered. A forgotten tuple gets a new serial number.
 const REMEMBERED: usize = 1 << 22;
 /// The forms of long values.
-const BYTES: u8 = 0;
-const TEXT: u8 = 1;
-const TUPLE: u8 = 2;
+pub const BYTES: u8 = 0;
+pub const TEXT: u8 = 1;
+pub const TUPLE: u8 = 2;
 
 /// What a reference stands for: the serial number, the form and the bytes of a value.
 pub type Long = (u64, u8, Arc<[u8]>);

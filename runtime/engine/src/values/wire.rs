@@ -245,7 +245,7 @@ impl<'b> Reader<'b> {
     }
 
     #[inline(always)]
-    fn take(&mut self, count: usize) -> Taken<&'b [u8]> {
+    pub fn take(&mut self, count: usize) -> Taken<&'b [u8]> {
         let (head, tail) = self.bytes.split_at_checked(count).ok_or(Odd)?;
         self.bytes = tail;
         Ok(head)
