@@ -175,6 +175,7 @@ def wrong_imports(path: Path) -> Iterator[str]:
                 yield f"{where}: {here} may not import {module} ({there})"
 
 
+@pytest.mark.slow
 def test_imports_go_downwards() -> None:
     wrong = [one for path in sources() for one in wrong_imports(path)]
     assert not wrong, "\n".join(wrong)

@@ -22,6 +22,7 @@ from tests.programs.micro.expected import EXPECTED, FLAGGED, Expected
 x, y = variables("x y")
 
 
+@pytest.mark.slow(quick=15)
 @pytest.mark.parametrize("expected", EXPECTED, ids=lambda expected: expected.name)
 def test_verdict(expected: Expected) -> None:
     report = check(expected.program)

@@ -168,7 +168,7 @@ PROGRAMS = (Closure, Doubling, Alternating, Stuck, Distances, Degrees, Followers
 
 
 @pytest.mark.parametrize("program", PROGRAMS, ids=lambda program: program.__name__)
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.slow) for n in (1, 2))])
 def test_a_view_follows_insertions_and_deletions(program: type[Program], seed: int) -> None:
     rng = random.Random(seed)
     nodes = 14
