@@ -11,7 +11,7 @@ from typing import assert_never
 
 from bloomish import ir
 from bloomish.lattices.structure import structure
-from bloomish.runtime.plan.callbacks import CallbackTable
+from bloomish.runtime.plan.callbacks import CallbackTable, Function
 from bloomish.runtime.plan.data import Data
 from bloomish.runtime.plan.types import type_data
 
@@ -34,6 +34,11 @@ UNPACKING = "bloomish.programs.serving.functions.edited_rows"
 def equals_exactly(type_: ir.Type) -> bool:
     """Return whether `==` on values of this type means that they are the same value."""
     return isinstance(type_, ir.Plain) and type_.name not in ("Any", "float") and not type_.of
+
+
+def whole_name(function: Function) -> str:
+    """Return the name by which the engine may know a function, and compute it without Python."""
+    return f"{function.__module__}.{function.__qualname__}"
 
 
 class Compiler:
@@ -131,12 +136,11 @@ class Compiler:
         return ("conform", type_data(self._callbacks.values, common), misfit, chosen)
 
     def _call(self, name: str, args: tuple[ir.Expr, ...]) -> Data:
-        function = self._callbacks.expressions.externals.functions[name]
-        whole_name = f"{function.__module__}.{function.__qualname__}"
-        if whole_name in FAST:
-            return (FAST[whole_name], *map(self, args))
+        function = whole_name(self._callbacks.expressions.externals.functions[name])
+        if function in FAST:
+            return (FAST[function], *map(self, args))
         call = self._python(name, ir.Call(name, self._names(len(args))), args)
-        return ("unpacked", call[1], *call[2]) if whole_name == UNPACKING else call
+        return ("unpacked", call[1], *call[2]) if function == UNPACKING else call
 
     def _names(self, count: int) -> tuple[ir.Var, ...]:
         return tuple(ir.Var(f"_{place}") for place in range(count))

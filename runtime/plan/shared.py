@@ -12,6 +12,7 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.once import once_per_program
 from bloomish.runtime.plan.callbacks import CallbackTable, Function, Recipes
 from bloomish.runtime.plan.data import Plan
+from bloomish.runtime.plan.expressions import whole_name
 from bloomish.runtime.plan.planner import plan
 from bloomish.runtime.reference.relation import CollectionSchema
 
@@ -31,12 +32,15 @@ class Planned(NamedTuple):
 
 
 Compiled = tuple[Plan, "ReadPlan", Recipes, Sequence[str]]
-"""The part of that which depends on neither the node nor the Python functions."""
+"""The part of that which all nodes can share."""
 
 
 @once_per_program
 def _compiled(program: ir.Program) -> dict[str, Compiled]:
-    """Return what this process has made of a program so far, for each set of rosters."""
+    """Return the plans that this process has made of a program.
+
+    They differ in their rosters, and in the names of their functions: the engine knows some.
+    """
     return {}
 
 
@@ -74,9 +78,10 @@ class SharedPlans:
 
         # A plan holds the bottom of each lattice of the user's, which no version covers.
         known = {} if program.lattices else _compiled(program)
-        if (rosters := str(sorted(self._rosters.items()))) not in known:
+        rosters = str(sorted(self._rosters.items()))
+        if (terms := f"{rosters} {[*map(whole_name, externals.functions.values())]}") not in known:
             is_kept = self._version and not program.lattices
             question = f"plan {self._version} {rosters}"
             made, recipes, waking = remembered_object(question, anew) if is_kept else anew()
-            known[rosters] = made, ReadPlan(made), recipes, waking
-        return known[rosters]
+            known[terms] = made, ReadPlan(made), recipes, waking
+        return known[terms]
