@@ -4,8 +4,7 @@ Tests start hundreds of nodes and commands, and most would spend more time on im
 Each fork is a real child of the process that has asked for it, with the same files, folder,
 environment and command line as usual.  But all forks of a nursery have one hash seed.
 
-A process starts as usual if its interpreter has other options or variables.  So do all that
-a shell starts.
+A process starts as usual if a shell starts it, or if Python gets other options or variables.
 """
 
 import atexit
@@ -59,7 +58,7 @@ class Nursery:
 
     def __init__(self, connection):
         self._connection, self._lock = connection, threading.Lock()
-        self._at_start = _at_start(os.environ)
+        self._at_start, self._owner = _at_start(os.environ), os.getpid()
 
     def install(self):
         """Let `subprocess`, and so asyncio, ask this nursery."""
@@ -76,7 +75,7 @@ class Nursery:
     def _can_fork(self, given):
         if given["preexec_fn"] or given["umask"] >= 0 or given["process_group"] >= 0:
             return False
-        if _at_start(given["env"] or os.environ) != self._at_start:
+        if (_at_start(given["env"] or os.environ), os.getpid()) != (self._at_start, self._owner):
             return False
         match given["args"]:
             case [sys.executable, "-P", "-m", "bloomish", *_]:

@@ -12,6 +12,7 @@ from functools import cache
 from pathlib import Path
 
 import networkx as nx
+import pytest
 
 ROOT = Path(__file__).parent.parent
 LINKED = ("analysis", "runtime", "programs")

@@ -167,7 +167,7 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     status = run(arguments)
     try:
         sys.stdout.flush()
-    except OSError:  # `run` has reported it.  Python would do so again, and exit with 120
+    except OSError:  # `run` has reported an error.  Python would add a traceback, and exit with 120
         _discard_output()
     gc.freeze()  # otherwise Python looks for garbage at its exit, for a fifth of a short command
     sys.exit(status)
