@@ -206,6 +206,7 @@ def _fork_for(connection):
 
 
 def _run(words):
+    sys.path[:0] = filter(None, os.environ.get("PYTHONPATH", "").split(os.pathsep))
     if words[0] == "-P":
         del words[0]
     else:
