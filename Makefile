@@ -61,7 +61,7 @@ test-slow: .venv/for-test
 
 # The hosts are beside .venv, so that no other test depends on whether they are there.
 build/hosts: | $(BIN)/python
-	$(BIN)/python -m pip install --quiet --no-compile --target $@.new ray gunicorn celery && mv $@.new $@
+	$(BIN)/python -m pip install --quiet --target $@.new ray gunicorn celery && mv $@.new $@
 
 test-hosted: .venv/for-test build/hosts
 	PYTHONPATH=$(CURDIR)/build/hosts $(BIN)/python -m pytest --tier hosted \
@@ -80,7 +80,7 @@ build/dbt/bin/dbt:
 
 build/lowest: pyproject.toml | $(BIN)/python
 	rm -rf $@
-	$(BIN)/python -m pip install --quiet --no-compile --no-warn-conflicts --target $@ \
+	$(BIN)/python -m pip install --quiet --no-warn-conflicts --target $@ \
 		$$($(DEPENDENCIES) | sed 's/>=/==/')
 
 lowest: .venv/for-test build/lowest
