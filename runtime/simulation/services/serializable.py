@@ -22,7 +22,7 @@ from bloomish.runtime.simulation.linearizability.models import Effect, ObjectMod
 from bloomish.runtime.simulation.services.history import Exchange, Finding, ServiceHistory
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 
-STATES, STATES_PER_CALL = 20_000, 20
+STATES, STATES_PER_CALL = 80_000, 20
 """The limit of the search."""
 
 
