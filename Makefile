@@ -34,7 +34,7 @@ RELEASED := build/release
 
 help:
 	@echo "make demo    a shop on three replicas, in a cut network: under a minute"
-	@echo "make test    test every part of the product: six minutes; IN=tests/programs narrows it"
+	@echo "make test    test every part of the product: 5 to 7 minutes; IN=tests/programs narrows it"
 	@echo "make test-all    also the pages, the site, packaging and all releases: 23 minutes"
 	@echo "make test-slow   only what test-all adds"
 	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, and in network namespaces"
