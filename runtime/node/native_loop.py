@@ -6,8 +6,9 @@ has work, or after a while.  No other Python code of the node runs meanwhile.
 
 Python owns all state.  It hands some of it over before a run, and takes note of the run afterwards.
 It also finishes a step that has turned out to be unusual, for example one whose tick has failed.
+The engine syncs on the spot, so a step that must commit to a slow disk is unusual, too.
 
-Python takes all steps of a node that writes a trace, has a slow disk, or is shown in a console.
+Python takes all steps of a node that writes a trace, or is shown in a console.
 """
 
 from __future__ import annotations
@@ -166,7 +167,7 @@ class NativeLoop:
     def _run(self, poller: int, times: Times, awaited: Awaited) -> bool:
         """Let the engine run.  Return whether it has left some sockets to Python."""
         core, store = self._node.core, self._node.upkeep.store
-        journal = None if store is None else store.lend()
+        journal = None if store is None or store.is_slow else store.lend()
         self._lender.begin()
         watching = WATCH.set(core.watch)
         try:

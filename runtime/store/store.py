@@ -58,7 +58,7 @@ log = logging.getLogger("bloomish.store")
 TIDY_STEP = 0.01
 """Seconds that one call of `tidy` may spend on moving a journal."""
 SLOW_SYNC = 0.005
-"""If syncs take more seconds than this, another thread does them, and Python takes the steps."""
+"""If syncs take more seconds than this, another thread does them."""
 LOST_COMMITS = (
     "  help: start a replica of a log with an empty data folder, then `bloomish members replace`.  "
     "For any other node, put back a complete copy"
@@ -305,8 +305,8 @@ class Store:
 
     @property
     def can_lend(self) -> bool:
-        """Whether the native loop may write the next commits.  It syncs on the spot."""
-        return bool(self._last.number) and not (self._pending or self._has_unsynced or self.is_slow)
+        """Whether the native loop may take the next steps, because no commit is under way."""
+        return bool(self._last.number) and not (self._pending or self._has_unsynced)
 
     def lend(self) -> tuple[Lent, Mapping[int, object]]:
         """Return where the next commit goes, and the long values that the journal has."""

@@ -208,7 +208,9 @@ class NativeTwin(Twin):
         times = self.poller.fileno(), Times(0.0, 60.0, 0.0, 1.0, now, wants_tick, clock_runs=False)
         awaited = len(self.questions.asked), self.watched, False, False
         watching = WATCH.set(core.watch)
-        _, done = self.native.run(self, times, core.unsaved(), store and store.lend(), awaited)
+        has_slow_disk = int(now * 1000) % 4 == 0
+        journal = None if store is None or has_slow_disk else store.lend()
+        _, done = self.native.run(self, times, core.unsaved(), journal, awaited)
         WATCH.reset(watching)
         run = Run.of(done)
         self.inserts = [number for _, number, _ in run.inserts]
@@ -223,6 +225,8 @@ class NativeTwin(Twin):
         self.seen["native commit"] += len(run.commits)
         self.seen["native answer"] += len(run.waits)
         self.seen[type(run.unfinished[0]).__name__ if run.unfinished else "native step"] += 1
+        if has_slow_disk:
+            self.seen["slow disk", bool(run.unfinished)] += 1
         if run.unfinished:
             self.finish(now, run.unfinished[0])
 
@@ -314,6 +318,7 @@ def quick_disk(monkeypatch):
 def test_both_cores_decide_the_same(workload, tmp_path):
     seen = run_twins(workload, 1, tmp_path)
     assert min(seen["native step"], seen["native commit"], seen["native answer"]) > 10, seen
+    assert seen["slow disk", True] and seen["slow disk", False], seen
     assert seen["insert"] and (seen["native update"] or workload != "shared_state"), seen
 
 

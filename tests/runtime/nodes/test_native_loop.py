@@ -91,6 +91,23 @@ async def test_questions_of_any_size_get_their_answers_among_other_requests(tmp_
         assert await native_ticks(node) > 20
 
 
+@async_test
+async def test_with_a_slow_disk_python_takes_only_the_steps_that_commit(tmp_path, monkeypatch):
+    monkeypatch.setattr(Store, "is_slow", True)
+    monkeypatch.setattr(Store, "take_back", None)  # the native loop must not commit
+    source = "from benchmarks.programs.words import Served\ncluster = Cluster(node=Served)"
+    async with (
+        joined(tmp_path, cluster_of(tmp_path, source)) as (node, port),
+        connect(f"127.0.0.1:{port}") as client,
+    ):
+        for word in ("one", "two"):
+            await client.ask("put", "key", word)
+            before = await native_ticks(node)
+            for _ in range(400):
+                assert (await client.ask("get", "key")).rows == [(word,)]
+            assert await native_ticks(node) > before + 100
+
+
 class Plain:
     """A client without an event loop."""
 

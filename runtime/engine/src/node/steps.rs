@@ -115,6 +115,7 @@ pub struct Steps<'a> {
     /// Whether Python must learn of each write at once, because clients watch queries.
     pub writes_are_watched: bool,
     pub state: State,
+    /// `None` without a disk, and with a slow one.
     pub journal: Option<Journal>,
     /// The serial numbers of the long values that the journal has.
     pub known: &'a mut HashSet<u64, Mixer>,
@@ -228,7 +229,9 @@ impl Steps<'_> {
     /// Take a series of ticks, and find the updates for its watchers.
     fn tick(&mut self, now: f64) -> Result<(Series, Vec<Update>), Unfinished> {
         let series = self.core(now).tick().map_err(Unfinished::Failed)?;
-        let is_usual = !self.state.is_unusual && self.is_only_for_clients(&series);
+        let may_need_slow_disk = self.journal.is_none() && self.core(now).is_urgent(&series, true);
+        let is_unusual = self.state.is_unusual || may_need_slow_disk;
+        let is_usual = !is_unusual && self.is_only_for_clients(&series);
         match is_usual.then(|| self.updates.of(self.engine, &mut self.outlet.links, &series)) {
             Some(Some(updates)) => Ok((series, updates)),
             _ => Err(Unfinished::Unusual(series)),
@@ -256,7 +259,7 @@ impl Steps<'_> {
     /// Commit all writes so far. Return whether the disk has them.
     fn commit(&mut self) -> bool {
         let (state, done) = (&mut self.state, &mut self.done);
-        let journal = self.journal.as_mut().expect("only a node with a disk has unsynced writes");
+        let journal = self.journal.as_mut().expect("Python commits to a slow disk");
         let content = join(self.engine, state.writes[done.saved..].iter().flatten(), self.known);
         match journal.commit(content) {
             Ok(commit) => {
