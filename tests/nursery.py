@@ -194,7 +194,7 @@ def _take_files(files):
 def _fork_for(connection):
     """Return what follows the name of the interpreter in the command of a fork."""
     _, *words = _serve(connection).command
-    if len(words) == 1 or any(name in words[:4] for name in STARTING_NODES):
+    if _starts_nodes(words):
         ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
         if os.fork() == 0:
             ours.close()
@@ -203,6 +203,13 @@ def _fork_for(connection):
         theirs.close()
         Nursery(ours).install()
     return words
+
+
+def _starts_nodes(words):
+    match words[1:] if words[0] == "-P" else words:
+        case ["-m", "bloomish", command, *_]:
+            return command in STARTING_NODES
+    return len(words) == 1
 
 
 def _run(words):
