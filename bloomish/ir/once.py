@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from functools import wraps
-from typing import TypeVar
+from typing import Any, TypeVar, cast
 
 from bloomish import ir
 
@@ -36,3 +36,15 @@ def _by_identity(compute: Callable[[Part], T], most: int) -> Callable[[Part], T]
         return found[1]
 
     return cached
+
+
+def once_per_key(program: ir.Program, key: Hashable, compute: Callable[[], T]) -> T:
+    """Cache a result that depends on more than its program.  `key` must cover all the rest."""
+    if key not in (known := _by_key(program)):
+        known[key] = compute()
+    return cast(T, known[key])
+
+
+@once_per_program
+def _by_key(program: ir.Program) -> dict[Hashable, Any]:
+    return {}

@@ -19,7 +19,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import stored_program, stored_text
-from bloomish.ir.once import once_per_program
+from bloomish.ir.once import once_per_key
 from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.runtime.evaluator import Evaluator, Row
@@ -101,8 +101,9 @@ def version_of(program: ir.Program, externals: Externals) -> Version:
         replace(one, digest=_code_digest(one.path, externals.lattices[one.name]))
         for one in program.lattices
     )
-    if (functions, lattices) not in (known := _versions(program)):
-        known[functions, lattices] = replace(
+
+    def bare() -> ir.Program:
+        return replace(
             program,
             functions=functions,
             lattices=lattices,
@@ -111,13 +112,9 @@ def version_of(program: ir.Program, externals: Externals) -> Version:
             classes=(),
             modules=(),
         )
-    return Version(known[functions, lattices], externals)
 
-
-@once_per_program
-def _versions(program: ir.Program) -> dict[object, ir.Program]:
-    """Return the versions of a program so far, so that the nodes of one process share them."""
-    return {}
+    # The nodes of one process get the same object, and so they share its plan.
+    return Version(once_per_key(program, ("version", functions, lattices), bare), externals)
 
 
 def open_version(

@@ -9,7 +9,7 @@ from bloomish import ir
 from bloomish.analysis.remembered import remembered_object
 from bloomish.checks.waking import waking_events
 from bloomish.ir.externals import Externals
-from bloomish.ir.once import once_per_program
+from bloomish.ir.once import once_per_key
 from bloomish.runtime.plan.callbacks import CallbackTable, Function, Recipes
 from bloomish.runtime.plan.data import Plan
 from bloomish.runtime.plan.expressions import whole_name
@@ -31,24 +31,21 @@ class Planned(NamedTuple):
     waking: Sequence[str]
 
 
-Compiled = tuple[Plan, "ReadPlan", Recipes, Sequence[str]]
-"""The part of that which all nodes can share."""
+class _Shared(NamedTuple):
+    """The parts of `Planned` that depend on no node and no seed."""
 
-
-@once_per_program
-def _compiled(program: ir.Program) -> dict[str, Compiled]:
-    """Return the plans that this process has made of a program.
-
-    They differ in their rosters, and in the names of their functions: the engine knows some.
-    """
-    return {}
+    plan: Plan
+    read: ReadPlan
+    recipes: Recipes
+    waking: Sequence[str]
 
 
 class SharedPlans:
     """Plans each program once, because that takes longer than many a simulated run.
 
-    A plan is the same for all nodes and seeds, unless the program uses `random()`.  If there is
-    only one program, `version` may name its rules.  Then other processes find the plan, too.
+    A plan is the same for all nodes and seeds, unless the program uses `random()`.  All instances
+    in a process share what they have planned.  If there is only one program, `version` may name
+    its rules.  Then other processes find the plan, too.
     """
 
     def __init__(self, rosters: Mapping[str, Sequence[str]], version: str = "") -> None:
@@ -62,26 +59,30 @@ class SharedPlans:
             return self._known[id(program)][1]
 
         callbacks = CallbackTable(program, externals, self._rosters, node, seed)
-        made, read, callbacks.recipes, waking = self._compile(program, externals)
+        made, read, callbacks.recipes, waking = self._shared(program, externals)
         schemas = {c.name: CollectionSchema(c, callbacks.values) for c in program.collections}
         planned = Planned(made, read, callbacks, callbacks.functions(), schemas, waking)
         if "random" not in callbacks.recipes.names:
             self._known[id(program)] = program, planned
         return planned
 
-    def _compile(self, program: ir.Program, externals: Externals) -> Compiled:
+    def _shared(self, program: ir.Program, externals: Externals) -> _Shared:
         from bloomish._engine import ReadPlan  # an installation may lack the engine
+
+        rosters = str(sorted(self._rosters.items()))
 
         def anew() -> tuple[Plan, Recipes, Sequence[str]]:
             made, callbacks = plan(program, externals, self._rosters)
             return made, callbacks.recipes, waking_events(program)
 
-        # A plan holds the bottom of each lattice of the user's, which no version covers.
-        known = {} if program.lattices else _compiled(program)
-        rosters = str(sorted(self._rosters.items()))
-        if (terms := f"{rosters} {[*map(whole_name, externals.functions.values())]}") not in known:
-            is_kept = self._version and not program.lattices
+        def read(made: Plan, recipes: Recipes, waking: Sequence[str]) -> _Shared:
+            return _Shared(made, ReadPlan(made), recipes, waking)
+
+        def remembered() -> _Shared:
             question = f"plan {self._version} {rosters}"
-            made, recipes, waking = remembered_object(question, anew) if is_kept else anew()
-            known[terms] = made, ReadPlan(made), recipes, waking
-        return known[terms]
+            return read(*(remembered_object(question, anew) if self._version else anew()))
+
+        if program.lattices:  # the plan holds their bottoms, which no key covers
+            return read(*anew())
+        names = map(whole_name, externals.functions.values())  # the engine knows some functions
+        return once_per_key(program, ("plan", rosters, *names), remembered)
