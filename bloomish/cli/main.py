@@ -166,8 +166,8 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     gc.set_threshold(50_000)  # imports make many objects that stay, so collecting is in vain
     status = run(arguments)
     try:
-        sys.stdout.flush()
-    except OSError:  # `run` has reported an error.  Python would add a traceback, and exit with 120
+        sys.stdout.flush()  # only a command that has failed leaves output in the buffer
+    except OSError:  # its status counts: Python would add a traceback, and exit with 120
         _discard_output()
     gc.freeze()  # otherwise Python looks for garbage at its exit, for a fifth of a short command
     sys.exit(status)

@@ -103,18 +103,14 @@ def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> by
 
     Long values come first, except those that are `known`.
     """
-    tables: list[bytes] = []
-    long: dict[int, tuple[int, bytes]] = {}
+    parts: list[bytes] = []
+    for serial, (form, value) in referred_to(*packed).items():
+        if serial not in known:
+            parts += (_DEFINITION.pack(_DEFINES, serial, form, len(value)), value)
     for one in packed:
         for name, rows in one.items():
-            tables += (_packed_name(name), rows)
-            if type(rows) is _Referring:
-                long |= rows.long
-    definitions: list[bytes] = []
-    for serial, (form, value) in long.items():
-        if serial not in known:
-            definitions += (_DEFINITION.pack(_DEFINES, serial, form, len(value)), value)
-    return b"".join(definitions + tables)
+            parts += (_packed_name(name), rows)
+    return b"".join(parts)
 
 
 def split_changes(joined: bytes) -> tuple[dict[int, Place], bytes]:

@@ -6,7 +6,7 @@
 use crate::store::cells::Cell;
 use crate::store::digest::Sum;
 use crate::store::json::{put_bytes, put_float, put_string};
-use crate::values::references::{BYTES, REFERENCE, TEXT, TUPLE};
+use crate::values::references::{BYTES, REFERENCE_HEADER, TEXT, TUPLE};
 use crate::values::wire::Reader;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -173,7 +173,7 @@ impl<'b> Source<'b, '_> {
 
     /// Read a reference. Return the form and the bytes of its value.
     fn referred(&mut self) -> Option<(u8, &'b [u8])> {
-        self.reader.expect(&[0xC7, 12, REFERENCE]).ok()?;
+        self.reader.expect(&REFERENCE_HEADER).ok()?;
         let serial = u64::from_le_bytes(*self.reader.take(12).ok()?.first_chunk()?);
         self.long.get(&serial).map(|(form, bytes)| (*form, bytes.as_bytes()))
     }

@@ -13,6 +13,8 @@ use std::sync::Arc;
 /// The marks of sets, and of references to long values.
 pub const SET: u8 = 1;
 pub const REFERENCE: u8 = 0;
+/// A reference begins so. Its content is a serial number of 8 bytes, and a length of 4.
+pub const REFERENCE_HEADER: [u8; 3] = [0xC7, 12, REFERENCE];
 
 /// A tuple is long if it has so many items, takes so many bytes, and holds no other long value.
 const LONG_ITEMS: usize = 8;
@@ -123,7 +125,7 @@ impl<'i> Packer<'i> {
     }
 
     fn refer(&mut self, out: &mut Vec<u8>, long: Long) {
-        out.extend_from_slice(&[0xC7, 12, REFERENCE]);
+        out.extend_from_slice(&REFERENCE_HEADER);
         out.extend_from_slice(&long.0.to_le_bytes());
         out.extend_from_slice(&(long.2.len() as u32).to_le_bytes());
         self.referred.insert(long.0, long);
