@@ -59,8 +59,8 @@ def telling_seeds(*bugs: Bug) -> list[int]:
     return sorted({bug.seed for bug in bugs})
 
 
-def planted(bug: Bug, world: str, folder: Path) -> SimulatedCluster:
-    """Return the world (a module, or `module:cluster`) over the program with the bug."""
+def texts_with(bug: Bug) -> tuple[dict[str, str], set[str]]:
+    """Return the texts of all programs, and the names of those that the bug has changed."""
     texts = {path.stem: path.read_text() for path in PROGRAMS.glob("*.py")}
     texts |= {f"log.{path.stem}": path.read_text() for path in PROGRAMS.glob("log/*.py")}
     changed = {bug.program}
@@ -69,6 +69,12 @@ def planted(bug: Bug, world: str, folder: Path) -> SimulatedCluster:
         assert right in texts[module], f"{bug.program}.py no longer has {right!r}"
         texts[module] = texts[module].replace(right, wrong)
         changed.add(module)
+    return texts, changed
+
+
+def planted(bug: Bug, world: str, folder: Path) -> SimulatedCluster:
+    """Return the world (a module, or `module:cluster`) over the program with the bug."""
+    texts, changed = texts_with(bug)
     name, _, cluster = world.partition(":")
     texts[WORLD] = (WORLDS / f"{name}.py").read_text()
     while more := {name for name in texts.keys() - changed if _imports(texts[name], changed)}:

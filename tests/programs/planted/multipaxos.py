@@ -21,7 +21,7 @@ BUGS = [
     Bug(
         "votes told before they are on disk",
         PROGRAM,
-        [("regained=(log, apply,", "regained=(vote, promised, log, apply,")],
+        [("regained=(", "regained=(vote, promised,")],
         "torn",
     ),
     Bug(
