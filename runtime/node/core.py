@@ -25,7 +25,7 @@ from collections.abc import Callable, Container, Iterable, Mapping, Sequence, Se
 from dataclasses import dataclass
 from enum import Enum
 from operator import itemgetter
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from bloomish import ir
 from bloomish.checks.ephemeral import command_steps, works_in_steps
@@ -46,6 +46,9 @@ from bloomish.runtime.node.suspended import SuspendedViews
 from bloomish.runtime.node.trials import MigrationTrial
 from bloomish.runtime.reference.series import SERIES_TICKS, alone, followed
 from bloomish.runtime.store.changes import pack_changes
+
+if TYPE_CHECKING:
+    from bloomish.runtime.node.native_delivery import NativeDelivery
 
 SERIES_SECONDS = 0.002
 """After this time no further tick joins a series, so that new arrivals get their turn."""
@@ -129,6 +132,7 @@ class Core:
     `nodes` are those of the cluster, and `stream` is a name that no earlier start has had.  `timer`
     measures how long ticks take.  Without one, time never ends a series.  A core that is `stepwise`
     takes one tick at a time.  `note` is memory that outlives the process: see `machine_faults.py`.
+    With a core that `is_lent`, the native core may take turns.
     """
 
     def __init__(
@@ -145,9 +149,16 @@ class Core:
         suspended: SuspendedViews | None = None,
         note: Any = None,
         trial: MigrationTrial | None = None,
+        is_lent: bool = False,
     ) -> None:
         self.evaluator = evaluator
-        self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
+        self.delivery: DurableDelivery | NativeDelivery
+        if is_lent:
+            from bloomish.runtime.node import native_delivery  # needs the engine
+
+            self.delivery = native_delivery.NativeDelivery(program, evaluator, nodes, stream)
+        else:
+            self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
         self.logs = Logs(program, evaluator)
         self.checksums = Checksums(program, evaluator, has_disk)
         self.stalls = Stalls(program, evaluator, note)
@@ -230,7 +241,7 @@ class Core:
         """
         delivery, receive = self.delivery, self.evaluator.receive
         refused = []
-        if delivery.waiting:
+        if done is None and delivery.waiting:
             refused = [(sender, receive(frame).refused) for sender, frame in delivery.take()]
         recovery = None
         watching = WATCH.set(self.watch)
@@ -322,10 +333,10 @@ class Core:
     @property
     def is_ordinary(self) -> bool:
         """Whether the native core can take the next tick."""
-        watch, delivery = self.stalls.watch, self.delivery
+        watch = self.stalls.watch
         if watch.faults or watch.has_called or self.suspended.views or self._trial is not None:
             return False
-        return not (self._was_asked or delivery.waiting or delivery.unfinished)
+        return not (self._was_asked or self.delivery.waiting)
 
     def unsaved(self) -> Unsaved:
         """Return the flags and the writes with which the native core goes on."""

@@ -20,6 +20,8 @@ Memory is bounded while all nodes run.  A receiver remembers ranges of numbers, 
 its clients wait if a receiver falls behind.  For a node that is down, the outbox grows.
 
 This file neither sends nor stores anything.  Real nodes and simulated ones do that for it.
+
+The native loop has a copy of the protocol, in `engine/src/node/delivery.rs`.  Change both.
 """
 
 from __future__ import annotations
@@ -50,6 +52,8 @@ STREAMS = 4
 older ones may still be on their way."""
 LARGEST = FRAME_MAXIMUM - 1024
 """Rows that need more bytes are sent like those of other channels."""
+
+NO_MESSAGE = "not a message of a durable channel"
 
 Frames = list[tuple[str, bytes]]
 """Frames, each with the node at the other end."""
@@ -130,6 +134,15 @@ class Waiting:
     keys: frozenset[object]
 
 
+def waiting_in(peer: str, message: Sequence[Any], channels: Mapping[str, int | None]) -> Waiting:
+    """Return the content of a message of kind KEPT, or raise Malformed."""
+    _, _, first, number, rows = message
+    if not (isinstance(number, int) and isinstance(first, int) and isinstance(rows, bytes)):
+        raise Malformed(NO_MESSAGE)
+    frame = frame_of_rows(peer, rows)
+    return Waiting(first, frame, _keys(frame, channels))
+
+
 class StoredRows(dict[Any, StoredRow]):
     """The rows of a table by key.  They remember what has changed since the last commit."""
 
@@ -148,7 +161,7 @@ class StoredRows(dict[Any, StoredRow]):
 
     def changes(self) -> Changes:
         """Return the removed and the added rows since the last call."""
-        pairs = [(old, self.get(key)) for key, old in self.before.items()]
+        pairs = [(old, self.get(key)) for key, old in sorted(self.before.items())]
         self.before = {}
         removed = [old for old, new in pairs if old is not None and old != new]
         added = [new for old, new in pairs if new is not None and old != new]
@@ -279,15 +292,12 @@ class DurableDelivery:
             _, stream, below, beyond = message
             self._acknowledged(peer, stream, below, beyond)
             return
-        _, stream, first, number, rows = message
-        if not (isinstance(number, int) and isinstance(first, int) and isinstance(rows, bytes)):
-            raise Malformed("not a message of a durable channel")
+        (_, stream, _, number, _), content = message, waiting_in(peer, message, self._channels)
         below, beyond = self._streams(peer).get(stream, (0, ()))
         if number <= below or number in beyond:
             self._owed[peer, stream] = None
         else:
-            frame = frame_of_rows(peer, rows)
-            self.waiting[peer, stream, number] = Waiting(first, frame, _keys(frame, self._channels))
+            self.waiting[peer, stream, number] = content
 
     def take(self) -> Frames:
         """Return the rows for the next tick, as frames with their senders.

@@ -30,7 +30,8 @@ class Terms(NamedTuple):
     """What the native loop must know about a connection."""
 
     is_encrypted: bool
-    rows_prefix: bytes | None = None
+    peer: tuple[str, bytes] | None = None
+    """Its name, and how its frames of rows begin."""
     session: str | None = None
     reads_batches: bool = False
 
@@ -73,7 +74,7 @@ class Lender:
         if not isinstance(connection, InboundConnection):
             return Terms(is_encrypted)
         if connection.peer:
-            return Terms(is_encrypted, connection.rows_prefix)
+            return Terms(is_encrypted, (connection.peer, connection.rows_prefix))
         if (session := self._clients.session_of(connection)) is None:
             return None
         self._sessions[socket] = session

@@ -26,11 +26,13 @@ from bloomish.runtime.evaluator import Row, Series, TickFailed
 from bloomish.runtime.machine_faults import WATCH
 from bloomish.runtime.native import NativeEvaluator
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node import commit_schedule
 from bloomish.runtime.node.clients import Awaited
 from bloomish.runtime.node.core import Unsaved, Waiting
 from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.event_loop import EventLoop, Events, Select
 from bloomish.runtime.node.lender import Lender, Use
+from bloomish.runtime.node.native_delivery import NativeDelivery
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store.store import Commit
 
@@ -51,6 +53,7 @@ class Times(NamedTuple):
     look: float
     linger: float
     work: float
+    commit: float
     now: float
     wants_tick: bool
     clock_runs: bool = True
@@ -121,6 +124,7 @@ class NativeLoop:
 
     def __init__(self, node: Node) -> None:
         assert isinstance(node.evaluator, NativeEvaluator) and isinstance(node.transport, Transport)
+        assert isinstance(node.core.delivery, NativeDelivery)
         self._node, self._questions = node, node.clients.questions
         self._lender = Lender(node.transport, node.clients, node.core)
         self._rest = self._next_rest = 0
@@ -130,6 +134,7 @@ class NativeLoop:
         inputs = [one.name for one in node.program.collections if one.kind == "input"]
         self._engine = _engine.NativeLoop(
             node.evaluator.engine,
+            node.core.delivery,
             asked,
             node.core.policy(),
             ([*self._questions.inputs], inputs),
@@ -161,8 +166,8 @@ class NativeLoop:
         now = node.loop.time_of_tick()
         if (look := core.seconds_until_look(now)) <= 0:
             return None
-        timeout = inf if timeout is None else timeout
-        return Times(timeout, look, LINGER, WORK, now, node.loop.give_tick()), awaited
+        timeout, commit = inf if timeout is None else timeout, commit_schedule.COMMIT_DELAY
+        return Times(timeout, look, LINGER, WORK, commit, now, node.loop.give_tick()), awaited
 
     def _run(self, poller: int, times: Times, awaited: Awaited) -> bool:
         """Let the engine run.  Return whether it has left some sockets to Python."""
@@ -178,8 +183,9 @@ class NativeLoop:
             WATCH.reset(watching)
         if done is not None:
             run = Run.of(done)
-            self._rest = 0 if run.seconds else self._next_rest
-            self._next_rest = 0 if run.seconds else min(2 * self._rest + 1, LONGEST_REST)
+            has_worked = bool(run.seconds or run.commits)
+            self._rest = 0 if has_worked else self._next_rest
+            self._next_rest = 0 if has_worked else min(2 * self._rest + 1, LONGEST_REST)
             self._take_note(run)
         return leaves_sockets
 
@@ -193,7 +199,9 @@ class NativeLoop:
         if node.upkeep.store is not None and (run.commits or run.fault is not None):
             node.upkeep.store.take_back(run.commits, run.fault)
             node.upkeep.committed()
-        if run.unsaved.unsynced:
+        if node.core.delivery.unfinished:
+            node.commits.soon()
+        elif run.unsaved.unsynced:
             node.commits.soon(COMMIT_DELAY)
         self._lender.take_inserts(run.inserts)
         for packed in run.unsaved.writes:
@@ -208,6 +216,8 @@ class NativeLoop:
             node.loop.wake()
         if node.stopped is None:
             self._lender.pass_on(run.used)
+            if node.core.delivery.sends:
+                node.clients.congestion_changed()
 
     def _count(self, run: Run) -> None:
         counters, latencies = self._node.counters, self._node.latencies

@@ -98,6 +98,7 @@ class Node:
             stepwise=trace is not None,  # the trace has a record for every tick
             suspended=suspended,
             trial=trial,
+            is_lent=evaluator.name == "engine",
             note=note_beside(store.path) if store and present_in_logs(program, STALL) else None,
         )
         recorder = Recorder(trace, program, evaluator, context) if trace is not None else None

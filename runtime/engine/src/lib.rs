@@ -90,6 +90,7 @@ mod store {
     pub mod json;
     pub mod pages;
     pub mod sql;
+    pub mod stored_rows;
     pub mod sync;
 }
 
@@ -98,9 +99,13 @@ mod node {
     #[cfg(target_os = "linux")]
     pub mod answers;
     pub mod core;
+    pub mod delivery;
     pub mod frames;
     #[cfg(target_os = "linux")]
     pub mod links;
+    pub mod messages;
+    #[cfg(target_os = "linux")]
+    pub mod outlet;
     pub mod requests;
     #[cfg(target_os = "linux")]
     pub mod steps;
@@ -113,6 +118,7 @@ mod node {
 /// The evaluator as Python sees it.
 mod python {
     pub mod arguments;
+    pub mod delivery;
     #[cfg(target_os = "linux")]
     pub mod native_loop;
     pub mod node;
@@ -132,6 +138,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
         module.add_class::<python::native_loop::NativeLoop>()?;
         module.add_class::<node::answers::Asked>()?;
     }
+    module.add_class::<python::delivery::Delivery>()?;
     module.add_class::<python::node::Node>()?;
     module.add_class::<python::node::State>()?;
     module.add_class::<python::plan::ReadPlan>()?;

@@ -178,3 +178,11 @@ class Peer:
     def close(self) -> None:
         """Close the connection."""
         self.writer.close()
+
+
+def first_acknowledgement(node: Any) -> bytes:
+    """Return the frame that acknowledges the first durable message of a node."""
+    delivery = node.core.delivery
+    delivery.repeat(delivery.unacknowledged())
+    (_, message), *_ = delivery.due()
+    return pack([Kind.COMMITTED, unpack(message)[1], 1, ()])

@@ -43,7 +43,7 @@ from tests.operations import troubles
 from tests.operations.machines import Software
 from tests.operations.workloads import WORKLOADS
 
-CLIENT, PEERS = "the client", "any peer"
+CLIENT = "the client"
 WATCH_REQUEST = 1
 SOCKET_BUFFER = 100_000
 """A socket takes so many bytes before somebody reads it."""
@@ -55,6 +55,7 @@ class Twin:
     """A replica whose steps Python takes.  It is also the connection of its client."""
 
     reads_batches = True
+    is_lent = False
 
     def __init__(self, software, name, folder, watches):
         self.name, self.evaluator, program = name, software.evaluator(name), software.program
@@ -68,6 +69,7 @@ class Twin:
         self.core = Core(
             program, self.evaluator, software.founders, "stream", has_disk=folder is not None,
             send_early=self.send, suspended=replace(software.suspended, views={}),
+            is_lent=self.is_lent,
         )  # fmt: skip
         latencies = Latencies()
         self.questions = Questions(program, (), latencies.answer, Traffic(program, latencies))
@@ -130,11 +132,13 @@ class Twin:
 
     def finish(self, now, done):
         ready = self.core.tick(now, self.is_seen, done)
-        if ready.sync is Sync.NOW or self.core.delivery.unfinished:
+        if ready.sync is Sync.NOW:
             self.commit()
         frames = self.core.frames(ready)
         self.tell(ready.done.shown)
         self.send(frames)
+        if self.core.delivery.unfinished:
+            self.commit()
 
     def commit(self):
         for packed in self.core.writes(syncing=True):
@@ -154,24 +158,31 @@ class Twin:
 class NativeTwin(Twin):
     """A replica that lends sockets to the native loop.  It sees each write as if it used TLS."""
 
+    is_lent = True
+
     def __init__(self, software, name, folder, watches, seen):
         super().__init__(software, name, folder, watches)
         self.seen, self.poller, self.asked = seen, select.epoll(), _engine.Asked()
-        self.pairs = {one: socket.socketpair() for one in (CLIENT, PEERS, *software.founders)}
+        self.pairs = {one: socket.socketpair() for one in (CLIENT, *software.founders)}
         self.names = {ours.fileno(): one for one, (ours, _) in self.pairs.items()}
-        for one in (CLIENT, PEERS):
-            self.poller.register(self.pairs[one][0], select.EPOLLIN)
+        for ours, _ in self.pairs.values():
+            self.poller.register(ours, select.EPOLLIN)
         insertable = [one.name for one in software.program.collections if one.kind == "input"]
         self.has_called, inputs = self.core.has_called, ([*self.questions.inputs], insertable)
         self.native = _engine.NativeLoop(
-            self.evaluator.engine, self.asked, self.core.policy(), inputs, [*self.questions.outputs]
+            self.evaluator.engine,
+            self.core.delivery,
+            self.asked,
+            self.core.policy(),
+            inputs,
+            [*self.questions.outputs],
         )
 
     def lend(self, number):
         name = self.names[number]
         return (
             True,
-            START_OF_ROWS if name == PEERS else None,
+            None if name == CLIENT else (name, START_OF_ROWS),
             "session" if name == CLIENT else None,
             True,
         )
@@ -202,10 +213,13 @@ class NativeTwin(Twin):
         is_short = sum(len(body) for _, body in frames) < SOCKET_BUFFER
         if not (is_short and core.is_ordinary and core.seconds_until_look(now) > 0):
             return super().step(now, frames, requests)
-        for name, bodies in (PEERS, [body for _, body in frames]), (CLIENT, requests):
-            self.pairs[name][1].sendall(b"".join(map(framed, bodies)))
-        wants_tick = not (frames or requests)
-        times = self.poller.fileno(), Times(0.0, 60.0, 0.0, 1.0, now, wants_tick, clock_runs=False)
+        self.poller.poll(0)  # after this, sockets are read in the order in which they get bytes
+        for name, body in (*frames, *((CLIENT, one) for one in requests)):
+            self.pairs[name][1].sendall(framed(body))
+        durable = sum(body.startswith(START_OF_DURABLE) for _, body in frames)
+        wants_tick = durable == len(frames) and not requests
+        limits = Times(0.0, 60.0, 0.0, 1.0, 0.0, now, wants_tick, clock_runs=False)
+        times = self.poller.fileno(), limits
         awaited = len(self.questions.asked), self.watched, False, False
         watching = WATCH.set(core.watch)
         has_slow_disk = int(now * 1000) % 4 == 0
@@ -229,6 +243,10 @@ class NativeTwin(Twin):
             self.seen["slow disk", bool(run.unfinished)] += 1
         if run.unfinished:
             self.finish(now, run.unfinished[0])
+        elif has_slow_disk and core.delivery.unfinished:
+            self.commit()
+        else:
+            self.seen["native message"] += durable
 
     def close(self):
         for one in (self.poller, *(end for pair in self.pairs.values() for end in pair)):
@@ -277,17 +295,19 @@ def run_twins(workload, seed, folder, steps=500):
         mine = [frame for frame in flying if frame[0] == name and chance.random() < 0.8]
         flying = [frame for frame in flying if frame not in mine]
         frames = [(sender, body) for _, sender, body in mine if chance.random() < 0.97]
+        frames.sort(key=lambda frame: frame[0])
         count = chance.choice([0, 0, 0, 1, 4]) if number > 30 else 0
         requests = [request(10 * number + nth) for nth in range(count)]
         beats, commits, repeats = (chance.random() < share for share in (0.15, 0.05, 0.05))
         for twin in pairs[name]:
             for periodic in one.periodics if beats else ():
                 twin.evaluator.insert(periodic.name, [(number,)])
-            if durable := [one for one in frames if one[1].startswith(START_OF_DURABLE)]:
-                Twin.step(twin, now, durable)
-            twin.step(now, [one for one in frames if one not in durable], requests)
+            twin.step(now, frames, requests)
             if commits or repeats:
                 twin.commit()
+            if repeats:
+                twin.core.delivery.repeat(one.founders)
+                twin.send(twin.core.delivery.due())
             if repeats and twin.evaluator.resend():
                 twin.send(twin.evaluator.frames())
         python, native = pairs[name]
@@ -319,7 +339,9 @@ def test_both_cores_decide_the_same(workload, tmp_path):
     seen = run_twins(workload, 1, tmp_path)
     assert min(seen["native step"], seen["native commit"], seen["native answer"]) > 10, seen
     assert seen["slow disk", True] and seen["slow disk", False], seen
-    assert seen["insert"] and (seen["native update"] or workload != "shared_state"), seen
+    assert seen["insert"], seen
+    if workload == "shared_state":
+        assert seen["native update"] and seen["native message"] > 10, seen
 
 
 @pytest.mark.slow

@@ -6,7 +6,7 @@ import select
 import socket
 import sys
 import time
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from random import Random
 
 import pytest
@@ -26,9 +26,10 @@ from bloomish import (
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
 from bloomish.runtime.node.administration import Administration
+from bloomish.runtime.node.loop import Loop
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.replicas import free_port
-from tests.runtime.nodes.support import HERE, async_test
+from tests.runtime.nodes.support import HERE, async_test, until
 
 by, key, request, text = variables("by key request text")
 
@@ -106,6 +107,37 @@ async def test_with_a_slow_disk_python_takes_only_the_steps_that_commit(tmp_path
             for _ in range(400):
                 assert (await client.ask("get", "key")).rows == [(word,)]
             assert await native_ticks(node) > before + 100
+
+
+@pytest.mark.parametrize("has_disk", [True, False])
+@async_test
+async def test_python_takes_few_steps_of_durable_channels(tmp_path, monkeypatch, has_disk):
+    steps, step = [], Loop.step
+    monkeypatch.setattr(Loop, "step", lambda *given: steps.append(step(*given)))
+    places = [f'node-{number} = "127.0.0.1:{free_port()}"\n' for number in range(3)]
+    cluster = tmp_path / "cluster.toml"
+    cluster.write_text(f'program = "{HERE}/scores.py:durable"\n[nodes]\n{"".join(places)}')
+    async with AsyncExitStack() as stack:
+        options = {"data": tmp_path} if has_disk else {"in_memory": True}
+        nodes = [
+            await stack.enter_async_context(join(cluster, name=f"node-{number}", **options))
+            for number in range(3)
+        ]
+
+        async def play(players):
+            for player in range(players):
+                await nodes[player % 3].insert("result", [(str(player), 1)])
+
+            async def is_delivered():
+                return not any([(await one.status())["unacknowledged"] for one in nodes])
+
+            await until(is_delivered)
+
+        await play(3)  # now all are connected
+        steps.clear()
+        await play(300)
+        assert len(steps) < 450, "without the native loop, each row would need three steps"
+        assert [len(await one.contents("best")) for one in nodes] == [300] * 3
 
 
 class Plain:

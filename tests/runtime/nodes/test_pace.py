@@ -26,7 +26,7 @@ from bloomish.runtime.network.framing import Kind, pack, unpack
 from bloomish.runtime.node import core, loop
 from bloomish.runtime.node.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.trace.trace import TickRecord, read
-from tests.runtime.nodes.support import in_virtual_time, now
+from tests.runtime.nodes.support import first_acknowledgement, in_virtual_time, now
 from tests.runtime.nodes.test_disk_first import arrive, let_hear
 from tests.runtime.nodes.test_requests import Caller, made, started, ticks
 from tests.runtime.nodes.test_ticks import Busy, Echoed, Kept, Queue, frame, insert
@@ -97,7 +97,7 @@ async def test_a_node_without_work_sleeps(
     node = started(Kept, tmp_path if disk else None)
     Queue(node, "y-0")
     await insert(node, "know", ("x-0", 1), ("y-0", 1))
-    committed = pack([Kind.COMMITTED, node.core.delivery._stream, 1, ()])
+    committed = first_acknowledgement(node)
     arrive(node, committed)
     await ticks()
     before = node.core.tick_number

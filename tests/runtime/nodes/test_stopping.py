@@ -11,7 +11,7 @@ from bloomish import Address, Program, channel, table, variables
 from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store.errors import StoreError
-from tests.runtime.nodes.support import in_virtual_time
+from tests.runtime.nodes.support import first_acknowledgement, in_virtual_time
 from tests.runtime.nodes.test_disk_first import arrive, let_hear, on_disk
 from tests.runtime.nodes.test_requests import Caller, made, started, ticks
 from tests.runtime.nodes.test_ticks import Beating, Busy, Kept, Queue, frame, insert
@@ -40,7 +40,7 @@ async def test_a_durable_row_whose_commit_has_failed_never_leaves(
     fill_disk(node, monkeypatch)
     await insert(node, "know", ("y-0", 2))
     assert node.stopped
-    arrive(node, pack([Kind.COMMITTED, node.core.delivery._stream, 1, ()]))
+    arrive(node, first_acknowledgement(node))
     node.loop.repeat_to("y-0")
     await asyncio.sleep(10)
     await node.close()

@@ -28,7 +28,7 @@ from bloomish.runtime.network.framing import Kind, pack, rows_in_frame
 from bloomish.runtime.node import core, loop, sender
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.store.errors import StoreError
-from tests.runtime.nodes.support import in_virtual_time, now
+from tests.runtime.nodes.support import first_acknowledgement, in_virtual_time, now
 from tests.runtime.nodes.test_disk_first import arrive, on_disk
 from tests.runtime.nodes.test_peers import Standing
 from tests.runtime.nodes.test_requests import Caller, started, ticks
@@ -143,7 +143,7 @@ async def test_an_acknowledgement_starts_the_waits_anew() -> None:
     for sent in (1, 2):
         await insert(node, "know", ("y-0", sent))
     await asyncio.sleep(1)
-    arrive(node, pack([Kind.COMMITTED, node.core.delivery._stream, 1, ()]))
+    arrive(node, first_acknowledgement(node))
     await asyncio.sleep(1.3)
     assert [one for one in peer.sent if one[0] > 1] == [(1.55, 2), (1.75, 2), (2.15, 2)]
     await node.close()

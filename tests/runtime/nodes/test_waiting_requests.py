@@ -7,11 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.node import durable_delivery
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.failing import Failing
-from tests.runtime.nodes.support import in_virtual_time
+from tests.runtime.nodes.support import first_acknowledgement, in_virtual_time
 from tests.runtime.nodes.test_disk_first import after_a_crash, arrive
 from tests.runtime.nodes.test_failures import Undecided
 from tests.runtime.nodes.test_promises import Counting
@@ -128,7 +127,7 @@ async def test_inserts_wait_until_a_receiver_has_acknowledged_enough(
         await ticks()
     assert [answer[0] for answer in await caller.answers()] == [1] and caller.holds
     if receiver == "y-0":
-        arrive(node, pack([Kind.COMMITTED, node.core.delivery._stream, 1, ()]))
+        arrive(node, first_acknowledgement(node))
     await asyncio.sleep(0.05)
     assert [answer[0] for answer in await caller.answers()] == [2]
     await node.close()

@@ -6,7 +6,8 @@
 use crate::execution::exec::Run;
 use crate::execution::gil::Gil;
 use crate::maintenance::engine::{Engine, Series};
-use crate::node::frames::{Post, USUAL};
+use crate::node::delivery::{Addressed, Delivery};
+use crate::node::frames::{take_frame, Post, USUAL};
 use crate::store::journal::{take_changes, Changes};
 use crate::values::word::Word;
 use std::mem::take;
@@ -14,6 +15,10 @@ use std::time::{Duration, Instant};
 
 /// Frames, each with its destination.
 pub type Frames = Vec<(Word, Vec<u8>)>;
+
+pub fn interned(engine: &mut Engine, frames: Addressed) -> Frames {
+    frames.into_iter().map(|(to, body)| (engine.interner.str(&to), body)).collect()
+}
 
 /// What the core knows about a program.
 pub struct Policy {
@@ -39,6 +44,9 @@ pub trait Driver {
     fn send(&mut self, engine: &mut Engine, frames: Frames);
     /// Return whether a function or a long join has run since the last call.
     fn has_called(&mut self) -> bool;
+    /// Return whether a node surely belongs to the cluster.
+    fn knows(&mut self, node: &str) -> bool;
+    fn delivery(&mut self) -> &mut Delivery;
 }
 
 /// The state of the core. Python hands it over, and takes it back.
@@ -69,6 +77,9 @@ pub struct Core<'a, D> {
 impl<D: Driver> Core<'_, D> {
     /// Take a tick, and those that follow it directly.
     pub fn tick(&mut self) -> Run<Series> {
+        for (_, frame) in self.driver.delivery().take(self.engine) {
+            take_frame(self.engine, &frame).expect("only regular messages wait during a run");
+        }
         self.engine.sweep(self.gil);
         let done = if self.policy.commits_series { self.whole_series()? } else { self.series()? };
         self.state.is_unusual |= self.has_rows(&self.policy.signals);
@@ -76,9 +87,12 @@ impl<D: Driver> Core<'_, D> {
     }
 
     /// Return whether the disk must have the writes before anything else leaves the node.
-    pub fn is_urgent(&self, done: &Series, is_seen: bool) -> bool {
-        let State { unsynced, has_voted, must_sync, .. } = *self.state;
-        unsynced && (has_voted || must_sync && (done.rows_out > 0 || is_seen))
+    pub fn is_urgent(&mut self, done: &Series, is_seen: bool) -> bool {
+        self.state.has_voted || (done.rows_out > 0 || is_seen) && self.must_sync()
+    }
+
+    fn must_sync(&mut self) -> bool {
+        self.state.must_sync || self.driver.delivery().is_unfinished()
     }
 
     /// Return the frames of a series that have not left early.
@@ -86,6 +100,7 @@ impl<D: Driver> Core<'_, D> {
         let mut frames = take(&mut self.state.early);
         frames.append(&mut self.state.held);
         frames.append(&mut self.queued());
+        frames.append(&mut interned(self.engine, self.driver.delivery().due()));
         frames.sort_by(|a, b| self.engine.interner.cmp(a.0, b.0));
         frames
     }
@@ -144,15 +159,33 @@ impl<D: Driver> Core<'_, D> {
             are_of_logs &= self.policy.of_logs[send];
             are_durable |= self.policy.durable[send];
         }
-        let (mut frames, state) = (self.queued(), &mut *self.state);
-        state.is_unusual |= are_durable;
-        match are_of_logs && state.held.is_empty() && !state.must_sync {
+        let mut frames = self.queued();
+        if are_durable {
+            frames = self.without_durable_rows(frames);
+        }
+        let (must_sync, state) = (self.must_sync(), &mut *self.state);
+        match are_of_logs && state.held.is_empty() && !must_sync {
             true => state.early.append(&mut frames),
             false => state.held.append(&mut frames),
         }
         if !state.early.is_empty() && (state.must_sync || !has_written) {
             self.release_early();
         }
+    }
+
+    /// Put durable rows into the outbox. From an uncertain receiver on, Python must do that.
+    fn without_durable_rows(&mut self, frames: Frames) -> Frames {
+        let mut rest = Vec::new();
+        for (to, frame) in frames {
+            let receiver = self.engine.interner.string(to).unwrap_or_default();
+            self.state.is_unusual |= to != self.engine.here && !self.driver.knows(&receiver);
+            let plain = match self.state.is_unusual {
+                true => Some(frame),
+                false => self.driver.delivery().keep(&receiver, frame),
+            };
+            rest.extend(plain.map(|frame| (to, frame)));
+        }
+        rest
     }
 
     fn release_early(&mut self) {

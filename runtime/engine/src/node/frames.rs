@@ -86,6 +86,21 @@ pub fn take_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Option<(usize, &'
     taken
 }
 
+/// Return the rows of a regular frame, each with the place of its channel. No tick gets them.
+pub fn rows_in(engine: &mut Engine, frame: &[u8]) -> Option<Vec<(usize, Vec<Word>)>> {
+    let marks: Vec<usize> = engine.arrivals.iter().map(Vec::len).collect();
+    take_frame(engine, frame)?;
+    let mut found = Vec::new();
+    for (place, (words, mark)) in engine.arrivals.iter_mut().zip(marks).enumerate() {
+        if words.len() > mark {
+            let arity = engine.plan.relations[engine.plan.arrivals[place].relation].arity;
+            found.extend(words[mark..].chunks_exact(arity).map(|row| (place, row.to_vec())));
+            words.truncate(mark);
+        }
+    }
+    Some(found)
+}
+
 fn read_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Result<(usize, &'f str), Odd> {
     let plan = Arc::clone(&engine.plan);
     let mut reader = Reader::new(frame);

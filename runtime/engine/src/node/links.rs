@@ -14,8 +14,8 @@ pub const READ: usize = 1 << 18;
 #[derive(Default)]
 pub struct Link {
     is_encrypted: bool,
-    /// From a peer: how its frames of rows begin.
-    pub rows_prefix: Option<Vec<u8>>,
+    /// From a peer: its name, and how its frames of rows begin.
+    pub peer: Option<(String, Vec<u8>)>,
     /// From a client: what the names of its questions begin with.
     pub session: Option<String>,
     pub reads_batches: bool,
@@ -62,8 +62,12 @@ impl<'a> Links<'a> {
     pub fn get(&mut self, socket: RawFd) -> Option<&mut Link> {
         if !self.sockets.contains_key(&socket) {
             let lent = self.ask(|lender| lender.call_method1("lend", (socket,))?.extract());
-            let link = lent.flatten().map(|(is_encrypted, rows_prefix, session, reads_batches)| {
-                Link { is_encrypted, rows_prefix, session, reads_batches, ..Link::default() }
+            let link = lent.flatten().map(|(is_encrypted, peer, session, reads_batches)| Link {
+                is_encrypted,
+                peer,
+                session,
+                reads_batches,
+                ..Link::default()
             });
             self.sockets.insert(socket, link);
         }
@@ -84,7 +88,7 @@ impl<'a> Links<'a> {
     /// Read what has arrived from a peer or a client. If that fails, Python will find out why.
     pub fn read(&mut self, socket: RawFd, room: &mut [u8]) -> Option<&mut Link> {
         let link = self.get(socket)?;
-        if link.rows_prefix.is_none() && link.session.is_none() {
+        if link.peer.is_none() && link.session.is_none() {
             return None;
         }
         // SAFETY: the kernel writes at most `room.len()` bytes.

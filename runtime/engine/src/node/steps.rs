@@ -3,17 +3,16 @@
 //! `runtime/node/native_loop.py` starts a *run* of such steps, and takes note of what it has done.
 
 use crate::execution::exec::Fail;
-use crate::execution::gil::Gil;
 use crate::maintenance::engine::{Engine, Series};
 use crate::node::answers::{inserted, Answers};
-use crate::node::core::{Core, Driver, Frames, Policy, State};
+use crate::node::core::{interned, Core, Driver, Policy, State};
 use crate::node::frames::{first_frame, take_frame, Post};
-use crate::node::links::{Links, READ};
+use crate::node::links::READ;
+use crate::node::outlet::{take_message, Outlet};
 use crate::node::requests::{take_insert, take_questions};
 use crate::node::system::{monotonic, uptime, wait};
 use crate::node::updates::{Update, Updates};
 use crate::store::journal::{join, Commit, Journal};
-use crate::values::wire::LARGEST;
 use crate::values::word::Mixer;
 use hashbrown::HashSet;
 use pyo3::prelude::*;
@@ -30,6 +29,8 @@ pub struct Times {
     linger: f64,
     /// Only the time of ticks counts.
     work: f64,
+    /// So long may durable channels wait for a commit that nothing else needs.
+    commit: f64,
     now: f64,
     /// Whether the first tick is due without any read.
     pub wants_tick: bool,
@@ -40,45 +41,6 @@ pub struct Times {
 pub enum Unfinished {
     Failed(Box<Fail>),
     Unusual(Series),
-}
-
-/// The way out of a node.
-pub struct Outlet<'a> {
-    pub gil: &'a Gil<'a>,
-    pub links: Links<'a>,
-    /// Frames that may leave, and whose connections Python has.
-    pub unsent: Vec<(String, Vec<u8>)>,
-    pub wants_tick: bool,
-}
-
-impl Driver for Outlet<'_> {
-    fn send(&mut self, engine: &mut Engine, frames: Frames) {
-        for (to, body) in frames {
-            let peer = engine.interner.string(to).unwrap_or_default();
-            if to == engine.here {
-                if take_frame(engine, &body).is_some() {
-                    self.wants_tick = true;
-                    continue;
-                }
-                self.links.need_python = true;
-            } else if let Some(socket) = self.links.to(&peer).filter(|_| body.len() <= LARGEST) {
-                self.links.gather_kept(socket, body);
-                continue;
-            }
-            self.unsent.push((peer, body));
-        }
-        self.links.flush();
-    }
-
-    fn has_called(&mut self) -> bool {
-        if !self.gil.was_used() {
-            return false;
-        }
-        let has_called = self.links.ask(|lender| lender.call_method0("has_called")?.extract());
-        // SAFETY: the ticks are over, and a run has Python objects only within `Gil::with`.
-        unsafe { self.gil.release() };
-        has_called.unwrap_or(true)
-    }
 }
 
 /// What the steps of a run have done.
@@ -129,9 +91,10 @@ impl Steps<'_> {
     ///
     /// Return whether that work may be on a socket.
     pub fn run(&mut self, poller: RawFd, times: &Times, room: &mut [u8]) -> bool {
-        let (began, mut end) = (uptime(), times.timeout);
+        let (began, mut end, mut commit) = (uptime(), times.timeout, f64::INFINITY);
         loop {
-            let patience = if self.outlet.wants_tick { 0.0 } else { end - (uptime() - began) };
+            let left = end.min(commit) - (uptime() - began);
+            let patience = if self.outlet.wants_tick { 0.0 } else { left };
             let (sockets, mut has_other_work) = wait(poller, patience);
             let passed = uptime() - began;
             if passed >= times.look {
@@ -141,8 +104,18 @@ impl Steps<'_> {
             for socket in sockets {
                 has_other_work |= self.read(socket, room).is_none();
             }
+            self.outlet.send_due(self.engine);
             if self.outlet.wants_tick && !self.outlet.links.need_python {
                 self.step(times.now + if times.clock_runs { uptime() - began } else { 0.0 });
+            }
+            if self.outlet.delivery.is_unfinished() && !self.outlet.links.need_python {
+                commit = commit.min(passed + times.commit);
+                if self.has_slow_disk() || passed >= commit && !self.commit() {
+                    self.outlet.links.need_python = true;
+                }
+            }
+            if passed >= commit || !self.outlet.delivery.is_unfinished() {
+                commit = f64::INFINITY;
             }
             let is_over = self.done.work >= times.work || uptime() - began >= end;
             if has_other_work || self.outlet.links.need_python || is_over {
@@ -171,12 +144,16 @@ impl Steps<'_> {
             }
             self.outlet.wants_tick |= rest.len() < link.unread.len();
             self.done.has_news |= rest.len() < link.unread.len();
-        } else if let Some(prefix) = &link.rows_prefix {
-            while let Some((body, after)) =
-                first_frame(rest).filter(|one| one.0.starts_with(prefix))
-            {
-                let Some((rows, _)) = take_frame(self.engine, body) else { break };
-                self.outlet.wants_tick |= rows > 0;
+        } else if let Some((peer, prefix)) = &link.peer {
+            while let Some((body, after)) = first_frame(rest) {
+                if body.starts_with(prefix) {
+                    let Some((rows, _)) = take_frame(self.engine, body) else { break };
+                    self.outlet.wants_tick |= rows > 0;
+                } else if take_message(self.engine, self.outlet.delivery, peer, body).is_some() {
+                    self.outlet.wants_tick |= self.outlet.delivery.has_waiting();
+                } else {
+                    break;
+                }
                 (link.frames_in, link.bytes_in) = (link.frames_in + 1, link.bytes_in + body.len());
                 rest = after;
             }
@@ -219,7 +196,7 @@ impl Steps<'_> {
         self.outlet.links.flush();
         let frames = self.core(now).frames();
         self.outlet.send(self.engine, frames);
-        self.outlet.wants_tick |= series.again;
+        self.outlet.wants_tick |= series.again || self.outlet.delivery.has_waiting();
         if self.state.writes.len() > written {
             self.done.has_news = true;
             self.outlet.links.need_python |= self.writes_are_watched;
@@ -229,7 +206,7 @@ impl Steps<'_> {
     /// Take a series of ticks, and find the updates for its watchers.
     fn tick(&mut self, now: f64) -> Result<(Series, Vec<Update>), Unfinished> {
         let series = self.core(now).tick().map_err(Unfinished::Failed)?;
-        let may_need_slow_disk = self.journal.is_none() && self.core(now).is_urgent(&series, true);
+        let may_need_slow_disk = self.has_slow_disk() && self.core(now).is_urgent(&series, true);
         let is_unusual = self.state.is_unusual || may_need_slow_disk;
         let is_usual = !is_unusual && self.is_only_for_clients(&series);
         match is_usual.then(|| self.updates.of(self.engine, &mut self.outlet.links, &series)) {
@@ -256,20 +233,31 @@ impl Steps<'_> {
         done.has_news |= series.again || !series.shown.is_empty();
     }
 
-    /// Commit all writes so far. Return whether the disk has them.
+    fn has_slow_disk(&self) -> bool {
+        self.policy.has_disk && self.journal.is_none()
+    }
+
+    /// Commit all writes so far, and acknowledge their messages. Return whether the disk has them.
     fn commit(&mut self) -> bool {
+        assert!(!self.has_slow_disk(), "Python commits to a slow disk");
         let (state, done) = (&mut self.state, &mut self.done);
-        let journal = self.journal.as_mut().expect("Python commits to a slow disk");
-        let content = join(self.engine, state.writes[done.saved..].iter().flatten(), self.known);
-        match journal.commit(content) {
-            Ok(commit) => {
-                done.commits.push(commit);
-                done.saved = state.writes.len();
-                (state.unsynced, state.must_sync, state.has_voted) = (false, false, false);
+        let writes = if self.policy.has_disk { &state.writes[done.saved..] } else { &[] };
+        let mut content = join(self.engine, writes.iter().flatten(), self.known);
+        self.outlet.delivery.put_changes(&mut content);
+        if let Some(journal) = self.journal.as_mut().filter(|_| !content.is_empty()) {
+            match journal.commit(content) {
+                Ok(commit) => done.commits.push(commit),
+                Err(fault) => {
+                    done.fault = Some(fault.raw_os_error().unwrap_or(libc::EIO));
+                    return false;
+                }
             }
-            Err(fault) => done.fault = Some(fault.raw_os_error().unwrap_or(libc::EIO)),
+            done.saved = state.writes.len();
+            (state.unsynced, state.must_sync, state.has_voted) = (false, false, false);
         }
-        done.fault.is_none()
+        let acknowledgements = interned(self.engine, self.outlet.delivery.acknowledgements());
+        self.outlet.send(self.engine, acknowledgements);
+        true
     }
 
     fn answer(&mut self, series: &Series) {

@@ -5,8 +5,10 @@ use crate::maintenance::engine::Engine;
 use crate::node::answers::{Answers, Asked};
 use crate::node::core::{Frames, Policy, State};
 use crate::node::links::{Link, Links, READ};
-use crate::node::steps::{Done, Outlet, Steps, Times, Unfinished};
+use crate::node::outlet::Outlet;
+use crate::node::steps::{Done, Steps, Times, Unfinished};
 use crate::node::updates::Updates;
+use crate::python::delivery::Delivery;
 use crate::python::node::Node;
 use crate::store::journal::{Changes, Journal};
 use crate::values::word::Mixer;
@@ -48,6 +50,7 @@ struct Awaited(usize, Vec<String>, bool, bool);
 #[pyclass]
 pub struct NativeLoop {
     node: Py<Node>,
+    delivery: Py<Delivery>,
     asked: Py<Asked>,
     policy: Policy,
     /// The inputs that take questions, and all inputs.
@@ -67,6 +70,7 @@ impl NativeLoop {
     #[new]
     fn new(
         node: Bound<'_, Node>,
+        delivery: Py<Delivery>,
         asked: Py<Asked>,
         given: GivenPolicy,
         inputs: (Vec<String>, Vec<String>),
@@ -96,6 +100,7 @@ impl NativeLoop {
         };
         Ok(NativeLoop {
             node: node.clone().unbind(),
+            delivery,
             asked,
             policy,
             inputs,
@@ -122,6 +127,7 @@ impl NativeLoop {
         let (journal, long) = journal.unzip();
         long.map(|long| self.follow(long)).transpose()?;
         let mut node = self.node.bind(py).try_borrow_mut()?;
+        let mut delivery = self.delivery.bind(py).try_borrow_mut()?;
         let Unsaved(must_sync, unsynced, has_voted, writes) = unsaved;
         let writes = writes.iter().map(|packed| changes_of(&node.engine, packed));
         let writes: Vec<_> = writes.collect::<PyResult<_>>()?;
@@ -133,6 +139,7 @@ impl NativeLoop {
         self.sockets.iter().for_each(|&socket| _ = links.get(socket));
         self.peers.iter().for_each(|peer| _ = links.to(peer));
         let (poller, times) = times;
+        let (delivery, wants_tick) = (&mut delivery.0, times.wants_tick);
         let mut steps = Steps {
             engine,
             post,
@@ -145,7 +152,7 @@ impl NativeLoop {
             state: State { must_sync, unsynced, has_voted, writes, ..State::default() },
             journal,
             known: &mut self.known,
-            outlet: Outlet { gil: &gil, links, unsent: Vec::new(), wants_tick: times.wants_tick },
+            outlet: Outlet { gil: &gil, links, delivery, unsent: Vec::new(), wants_tick },
             answers: Answers { asked: self.asked.get(), older, waits: vec![], untold: vec![] },
             done: Done::default(),
         };
@@ -160,7 +167,11 @@ impl NativeLoop {
         }
         let used = sockets.into_iter().filter_map(|(at, link)| Some((at, link?)));
         let used: Vec<_> = used.filter(|(_, link)| link.is_used).collect();
-        if used.is_empty() && !times.wants_tick {
+        let has_committed = !done.commits.is_empty() || done.fault.is_some();
+        if used.is_empty()
+            && unsent.is_empty()
+            && !(times.wants_tick || wants_tick || has_committed)
+        {
             return Ok((has_other_work, None));
         }
         self.sockets = used.iter().map(|one| one.0).collect();

@@ -226,7 +226,8 @@ fn array(rest: &mut &[u8]) -> Option<usize> {
     }
 }
 
-fn skip(rest: &mut &[u8]) -> Option<()> {
+/// Go past one value.
+pub fn skip(rest: &mut &[u8]) -> Option<()> {
     let mut left = 1;
     while left > 0 {
         left -= 1;

@@ -83,6 +83,11 @@ pub fn put_str(out: &mut Vec<u8>, text: &[u8]) {
     out.extend_from_slice(text);
 }
 
+pub fn put_blob(out: &mut Vec<u8>, bytes: &[u8]) {
+    put_length(out, bytes.len(), (0, 0), [Some(0xC4), Some(0xC5), Some(0xC6)]);
+    out.extend_from_slice(bytes);
+}
+
 #[inline(always)]
 pub fn put_word(out: &mut Vec<u8>, interner: &Interner, word: Word) {
     match interner.value(word) {
@@ -102,10 +107,7 @@ pub fn put_word(out: &mut Vec<u8>, interner: &Interner, word: Word) {
             out.extend_from_slice(&room);
             out.truncate(out.len() - room.len() + length);
         }
-        Value::Bytes(bytes) => {
-            put_length(out, bytes.len(), (0, 0), [Some(0xC4), Some(0xC5), Some(0xC6)]);
-            out.extend_from_slice(bytes);
-        }
+        Value::Bytes(bytes) => put_blob(out, bytes),
         Value::Tuple(items) | Value::Set(items) => put_row(out, interner, items),
         Value::Scalar(_) => put_scalar(out, interner.scalar(word).shortest()),
     }
@@ -238,6 +240,11 @@ impl<'b> Reader<'b> {
     /// Return the next byte, and leave it there.
     pub fn peek(&self) -> Option<u8> {
         self.bytes.first().copied()
+    }
+
+    /// Return the bytes that have not been read.
+    pub fn rest(&self) -> &'b [u8] {
+        self.bytes
     }
 
     pub fn at_end(&self) -> bool {

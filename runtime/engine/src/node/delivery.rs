@@ -1,0 +1,231 @@
+//! Delivers each message of a durable channel exactly once.
+//!
+//! `runtime/node/durable_delivery.py` defines the protocol, and explains it. This file repeats it,
+//! function by function. `tests/runtime/nodes/test_native_delivery.py` requires equal results.
+
+use crate::maintenance::engine::Engine;
+use crate::node::frames::rows_in;
+use crate::node::messages::{channels_in, frame_of_rows, packed_channels, put_taken};
+use crate::node::messages::{Message, Taken};
+use crate::store::stored_rows::StoredRows;
+use crate::values::wire::{put_array, put_blob, put_int, put_str};
+use crate::values::word::Word;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+
+/// Frames, each with the node at the other end.
+pub type Addressed = Vec<(String, Vec<u8>)>;
+/// For each stream of a sender, the newest last: which of its messages were taken.
+pub type Streams = Vec<(String, Taken)>;
+/// The sender, the stream and the number of a message.
+type Name = (String, String, i64);
+
+/// `Terms` of `runtime/node/native_delivery.py`.
+#[derive(Default, pyo3::FromPyObject)]
+pub struct Terms {
+    address: String,
+    stream: String,
+    channels: HashMap<String, Option<usize>>,
+    window: usize,
+    streams: usize,
+    largest: usize,
+}
+
+/// Which messages to one receiver are on their way.
+#[derive(Default)]
+pub struct Outgoing {
+    pub numbers: VecDeque<i64>,
+    pub sent: usize,
+}
+
+#[derive(Default)]
+pub struct Delivery {
+    terms: Terms,
+    pub least_number: i64,
+    pub outbox: StoredRows<(String, i64), Vec<u8>>,
+    pub sent: StoredRows<String, (String, i64)>,
+    pub taken: StoredRows<String, Streams>,
+    pub outgoing: BTreeMap<String, Outgoing>,
+    /// The messages that wait for a tick, each with the first number of its outbox and its frame.
+    waiting: HashMap<Name, (i64, Vec<u8>)>,
+    order: VecDeque<Name>,
+    owed: BTreeSet<(String, String)>,
+}
+
+impl Delivery {
+    pub fn new(terms: Terms) -> Delivery {
+        Delivery { terms, least_number: 1, ..Delivery::default() }
+    }
+
+    pub fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    pub fn is_unfinished(&self) -> bool {
+        let tables = [self.outbox.has_changed(), self.sent.has_changed(), self.taken.has_changed()];
+        !self.owed.is_empty() || tables.contains(&true)
+    }
+
+    /// Put the durable rows of a frame for a known node into the outbox. Return the other rows.
+    pub fn keep(&mut self, receiver: &str, frame: Vec<u8>) -> Option<Vec<u8>> {
+        let channels = channels_in(&frame).expect("the engine has made the frame");
+        let (durable, plain): (Vec<_>, Vec<_>) =
+            channels.into_iter().partition(|one| self.terms.channels.contains_key(one.0));
+        if durable.is_empty() || frame.len() > self.terms.largest {
+            return Some(frame);
+        }
+        let known = self.sent.rows.get(receiver).cloned();
+        let (stream, last) = known.unwrap_or_else(|| (self.terms.stream.clone(), 0));
+        let number = self.least_number.max(last + 1);
+        self.sent.set(receiver.into(), (stream, number));
+        self.outbox.set((receiver.into(), number), packed_channels(&durable));
+        self.outgoing.entry(receiver.into()).or_default().numbers.push_back(number);
+        (!plain.is_empty()).then(|| frame_of_rows(&self.terms.address, &packed_channels(&plain)))
+    }
+
+    /// Return the messages to send now. They must have been committed.
+    pub fn due(&mut self) -> Addressed {
+        let mut due = Vec::new();
+        for (receiver, Outgoing { numbers, sent }) in &mut self.outgoing {
+            while *sent < numbers.len().min(self.terms.window) {
+                let (first, number) = (numbers[0], numbers[*sent]);
+                *sent += 1;
+                if let Some(rows) = self.outbox.rows.get(&(receiver.clone(), number)) {
+                    let stream = &self.sent.rows[receiver].0;
+                    let message = Message::Kept { stream, first, number, rows };
+                    due.push((receiver.clone(), message.packed()));
+                }
+            }
+        }
+        due
+    }
+
+    /// Forget the messages that the receiver has committed.
+    pub fn acknowledged(&mut self, receiver: &str, stream: &str, (below, beyond): Taken) {
+        let Some(Outgoing { numbers, sent }) = self.outgoing.get_mut(receiver) else { return };
+        if self.sent.rows[receiver].0 != stream {
+            return;
+        }
+        for &number in numbers.iter().take_while(|&&one| one <= below).chain(&beyond) {
+            self.outbox.remove((receiver.into(), number));
+        }
+        let is_gone = |&number: &i64| !self.outbox.rows.contains_key(&(receiver.into(), number));
+        while numbers.front().is_some_and(is_gone) {
+            numbers.pop_front();
+            *sent = sent.saturating_sub(1);
+        }
+    }
+
+    pub fn receive(&mut self, peer: &str, message: Message) {
+        match message {
+            Message::Committed { stream, taken } => self.acknowledged(peer, stream, taken),
+            Message::Kept { stream, first, number, rows } => {
+                let (below, beyond) = self.taken_of(peer, stream);
+                if number <= below || beyond.contains(&number) {
+                    self.owed.insert((peer.into(), stream.into()));
+                    return;
+                }
+                let name = (peer.to_string(), stream.to_string(), number);
+                if self.waiting.insert(name.clone(), (first, frame_of_rows(peer, rows))).is_none() {
+                    self.order.push_back(name);
+                }
+            }
+        }
+    }
+
+    /// Return the rows for the next tick, as frames with their senders.
+    ///
+    /// A message with a row that does not fit the program shares its tick with no other message.
+    pub fn take(&mut self, engine: &mut Engine) -> Addressed {
+        let (mut frames, mut there) = (Vec::new(), HashSet::new());
+        while let Some(name) = self.order.front() {
+            let is_alone = frames.is_empty() && self.order.len() == 1;
+            let keys = if is_alone { None } else { self.keys(engine, &self.waiting[name].1) };
+            if !(frames.is_empty() || keys.as_ref().is_some_and(|keys| keys.is_disjoint(&there))) {
+                break;
+            }
+            frames.extend(self.take_first());
+            let Some(keys) = keys else { break };
+            there.extend(keys);
+        }
+        frames
+    }
+
+    /// Return what identifies the rows of a frame in a tick, if they fit the program.
+    fn keys(&self, engine: &mut Engine, frame: &[u8]) -> Option<HashSet<(usize, Vec<Word>)>> {
+        let rows = rows_in(engine, frame)?.into_iter();
+        let keys = rows.map(|(place, mut row)| {
+            let wire = engine.plan.arrivals[place].wire.as_ref();
+            let columns = wire.and_then(|wire| *self.terms.channels.get(wire)?);
+            row.truncate(columns.unwrap_or(usize::MAX));
+            (place, row)
+        });
+        Some(keys.collect())
+    }
+
+    fn take_first(&mut self) -> Option<(String, Vec<u8>)> {
+        let name = self.order.pop_front()?;
+        let (first, frame) = self.waiting.remove(&name)?;
+        let (sender, stream, number) = name;
+        let mut streams = self.taken.rows.get(&sender).cloned().unwrap_or_default();
+        streams.retain(|one| one.0 != stream);
+        streams.push((stream.clone(), with_number(self.taken_of(&sender, &stream), first, number)));
+        streams.drain(..streams.len().saturating_sub(self.terms.streams));
+        self.taken.set(sender.clone(), streams);
+        self.owed.insert((sender.clone(), stream));
+        Some((sender, frame))
+    }
+
+    fn taken_of(&self, sender: &str, stream: &str) -> Taken {
+        let mut streams = self.taken.rows.get(sender).into_iter().flatten();
+        streams.find(|one| one.0 == stream).map(|one| one.1.clone()).unwrap_or_default()
+    }
+
+    /// Return what to tell the senders after a commit.
+    pub fn acknowledgements(&mut self) -> Addressed {
+        let owed = std::mem::take(&mut self.owed).into_iter();
+        let answer = |(sender, stream): (String, String)| {
+            let taken = self.taken_of(&sender, &stream);
+            (sender, Message::Committed { stream: &stream, taken }.packed())
+        };
+        owed.map(answer).collect()
+    }
+
+    /// Append the changes of the three tables since the last call to the content of a commit.
+    pub fn put_changes(&mut self, out: &mut Vec<u8>) {
+        self.outbox.put_changes(out, "-outbox", |out, (receiver, number), rows| {
+            begin_row(out, 3, receiver);
+            put_int(out, *number);
+            put_blob(out, rows);
+        });
+        self.sent.put_changes(out, "-sent", |out, receiver, (stream, last)| {
+            begin_row(out, 3, receiver);
+            put_str(out, stream.as_bytes());
+            put_int(out, *last);
+        });
+        self.taken.put_changes(out, "-taken", |out, sender, streams| {
+            begin_row(out, 2, sender);
+            put_array(out, streams.len());
+            for (stream, taken) in streams {
+                begin_row(out, 2, stream);
+                put_array(out, 2);
+                put_taken(out, taken);
+            }
+        });
+    }
+}
+
+fn begin_row(out: &mut Vec<u8>, columns: usize, first: &str) {
+    put_array(out, columns);
+    put_str(out, first.as_bytes());
+}
+
+/// Add a number to those that were taken. All numbers under `first` were taken before.
+fn with_number((below, beyond): Taken, first: i64, number: i64) -> Taken {
+    let mut below = below.max(first.saturating_sub(1));
+    let later = beyond.into_iter().chain([number]).filter(|&other| other > below);
+    let mut beyond: BTreeSet<i64> = later.collect();
+    while beyond.remove(&below.saturating_add(1)) {
+        below += 1;
+    }
+    (below, beyond.into_iter().collect())
+}

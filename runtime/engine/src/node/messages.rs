@@ -1,0 +1,92 @@
+//! Reads and writes the frames of durable channels: see `Kind` in `runtime/network/framing.py`.
+
+use crate::store::changes::skip;
+use crate::values::wire::{put_array, put_blob, put_int, put_map, put_str, Odd, Reader, VERSION};
+
+const KEPT: &[u8] = b"\x95\x0a";
+const COMMITTED: &[u8] = b"\x94\x0b";
+
+/// All messages up to the first number were taken, and those with the other numbers.
+pub type Taken = (i64, Vec<i64>);
+/// The name of a channel on the wire, and its packed rows.
+pub type Channel<'b> = (&'b str, &'b [u8]);
+
+pub enum Message<'b> {
+    Kept { stream: &'b str, first: i64, number: i64, rows: &'b [u8] },
+    Committed { stream: &'b str, taken: Taken },
+}
+
+impl<'b> Message<'b> {
+    pub fn read(frame: &'b [u8]) -> Result<Message<'b>, Odd> {
+        let mut reader = Reader::new(frame);
+        let (kind, stream, first) = (reader.take(2)?, reader.str()?, reader.int()?);
+        let message = match kind {
+            KEPT => Message::Kept { stream, first, number: reader.int()?, rows: reader.blob()? },
+            COMMITTED => {
+                let beyond =
+                    (0..reader.array()?).map(|_| reader.int()).collect::<Result<_, _>>()?;
+                Message::Committed { stream, taken: (first, beyond) }
+            }
+            _ => return Err(Odd),
+        };
+        reader.at_end().then_some(message).ok_or(Odd)
+    }
+
+    pub fn packed(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        match self {
+            Message::Kept { stream, first, number, rows } => {
+                out.extend(KEPT);
+                put_str(&mut out, stream.as_bytes());
+                put_int(&mut out, *first);
+                put_int(&mut out, *number);
+                put_blob(&mut out, rows);
+            }
+            Message::Committed { stream, taken } => {
+                out.extend(COMMITTED);
+                put_str(&mut out, stream.as_bytes());
+                put_taken(&mut out, taken);
+            }
+        }
+        out
+    }
+}
+
+/// Write the number, and then the array of the others.
+pub fn put_taken(out: &mut Vec<u8>, (below, beyond): &Taken) {
+    put_int(out, *below);
+    put_array(out, beyond.len());
+    beyond.iter().for_each(|&number| put_int(out, number));
+}
+
+/// Return the channels in a frame of rows.
+pub fn channels_in(frame: &[u8]) -> Option<Vec<Channel<'_>>> {
+    let mut reader = Reader::new(frame);
+    reader.expect(&[0x93, VERSION]).and_then(|()| reader.str()).ok()?;
+    let mut found = Vec::new();
+    for _ in 0..reader.map().ok()? {
+        let (wire, mut after) = (reader.str().ok()?, reader.rest());
+        skip(&mut after)?;
+        found.push((wire, reader.take(reader.rest().len() - after.len()).ok()?));
+    }
+    Some(found)
+}
+
+/// Return the rows of some channels as one map.
+pub fn packed_channels(channels: &[Channel]) -> Vec<u8> {
+    let mut out = Vec::new();
+    put_map(&mut out, channels.len());
+    for (wire, rows) in channels {
+        put_str(&mut out, wire.as_bytes());
+        out.extend_from_slice(rows);
+    }
+    out
+}
+
+/// Return the frame of rows that has such a map.
+pub fn frame_of_rows(sender: &str, channels: &[u8]) -> Vec<u8> {
+    let mut frame = vec![0x93, VERSION];
+    put_str(&mut frame, sender.as_bytes());
+    frame.extend_from_slice(channels);
+    frame
+}

@@ -1,0 +1,88 @@
+//! The way out of a node during a run, and the way of its rows to itself.
+
+use crate::execution::gil::Gil;
+use crate::maintenance::engine::Engine;
+use crate::node::core::{interned, Driver, Frames};
+use crate::node::delivery::{Addressed, Delivery};
+use crate::node::frames::{rows_in, take_frame};
+use crate::node::links::Links;
+use crate::node::messages::{frame_of_rows, Message};
+use crate::values::wire::LARGEST;
+use pyo3::prelude::*;
+
+pub struct Outlet<'a> {
+    pub gil: &'a Gil<'a>,
+    pub links: Links<'a>,
+    pub delivery: &'a mut Delivery,
+    /// Frames that may leave, and whose connections Python has.
+    pub unsent: Addressed,
+    pub wants_tick: bool,
+}
+
+impl Outlet<'_> {
+    /// Send the messages of durable channels for which acknowledgements have made room.
+    pub fn send_due(&mut self, engine: &mut Engine) {
+        let due = interned(engine, self.delivery.due());
+        if !due.is_empty() {
+            self.send(engine, due);
+        }
+    }
+}
+
+/// Take a message of a durable channel. Return `None` for any other frame, and for an odd one.
+pub fn take_message(
+    engine: &mut Engine,
+    delivery: &mut Delivery,
+    peer: &str,
+    frame: &[u8],
+) -> Option<()> {
+    let message = Message::read(frame).ok()?;
+    if let Message::Kept { rows, .. } = message {
+        rows_in(engine, &frame_of_rows(peer, rows))?;
+    }
+    delivery.receive(peer, message);
+    Some(())
+}
+
+impl Driver for Outlet<'_> {
+    fn send(&mut self, engine: &mut Engine, frames: Frames) {
+        for (to, body) in frames {
+            let peer = engine.interner.string(to).unwrap_or_default();
+            if to == engine.here {
+                if take_frame(engine, &body).is_some() {
+                    self.wants_tick = true;
+                    continue;
+                }
+                if take_message(engine, self.delivery, &peer, &body).is_some() {
+                    self.wants_tick |= self.delivery.has_waiting();
+                    self.send_due(engine);
+                    continue;
+                }
+                self.links.need_python = true;
+            } else if let Some(socket) = self.links.to(&peer).filter(|_| body.len() <= LARGEST) {
+                self.links.gather_kept(socket, body);
+                continue;
+            }
+            self.unsent.push((peer, body));
+        }
+        self.links.flush();
+    }
+
+    fn has_called(&mut self) -> bool {
+        if !self.gil.was_used() {
+            return false;
+        }
+        let has_called = self.links.ask(|lender| lender.call_method0("has_called")?.extract());
+        // SAFETY: the ticks are over, and a run has Python objects only within `Gil::with`.
+        unsafe { self.gil.release() };
+        has_called.unwrap_or(true)
+    }
+
+    fn knows(&mut self, node: &str) -> bool {
+        self.links.to(node).is_some()
+    }
+
+    fn delivery(&mut self) -> &mut Delivery {
+        self.delivery
+    }
+}

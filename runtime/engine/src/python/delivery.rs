@@ -1,0 +1,91 @@
+//! The durable channels of a node, for `runtime/node/native_delivery.py`.
+
+use crate::node::delivery::{self, Addressed, Streams, Terms};
+use crate::node::messages::Message;
+use crate::python::node::Node;
+use pyo3::prelude::*;
+use std::collections::BTreeMap;
+
+/// The stored rows of the outbox, of the last numbers, and of the taken messages.
+type Tables = (Vec<(String, i64, Vec<u8>)>, Vec<(String, String, i64)>, Vec<(String, Streams)>);
+
+#[pyclass(subclass)]
+pub struct Delivery(pub delivery::Delivery);
+
+#[pymethods]
+impl Delivery {
+    #[new]
+    fn new(terms: Terms) -> Delivery {
+        Delivery(delivery::Delivery::new(terms))
+    }
+
+    #[getter]
+    fn waiting(&self) -> bool {
+        self.0.has_waiting()
+    }
+
+    #[getter]
+    fn unfinished(&self) -> bool {
+        self.0.is_unfinished()
+    }
+
+    fn due(&mut self) -> Addressed {
+        self.0.due()
+    }
+
+    fn unacknowledged(&self) -> BTreeMap<&str, i64> {
+        let all = self.0.outgoing.iter();
+        all.filter_map(|(name, one)| Some((name.as_str(), *one.numbers.front()?))).collect()
+    }
+
+    fn acknowledgements(&mut self) -> Addressed {
+        self.0.acknowledgements()
+    }
+
+    fn _keep(&mut self, receiver: &str, frame: &[u8]) -> Option<Vec<u8>> {
+        self.0.keep(receiver, frame.to_vec())
+    }
+
+    fn _behind(&self, backlog: usize) -> Vec<&str> {
+        let behind = self.0.outgoing.iter().filter(|one| one.1.numbers.len() > backlog);
+        behind.map(|one| one.0.as_str()).collect()
+    }
+
+    fn _repeat(&mut self, receiver: &str) {
+        if let Some(outgoing) = self.0.outgoing.get_mut(receiver) {
+            outgoing.sent = 0;
+        }
+    }
+
+    fn _drop(&mut self, receiver: &str) {
+        if let Some((stream, last)) = self.0.sent.rows.get(receiver).cloned() {
+            self.0.acknowledged(receiver, &stream, (last, Vec::new()));
+        }
+    }
+
+    /// Return whether the frame is a message.
+    fn _receive(&mut self, peer: &str, frame: &[u8]) -> bool {
+        Message::read(frame).map(|message| self.0.receive(peer, message)).is_ok()
+    }
+
+    fn _take(&mut self, node: &mut Node) -> Addressed {
+        self.0.take(&mut node.engine)
+    }
+
+    fn _changes(&mut self) -> Vec<u8> {
+        let mut joined = Vec::new();
+        self.0.put_changes(&mut joined);
+        joined
+    }
+
+    fn _load(&mut self, tables: Tables, least_number: i64) {
+        let (delivery, (outbox, sent, taken)) = (&mut self.0, tables);
+        delivery.least_number = least_number;
+        delivery.outbox.rows.extend(outbox.into_iter().map(|row| ((row.0, row.1), row.2)));
+        delivery.sent.rows.extend(sent.into_iter().map(|row| (row.0, (row.1, row.2))));
+        delivery.taken.rows.extend(taken);
+        for (receiver, number) in delivery.outbox.rows.keys() {
+            delivery.outgoing.entry(receiver.clone()).or_default().numbers.push_back(*number);
+        }
+    }
+}

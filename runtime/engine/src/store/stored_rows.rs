@@ -1,0 +1,51 @@
+//! A table of the runtime that no rule reads: `StoredRows` of `runtime/node/durable_delivery.py`.
+
+use crate::values::wire::{put_array, put_str};
+use std::collections::BTreeMap;
+
+/// Rows by key. They remember what has changed since the last commit.
+#[derive(Default)]
+pub struct StoredRows<K, V> {
+    pub rows: BTreeMap<K, V>,
+    /// For each key whose row may have changed: the row at the last commit.
+    before: BTreeMap<K, Option<V>>,
+}
+
+impl<K: Ord + Clone, V: PartialEq> StoredRows<K, V> {
+    pub fn set(&mut self, key: K, row: V) {
+        let old = self.rows.insert(key.clone(), row);
+        self.before.entry(key).or_insert(old);
+    }
+
+    pub fn remove(&mut self, key: K) {
+        if let Some(old) = self.rows.remove(&key) {
+            self.before.entry(key).or_insert(Some(old));
+        }
+    }
+
+    pub fn has_changed(&self) -> bool {
+        !self.before.is_empty()
+    }
+
+    /// Append the changes since the last call to the content of a commit. `put` packs a row.
+    pub fn put_changes(&mut self, out: &mut Vec<u8>, table: &str, put: fn(&mut Vec<u8>, &K, &V)) {
+        if !self.has_changed() {
+            return;
+        }
+        let before = std::mem::take(&mut self.before);
+        let (mut removed, mut added) = (Vec::new(), Vec::new());
+        for (key, old) in &before {
+            let new = self.rows.get(key);
+            if old.as_ref() != new {
+                removed.extend(old.as_ref().map(|row| (key, row)));
+                added.extend(new.map(|row| (key, row)));
+            }
+        }
+        put_str(out, table.as_bytes());
+        put_array(out, 2);
+        for rows in [removed, added] {
+            put_array(out, rows.len());
+            rows.into_iter().for_each(|(key, row)| put(out, key, row));
+        }
+    }
+}

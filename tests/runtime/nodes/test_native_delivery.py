@@ -1,0 +1,147 @@
+"""The engine's copy of the durable channels decides as `DurableDelivery` does."""
+
+from collections import Counter
+from random import Random
+
+import pytest
+
+from bloomish import ir
+from bloomish.runtime.network.framing import Kind, Malformed, pack, rows_in_frame, unpack
+from bloomish.runtime.node import durable_delivery
+from bloomish.runtime.node.durable_delivery import DurableDelivery
+
+NativeDelivery = pytest.importorskip("bloomish.runtime.node.native_delivery").NativeDelivery
+NativeEvaluator = pytest.importorskip("bloomish.runtime.native").NativeEvaluator
+
+NODES = ("a", "b", "c")
+
+
+def channel(name, keys, durable):
+    types = {"to": "Address", "item": "Any", "price": "int"}
+    columns = (ir.Column(c, ir.Plain(types[c]), key=n < keys) for n, c in enumerate(types))
+    return ir.Collection(name, "channel", tuple(columns), durable=durable)
+
+
+CHANNELS = channel("hint", 0, False), channel("offer", 2, True), channel("order", 0, True)
+PROGRAM = ir.Program("Shop", CHANNELS, ())
+
+
+class Pair:
+    """Both copies for one node.  Each call goes to both, and must have equal results."""
+
+    def __init__(self, name, stream, disk, now):
+        evaluator = NativeEvaluator(PROGRAM, node=name)
+        self.both = (
+            DurableDelivery(PROGRAM, name, NODES, stream),
+            NativeDelivery(PROGRAM, evaluator, NODES, stream),
+        )
+        self.disk = {table: set(rows) for table, rows in disk.items()}
+        assert self.call("load", self.disk | {"own": [(1,)]}, now) == {"own": [(1,)]}
+
+    def call(self, method, *arguments):
+        python, native = (getattr(one, method)(*arguments) for one in self.both)
+        if method in ("acknowledgements", "behind"):
+            python, native = sorted(python), sorted(native)
+        if method == "due":  # only the order for each receiver matters
+            python, native = (sorted(found, key=lambda one: one[0]) for found in (python, native))
+        if method == "changes":
+            python = {table: tuple(map(tuple, rows)) for table, rows in python.items()}
+        assert python == native, method
+        assert len({(bool(one.waiting), one.unfinished, one.sends) for one in self.both}) == 1
+        return python
+
+    def commit(self):
+        for table, (removed, added) in self.call("changes").items():
+            rows = self.disk.setdefault(table, set())
+            assert rows >= {*removed}
+            self.disk[table] = rows.difference(removed).union(added)
+        return self.call("acknowledgements") + self.call("due")
+
+
+def play(seed):
+    chance, seen, flying = Random(seed), Counter(), []
+    pairs = {name: Pair(name, "first", {}, 0.0) for name in NODES}
+
+    def frame(sender):
+        to = chance.choice([*NODES, "stranger"])
+        items = (0, 300, "nut", b"x" * 300, (1, ("bolt", None)))
+        rows = {
+            one.name: [(to, chance.choice(items), chance.randrange(2))]
+            for one in CHANNELS
+            if chance.random() < 0.6
+        }
+        return to, pack([Kind.ROWS, sender, rows])
+
+    for step in range(600):
+        name, leaving = chance.choice(NODES), []
+        pair, event = pairs[name], chance.randrange(100)
+        if event < 25:
+            pair.call("keep", [frame(name) for _ in range(chance.randrange(4))])
+            leaving = pair.commit()
+        elif event < 55:
+            mine = [one for one in flying if one[0] == name and chance.random() < 0.7]
+            flying = [one for one in flying if one not in mine or chance.random() < 0.1]
+            for _, sender, body in chance.sample(mine, len(mine) * 9 // 10):
+                pair.call("receive", sender, unpack(body))
+            leaving = pair.call("due")
+        elif event < 85:
+            seen["shared tick"] += len(pair.call("take")) > 1
+            seen["next tick"] += bool(pair.both[0].waiting)
+            leaving = pair.commit() if chance.random() < 0.7 else []
+        elif event < 93:
+            pair.call("repeat", [*pair.call("unacknowledged"), "stranger"])
+            seen["behind"] += len(pair.call("behind"))
+            leaving = pair.call("due")
+        elif event < 94:
+            pair.call("drop", [chance.choice(NODES)])
+        else:
+            disk = pair.disk if chance.random() < 0.5 else {}
+            pairs[name] = Pair(name, f"stream {step}", disk, chance.choice([0.0, float(step)]))
+        flying += [(to, name, body) for to, body in leaving]
+    return seen
+
+
+@pytest.fixture
+def small_limits(monkeypatch):
+    for name, limit in {"WINDOW": 4, "BACKLOG": 6, "STREAMS": 2, "LARGEST": 600}.items():
+        monkeypatch.setattr(durable_delivery, name, limit)
+
+
+def test_both_copies_decide_the_same(small_limits):
+    seen = sum(map(play, range(5)), Counter())
+    assert min(seen["shared tick"], seen["next tick"], seen["behind"]) > 5, seen
+
+
+@pytest.mark.campaign
+def test_both_copies_decide_the_same_with_many_seeds(small_limits, many_seeds):
+    assert sum(map(play, many_seeds), Counter())["next tick"]
+
+
+@pytest.fixture
+def native():
+    return NativeDelivery(PROGRAM, NativeEvaluator(PROGRAM, node="a"), NODES, "first")
+
+
+def test_a_message_of_another_program_has_a_tick_of_its_own(native):
+    wires = ["order", "unknown", "offer", "hint"]
+    for number, wire in enumerate(wires, start=1):
+        native.receive("b", (Kind.KEPT, "first", 1, number, pack({wire: [("a", 1, 1)]})))
+    ticks = [[[*rows_in_frame(frame)] for _, frame in native.take()] for _ in range(3)]
+    assert ticks == [[["order"]], [["unknown"]], [["offer"], ["hint"]]]
+
+
+@pytest.mark.parametrize(
+    "message",
+    [
+        (Kind.KEPT, "first", 1, 1, b"\xc1"),
+        (Kind.KEPT, "first", 1, 1, pack([])),
+        (Kind.KEPT, "first", 1, 1 << 63, pack({})),
+        (Kind.KEPT, 7, 1, 1, pack({})),
+        (Kind.COMMITTED, "first", 1),
+        (Kind.COMMITTED, "first", 1, ("2",)),
+    ],
+)
+def test_nonsense_is_refused_and_changes_nothing(native, message):
+    with pytest.raises(Malformed):
+        native.receive("b", message)
+    assert not (native.waiting or native.unfinished)
