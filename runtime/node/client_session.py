@@ -61,11 +61,13 @@ class ClientSession:
                 self.client.send(body)
         self.keep(bodies)
 
-    def keep(self, bodies: Sequence[bytes]) -> None:
-        """Keep answers until the client confirms them."""
+    def keep(self, bodies: Sequence[bytes], confirmed: int = 0) -> None:
+        """Keep answers until the client confirms them.  It may have `confirmed` some already."""
         if self.name:
             self._unconfirmed += bodies
             self._size += sum(map(len, bodies))
+        if confirmed:
+            self.confirm(confirmed)
         if self._size > UNCONFIRMED and self.client is not None:
             self.client.protocol_error("it confirms no answers")
 

@@ -43,7 +43,8 @@ class Use(NamedTuple):
     received: tuple[int, int]
     """How many frames of rows, and how many bytes."""
     bytes_out: int
-    last_request: int | None
+    requests: tuple[int | None, int]
+    """The number of the last question or insert, and how many answers the client has confirmed."""
     sent: list[bytes]
     """The frames to keep until the other side confirms them."""
     unwritten: bytes
@@ -153,10 +154,11 @@ class Lender:
             counters.bytes_in += use.received[1]
             connection.has_received(*use.received)
             return
-        if use.last_request is not None:
-            session.taken = use.last_request
+        last_request, confirmed = use.requests
+        if last_request is not None:
+            session.taken = last_request
         connection.has_sent(use.bytes_out)
-        session.keep(use.sent)
+        session.keep(use.sent, confirmed)
 
     def take_inserts(self, inserts: Sequence[tuple[int, int, bytes]]) -> None:
         """Let Python answer the inserts whose rows the native loop has put into a tick."""

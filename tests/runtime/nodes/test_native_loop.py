@@ -26,6 +26,7 @@ from bloomish import (
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
 from bloomish.runtime.node.administration import Administration
+from bloomish.runtime.node.clients import ClientRequests
 from bloomish.runtime.node.loop import Loop
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.replicas import free_port
@@ -138,6 +139,22 @@ async def test_python_takes_few_steps_of_durable_channels(tmp_path, monkeypatch,
         await play(300)
         assert len(steps) < 450, "without the native loop, each row would need three steps"
         assert [len(await one.contents("best")) for one in nodes] == [300] * 3
+
+
+@async_test
+async def test_confirmed_answers_are_forgotten_without_python(tmp_path, monkeypatch):
+    asked, confirm = [], ClientRequests._confirm
+    monkeypatch.setattr(ClientRequests, "_confirm", lambda *given: asked.append(confirm(*given)))
+    monkeypatch.setattr("bloomish.runtime.client.session.CONFIRM", 4)
+    monkeypatch.setattr("bloomish.runtime.node.client_session.UNCONFIRMED", 2_000)
+    async with (
+        joined(tmp_path, echo(tmp_path)) as (_, port),
+        connect(f"127.0.0.1:{port}") as client,
+    ):
+        for _ in range(400):
+            assert (await client.ask("say", "a" * 50)).text == "a" * 100
+        assert await client._session.request("confirm", 0) is None
+        assert len(asked) < 50 and client._session.welcomes == 1
 
 
 class Plain:

@@ -120,11 +120,15 @@ impl Answers<'_> {
     }
 }
 
-/// Return the reply to an insert: `[8, number, nil, [0, []]]`, since no row was rejected.
-pub fn inserted(number: i64) -> Vec<u8> {
+/// The result of an insert without rejected rows, `[0, []]`, and that of a confirmation.
+pub const INSERTED: &[u8] = b"\x92\x00\x90";
+pub const CONFIRMED: &[u8] = b"\xc0";
+
+/// Return `[8, number, nil, result]`.
+pub fn reply(number: i64, result: &[u8]) -> Vec<u8> {
     let mut body = REPLY.to_vec();
     put_int(&mut body, number);
-    [&body, NO_ERROR, b"\x00\x90"].concat()
+    [&body[..], &[0xC0], result].concat()
 }
 
 /// Return the messages for one client: a single one if that is allowed and short.

@@ -25,6 +25,8 @@ pub struct Link {
     pub bytes_out: usize,
     /// The number of the last question or insert.
     pub last_request: Option<i64>,
+    /// How many answers the client has confirmed.
+    pub confirmed: i64,
     gathered: Vec<u8>,
     pub sent: Vec<Vec<u8>>,
     /// Bytes that the kernel has not taken, and bytes that were read and not handled.

@@ -1,4 +1,4 @@
-//! Reads the questions and the inserts of clients, many at a time.
+//! Reads the questions, the inserts and the confirmations of clients.
 //!
 //! `clients.py` and `questions.py` in `runtime/node` handle any request that is not regular.
 
@@ -17,6 +17,7 @@ const REQUEST: &[u8] = b"\x94\x07";
 const QUESTION: &[u8] = b"\x93";
 const FIRST_TIME: &[u8] = b"\xc2";
 const INSERT: &[u8] = b"\xa6insert\x92";
+const CONFIRM: &[u8] = b"\xa7confirm\x91";
 
 /// Put questions into the next tick, up to the first frame that has anything irregular.
 ///
@@ -67,6 +68,16 @@ pub fn take_insert(engine: &mut Engine, body: &[u8], inputs: &[String]) -> Resul
     reader.at_end().then_some(()).ok_or(Odd)?;
     arrivals[place].append(&mut words);
     Ok(number)
+}
+
+/// Read `[7, number, "confirm", [answers]]`. Return both numbers.
+pub fn read_confirmation(body: &[u8]) -> Result<(i64, i64), Odd> {
+    let mut reader = Reader::new(body);
+    reader.expect(REQUEST)?;
+    let number = reader.int()?;
+    reader.expect(CONFIRM)?;
+    let answers = reader.int()?;
+    reader.at_end().then_some((number, answers)).ok_or(Odd)
 }
 
 /// Read a value that fits its column, and has fewer levels than the limit.

@@ -4,12 +4,12 @@
 
 use crate::execution::exec::Fail;
 use crate::maintenance::engine::{Engine, Series};
-use crate::node::answers::{inserted, Answers};
+use crate::node::answers::{reply, Answers, CONFIRMED, INSERTED};
 use crate::node::core::{interned, Core, Driver, Policy, State};
 use crate::node::frames::{first_frame, take_frame, Post};
 use crate::node::links::READ;
 use crate::node::outlet::{take_message, Outlet};
-use crate::node::requests::{take_insert, take_questions};
+use crate::node::requests::{read_confirmation, take_insert, take_questions};
 use crate::node::system::{monotonic, uptime, wait};
 use crate::node::updates::{Update, Updates};
 use crate::store::journal::{join, Commit, Journal};
@@ -127,23 +127,31 @@ impl Steps<'_> {
     /// Put what has arrived on a socket into the next tick. Return `None` if Python must read it.
     fn read(&mut self, socket: RawFd, room: &mut [u8]) -> Option<()> {
         let link = self.outlet.links.read(socket, room)?;
-        let mut rest = &link.unread[..];
+        let (mut rest, mut confirmations) = (&link.unread[..], Vec::new());
         if let Some(session) = &link.session {
             let (mut asked, now) = (self.answers.asked.lock(), monotonic());
             let is_input = |name: &str| self.inputs.iter().any(|one| one == name);
+            let mut has_rows = false;
             loop {
                 let size = take_questions(self.engine, rest, session, is_input, |name, number| {
                     asked.insert(name.to_string(), (socket, number, now));
                     link.last_request = Some(number);
                 });
-                rest = &rest[size..];
+                (rest, has_rows) = (&rest[size..], has_rows || size > 0);
                 let Some((body, after)) = first_frame(rest) else { break };
-                let Ok(number) = take_insert(self.engine, body, self.insertable) else { break };
-                self.done.inserts.push((socket, number, body.to_vec()));
-                (link.last_request, rest) = (Some(number), after);
+                if let Ok(number) = take_insert(self.engine, body, self.insertable) {
+                    self.done.inserts.push((socket, number, body.to_vec()));
+                    (link.last_request, has_rows) = (Some(number), true);
+                } else if let Ok((number, answers)) = read_confirmation(body) {
+                    link.confirmed = link.confirmed.max(answers);
+                    confirmations.push(number);
+                } else {
+                    break;
+                }
+                rest = after;
             }
-            self.outlet.wants_tick |= rest.len() < link.unread.len();
-            self.done.has_news |= rest.len() < link.unread.len();
+            self.outlet.wants_tick |= has_rows;
+            self.done.has_news |= has_rows;
         } else if let Some((peer, prefix)) = &link.peer {
             while let Some((body, after)) = first_frame(rest) {
                 if body.starts_with(prefix) {
@@ -163,6 +171,10 @@ impl Steps<'_> {
         let needs_python = is_long || first_frame(rest).is_some();
         link.unread.drain(..link.unread.len() - rest.len());
         self.outlet.links.need_python |= needs_python;
+        for number in confirmations {
+            self.outlet.links.gather(socket, &reply(number, CONFIRMED));
+        }
+        self.outlet.links.flush();
         Some(())
     }
 
@@ -188,7 +200,7 @@ impl Steps<'_> {
         }
         self.updates.send(&mut self.outlet.links, &updates);
         for (socket, number, _) in self.done.inserts.drain(..) {
-            self.outlet.links.gather_kept(socket, inserted(number));
+            self.outlet.links.gather_kept(socket, reply(number, INSERTED));
         }
         if may_answer {
             self.answer(&series);

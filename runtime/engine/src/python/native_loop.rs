@@ -240,9 +240,10 @@ fn report<'py>(py: Python<'py>, node: &Node, done: Done) -> PyResult<Bound<'py, 
 #[allow(clippy::type_complexity)]
 fn use_of(
     (socket, link): (RawFd, Link),
-) -> (RawFd, (usize, usize), usize, Option<i64>, Vec<Vec<u8>>, Vec<u8>, Vec<u8>) {
-    let Link { frames_in, bytes_in, bytes_out, last_request, sent, unwritten, unread, .. } = link;
-    (socket, (frames_in, bytes_in), bytes_out, last_request, sent, unwritten, unread)
+) -> (RawFd, (usize, usize), usize, (Option<i64>, i64), Vec<Vec<u8>>, Vec<u8>, Vec<u8>) {
+    let Link { frames_in, bytes_in, bytes_out, sent, unwritten, unread, .. } = link;
+    let requests = (link.last_request, link.confirmed);
+    (socket, (frames_in, bytes_in), bytes_out, requests, sent, unwritten, unread)
 }
 
 fn named(engine: &Engine, frames: Frames) -> Vec<(Option<String>, Vec<u8>)> {
