@@ -26,6 +26,10 @@ def cluster_file(folder: Path, number: int, ports: list[int]) -> Path:
     return path
 
 
+KEYS, VALUES = [f"key{n:05d}" for n in range(1000)], [f"val{n:05d}" for n in range(997)]
+"""They are made beforehand, like etcd's requests.  A key gets another value each time."""
+
+
 async def play(
     put: Callable[[str, str], Awaitable[object]], clients: int, seconds: float
 ) -> tuple[float, list[float]]:
@@ -36,7 +40,7 @@ async def play(
     async def write(client: int) -> None:
         for number in itertools.count():
             at = time.perf_counter()
-            await put(f"key{(number + 7 * client) % 1000:05d}", f"val{number:05d}")
+            await put(KEYS[(number + 7 * client) % len(KEYS)], VALUES[number % len(VALUES)])
             now = time.perf_counter()
             took.append(now - at)
             if now - began >= seconds:
