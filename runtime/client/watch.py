@@ -36,8 +36,9 @@ class Watch(Generic[Item]):
     A watch begins before any later request to the same node.  To miss nothing that *another*
     node causes, wait until the watch has begun: `done = await node.watch("done")`.
 
-    It goes on when the connection comes back.  Events of the time between are missed.  A view is
-    compared with what it was, so none of its changes are missed.
+    It goes on when the connection comes back.  Events of the time between are missed, like those of
+    the commands that a replica skips with a snapshot.  A view is compared with what it was, so none
+    of its changes are missed.
 
     Items wait in memory until somebody takes them.  If too many events wait, the watch ends with an
     error.  A view instead leaves out the states in between, and ends on the current one.
