@@ -108,20 +108,24 @@ impl Steps<'_> {
             if self.outlet.wants_tick && !self.outlet.links.need_python {
                 self.step(times.now + if times.clock_runs { uptime() - began } else { 0.0 });
             }
-            if self.outlet.delivery.is_unfinished() && !self.outlet.links.need_python {
-                commit = commit.min(passed + times.commit);
-                if self.has_slow_disk() || passed >= commit && !self.commit() {
-                    self.outlet.links.need_python = true;
-                }
-            }
-            if passed >= commit || !self.outlet.delivery.is_unfinished() {
-                commit = f64::INFINITY;
-            }
+            commit = self.commit_messages(passed, commit.min(passed + times.commit));
             let is_over = self.done.work >= times.work || uptime() - began >= end;
             if has_other_work || self.outlet.links.need_python || is_over {
                 return has_other_work;
             }
         }
+    }
+
+    /// Commit what durable channels have changed, if that is due. Return when to look again.
+    fn commit_messages(&mut self, now: f64, due: f64) -> f64 {
+        if self.outlet.delivery.is_unfinished() && !self.outlet.links.need_python {
+            if self.has_slow_disk() || now >= due && !self.commit() {
+                self.outlet.links.need_python = true;
+            } else if self.outlet.delivery.is_unfinished() {
+                return due;
+            }
+        }
+        f64::INFINITY
     }
 
     /// Put what has arrived on a socket into the next tick. Return `None` if Python must read it.
@@ -264,9 +268,9 @@ impl Steps<'_> {
                     return false;
                 }
             }
-            done.saved = state.writes.len();
-            (state.unsynced, state.must_sync, state.has_voted) = (false, false, false);
         }
+        done.saved += writes.len();
+        (state.unsynced, state.must_sync, state.has_voted) = (false, false, false);
         let acknowledgements = interned(self.engine, self.outlet.delivery.acknowledgements());
         self.outlet.send(self.engine, acknowledgements);
         true
