@@ -50,6 +50,8 @@ def pytest_runtest_logreport(report: pytest.TestReport) -> None:
 def finished(command: list[str], minutes: float | None) -> int | None:
     """Run pytest.  Return its exit status, or None if the time or the user has cut it short."""
     environment = {k: v for k, v in os.environ.items() if k != "PYTEST_XDIST_WORKER"}
+    # A background job inherits an ignored SIGINT.  pytest would then end without its report.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     with subprocess.Popen(command, env=environment, start_new_session=True) as process:
         try:
             return process.wait(minutes and minutes * 60)

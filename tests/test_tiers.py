@@ -2,6 +2,7 @@
 
 import os
 import re
+import signal
 import subprocess
 import sys
 
@@ -78,7 +79,12 @@ def test_a_campaign_goes_on_where_it_has_ended(tmp_path):
     again = f"pytest test_examples.py::test_seeded --seed={seed}"
     assert again in failed.stdout and "1 failed" in run(tmp_path, *again.split()).stdout
     (tmp_path / "broken").rename(tmp_path / "hold")
-    cut_short = run(tmp_path, "tests.campaign", "--minutes", "0.03")
+    usual = signal.signal(signal.SIGINT, signal.SIG_IGN)  # as in a background job
+    try:
+        cut_short = run(tmp_path, "tests.campaign", "--minutes", "0.03")
+    finally:
+        signal.signal(signal.SIGINT, usual)
+    assert "KeyboardInterrupt" in cut_short.stdout + cut_short.stderr
     assert cut_short.returncode == 1 and "has checked nothing" in cut_short.stdout
     (tmp_path / "hold").unlink()
     last = run(tmp_path, "tests.campaign")
