@@ -38,7 +38,7 @@ help:
 	@echo "make test-all    also the pages, the site, packaging and all releases: 23 minutes"
 	@echo "make test-slow   only what test-all adds"
 	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, and in network namespaces"
-	@echo "make campaign MINUTES=30          the long runs, an estimated 90 minutes in all; the next run goes on"
+	@echo "make campaign MINUTES=30          the long runs, an estimated 2 to 3 hours in all; the next run goes on"
 	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"
 	@echo "make newest NEWEST=python3.14     run that selection with another Python"
 	@echo "make bench   measure every figure in docs/reference/benchmarks.md"
