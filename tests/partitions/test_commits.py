@@ -130,7 +130,7 @@ def test_the_total_never_changes_while_a_replica_of_each_group_dies(seed):
     rates = parse_rates("loss=0.03,duplicate=0.05")
     run = opened(Run(Bank, 3, crashes(seed), seed, rates))
     transfers, totals = [], []
-    while run.world.now < 5 * SECOND:
+    while run.world.now < 5 * SECOND or len(transfers) < 8:  # crashes may delay the opening
         source, target = run.chance.sample(ALL, 2)
         amount = run.chance.randint(1, 70)
         transfers.append((source, target, amount, run.call("transfer", source, target, amount)))
