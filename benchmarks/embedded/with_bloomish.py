@@ -27,7 +27,7 @@ def cluster_file(folder: Path, number: int, ports: list[int]) -> Path:
 
 
 KEYS, VALUES = [f"key{n:05d}" for n in range(1000)], [f"val{n:05d}" for n in range(997)]
-"""They are made beforehand, like etcd's requests.  A key gets another value each time."""
+"""Both are ready-made, like etcd's requests.  Their lengths differ, so the values of a key vary."""
 
 
 async def play(

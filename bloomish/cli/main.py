@@ -167,7 +167,7 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     status = run(arguments)
     try:
         sys.stdout.flush()  # only a command that has failed leaves output in the buffer
-    except OSError:  # its status counts: Python would add a traceback, and exit with 120
+    except OSError:  # keep the status of that failure.  Otherwise Python would exit with 120
         _discard_output()
     gc.freeze()  # otherwise Python looks for garbage at its exit, for a fifth of a short command
     sys.exit(status)

@@ -132,7 +132,7 @@ class Core:
     `nodes` are those of the cluster, and `stream` is a name that no earlier start has had.  `timer`
     measures how long ticks take.  Without one, time never ends a series.  A core that is `stepwise`
     takes one tick at a time.  `note` is memory that outlives the process: see `machine_faults.py`.
-    With a core that `is_lent`, the native core may take turns.
+    If the core `is_lent` to the native loop, the engine keeps the state of its durable channels.
     """
 
     def __init__(

@@ -292,7 +292,8 @@ class DurableDelivery:
             _, stream, below, beyond = message
             self._acknowledged(peer, stream, below, beyond)
             return
-        (_, stream, _, number, _), content = message, waiting_in(peer, message, self._channels)
+        _, stream, _, number, _ = message
+        content = waiting_in(peer, message, self._channels)
         below, beyond = self._streams(peer).get(stream, (0, ()))
         if number <= below or number in beyond:
             self._owed[peer, stream] = None

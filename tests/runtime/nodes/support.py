@@ -182,7 +182,5 @@ class Peer:
 
 def first_acknowledgement(node: Any) -> bytes:
     """Return the frame that acknowledges the first durable message of a node."""
-    delivery = node.core.delivery
-    delivery.repeat(delivery.unacknowledged())
-    (_, message), *_ = delivery.due()
-    return pack([Kind.COMMITTED, unpack(message)[1], 1, ()])
+    stream = node.core._snapshots._name  # the core gives its durable channels the same name
+    return pack([Kind.COMMITTED, stream, 1, ()])
