@@ -129,13 +129,20 @@ async def test_a_replica_answers_before_it_writes_what_the_log_can_tell_it_again
     async with AsyncExitStack() as stack:
         _, (first, *_) = await three_replicas(stack, tmp_path)
         written = await first.watch("write_ok")
-        assert first._node is not None and first._node.upkeep.store is not None
-        unwritten = []  # the store gets them at the next commit, which a beat may cause
-        for number in range(5):
+        node = first._node
+        assert node is not None and node.upkeep.store is not None
+
+        async def has_unwritten() -> bool:
+            return bool(node.core.unsaved().writes)
+
+        for number in range(10):  # a beat may cause a commit just after an answer
             await first.insert("write", [("me", number, "key", number)])
             await written.take(1)
-            unwritten += first._node.core._writes
-        assert unwritten
+            # Only the node's thread can tell: the engine has the writes during a run.
+            if await asyncio.wrap_future(first._thread.start(has_unwritten())):
+                break
+        else:
+            pytest.fail("each answer has waited for a commit")
         (log,) = (await first.status())["logs"]
         assert log["version"] == log["newest"] != ""  # the runtime has told the log
 
