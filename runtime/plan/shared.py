@@ -67,22 +67,21 @@ class SharedPlans:
         return planned
 
     def _shared(self, program: ir.Program, externals: Externals) -> _Shared:
-        from bloomish._engine import ReadPlan  # an installation may lack the engine
-
+        if program.lattices:  # the plan holds their bottoms, which no key covers
+            return self._read(program, externals, "")
         rosters = str(sorted(self._rosters.items()))
+        question = self._version and f"plan {self._version} {rosters}"
+        names = map(whole_name, externals.functions.values())  # the engine knows some functions
+        key = ("plan", rosters, *names)
+        return once_per_key(program, key, lambda: self._read(program, externals, question))
+
+    def _read(self, program: ir.Program, externals: Externals, question: str) -> _Shared:
+        """Plan a program for the engine.  With a `question`, the cache on disk keeps the plan."""
+        from bloomish._engine import ReadPlan  # an installation may lack the engine
 
         def anew() -> tuple[Plan, Recipes, Sequence[str]]:
             made, callbacks = plan(program, externals, self._rosters)
             return made, callbacks.recipes, waking_events(program)
 
-        def read(made: Plan, recipes: Recipes, waking: Sequence[str]) -> _Shared:
-            return _Shared(made, ReadPlan(made), recipes, waking)
-
-        def remembered() -> _Shared:
-            question = f"plan {self._version} {rosters}"
-            return read(*(remembered_object(question, anew) if self._version else anew()))
-
-        if program.lattices:  # the plan holds their bottoms, which no key covers
-            return read(*anew())
-        names = map(whole_name, externals.functions.values())  # the engine knows some functions
-        return once_per_key(program, ("plan", rosters, *names), remembered)
+        made, recipes, waking = remembered_object(question, anew) if question else anew()
+        return _Shared(made, ReadPlan(made), recipes, waking)
