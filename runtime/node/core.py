@@ -32,7 +32,7 @@ from bloomish.checks.ephemeral import command_steps, works_in_steps
 from bloomish.checks.regained import regained_tables
 from bloomish.runtime.evaluator import Evaluator, Refusal, Row, Series, TickFailed
 from bloomish.runtime.machine_faults import WATCH
-from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack, unpack
+from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack
 from bloomish.runtime.node.absences import Absences
 from bloomish.runtime.node.checksums import Checksums, Sums
 from bloomish.runtime.node.clocks import ClockSteps
@@ -45,7 +45,6 @@ from bloomish.runtime.node.stalls import Stalls
 from bloomish.runtime.node.suspended import SuspendedViews
 from bloomish.runtime.node.trials import MigrationTrial
 from bloomish.runtime.reference.series import SERIES_TICKS, alone, followed
-from bloomish.runtime.store.changes import pack_changes
 
 if TYPE_CHECKING:
     from bloomish.runtime.node.native_delivery import NativeDelivery
@@ -151,7 +150,7 @@ class Core:
         trial: MigrationTrial | None = None,
         is_lent: bool = False,
     ) -> None:
-        self.evaluator = evaluator
+        self.evaluator, self.stream = evaluator, stream
         self.delivery: DurableDelivery | NativeDelivery
         if is_lent:
             from bloomish.runtime.node import native_delivery  # needs the engine
@@ -220,7 +219,7 @@ class Core:
 
         Afterwards, `delivery` says whether a message waits for a tick, or is owed a sync.
         """
-        self.delivery.receive(sender, unpack(frame))
+        self.delivery.receive(sender, frame)
         return self.delivery.due()
 
     def compare(self, others: Mapping[str, Mapping[str, Sums]]) -> bool:
@@ -289,9 +288,9 @@ class Core:
         """Return what to write.  Before a sync, this includes the state of durable channels."""
         writes, self._writes = self._writes, []
         if syncing and self.delivery.unfinished:
-            changes = self.delivery.changes()
+            changes = self.delivery.packed_changes()
             if changes and self.has_disk:
-                writes.append(pack_changes(changes))
+                writes.append(changes)
         return writes
 
     def synced(self) -> Frames:

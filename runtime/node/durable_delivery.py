@@ -41,7 +41,9 @@ from bloomish.runtime.network.framing import (
     frame_of_rows,
     pack,
     rows_in_frame,
+    unpack,
 )
+from bloomish.runtime.store.changes import pack_changes
 
 WINDOW = 1024
 """How many unacknowledged messages a sender repeats, or sends ahead, to one receiver."""
@@ -286,8 +288,9 @@ class DurableDelivery:
 
     # -- receiving
 
-    def receive(self, peer: str, message: Sequence[Any]) -> None:
+    def receive(self, peer: str, frame: bytes) -> None:
         """Handle a message of kind KEPT or COMMITTED."""
+        message = unpack(frame)
         if message[0] == Kind.COMMITTED:
             _, stream, below, beyond = message
             self._acknowledged(peer, stream, below, beyond)
@@ -343,6 +346,10 @@ class DurableDelivery:
         """Return the removed and added rows of each table since the last call."""
         tables = {OUTBOX.name: self._outbox, SENT.name: self._sent, TAKEN.name: self._taken}
         return {name: rows.changes() for name, rows in tables.items() if rows.before}
+
+    def packed_changes(self) -> dict[str, bytes]:
+        """Return the same in the form of a write."""
+        return pack_changes(self.changes())
 
     def load(
         self, stored: Mapping[str, Iterable[StoredRow]], now: float = 0.0

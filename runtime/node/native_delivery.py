@@ -6,16 +6,15 @@ the native loop and Python can take turns with it: see `engine/src/node/delivery
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple, Self
+from collections.abc import Container, Iterable, Mapping
+from typing import NamedTuple, Self
 
 from bloomish import _engine, ir
 from bloomish.runtime.evaluator import Evaluator
 from bloomish.runtime.native import NativeEvaluator
-from bloomish.runtime.network.framing import Kind, Malformed, pack
+from bloomish.runtime.network.framing import Kind, Malformed, unpack
 from bloomish.runtime.node import durable_delivery as protocol
 from bloomish.runtime.node.durable_delivery import Frames, StoredRow
-from bloomish.runtime.store.changes import Changes, unpack_changes
 
 
 class Terms(NamedTuple):
@@ -65,20 +64,16 @@ class NativeDelivery(_engine.Delivery):
         for receiver in receivers:
             self._drop(receiver)
 
-    def receive(self, peer: str, message: Sequence[Any]) -> None:
+    def receive(self, peer: str, frame: bytes) -> None:
         """Handle a message of kind KEPT or COMMITTED."""
-        if message[0] == Kind.KEPT:
+        if (message := unpack(frame))[0] == Kind.KEPT:
             protocol.waiting_in(peer, message, {})  # no tick must get rows that nobody can read
-        if not self._receive(peer, pack(message)):
+        if not self._receive(peer, frame):
             raise Malformed(protocol.NO_MESSAGE)
 
     def take(self) -> Frames:
-        """Return the rows for the next tick, as frames with their senders."""
+        """Put rows into the next tick.  Return only the frames that the engine cannot read."""
         return self._take(self._evaluator.engine)
-
-    def changes(self) -> Changes:
-        """Return the removed and added rows of each table since the last call."""
-        return dict(unpack_changes(self._changes()))
 
     def load(
         self, stored: Mapping[str, Iterable[StoredRow]], now: float = 0.0

@@ -182,5 +182,4 @@ class Peer:
 
 def first_acknowledgement(node: Any) -> bytes:
     """Return the frame that acknowledges the first durable message of a node."""
-    stream = node.core._snapshots._name  # the core gives its durable channels the same name
-    return pack([Kind.COMMITTED, stream, 1, ()])
+    return pack([Kind.COMMITTED, node.core.stream, 1, ()])

@@ -117,7 +117,7 @@ def test_each_message_takes_effect_once_on_any_network(seed: int) -> None:
         frames.extend(("shop", *frame) for frame in ends["shop"].due())
         chance.shuffle(frames)
         for sender, receiver, frame in frames[: len(frames) // 2]:
-            ends[receiver].receive(sender, unpack(frame))
+            ends[receiver].receive(sender, frame)
         del frames[: chance.randrange(len(frames) + 1)]
 
     for _step in range(100):
@@ -141,17 +141,17 @@ def test_messages_go_out_and_tick_in_bounded_portions() -> None:
     due = shop.due()
     assert (len(due), shop.due()) == (WINDOW, [])
     for _, frame in due[2:5]:
-        stock.receive("shop", unpack(frame))
-        stock.receive("shop", unpack(frame))
+        stock.receive("shop", frame)
+        stock.receive("shop", frame)
     assert [len(stock.take()) for _tick in range(4)] == [1, 1, 1, 0]
     ((_, told),) = stock.acknowledgements()
     assert unpack(told)[2:] == (0, (3, 4, 5))
-    shop.receive("stock", unpack(told))
+    shop.receive("stock", told)
     assert shop.due() == []  # the first one is still missing
     for _, frame in due[:2]:
-        stock.receive("shop", unpack(frame))
+        stock.receive("shop", frame)
     assert stock.take() and stock.take()
-    shop.receive("stock", unpack(stock.acknowledgements()[0][1]))
+    shop.receive("stock", stock.acknowledgements()[0][1])
     assert [unpack(frame)[2:4] for _, frame in shop.due()] == [
         (6, WINDOW + number) for number in range(1, 6)
     ]
@@ -172,7 +172,7 @@ def test_only_durable_rows_for_known_nodes_are_kept() -> None:
     rows = pack({"order": [["shop", 7]]})
     for wrong in (("1", 1, rows), (1, "1", rows), (1, 1, "rows")):
         with pytest.raises(Malformed, match="not a message of a durable channel"):
-            shop.receive("stock", (Kind.KEPT, "stream", *wrong))
+            shop.receive("stock", pack((Kind.KEPT, "stream", *wrong)))
 
 
 def test_a_frame_that_leaves_no_room_for_its_number_is_not_kept(
@@ -197,5 +197,7 @@ def test_messages_with_the_same_key_go_into_different_ticks() -> None:
     )
     stock = DurableDelivery(program, "stock", ("shop", "stock"), "")
     for number, offer in enumerate((("nut", 1), ("bolt", 1), ("nut", 2)), start=1):
-        stock.receive("shop", (Kind.KEPT, "first", 1, number, pack({"offer": [("stock", *offer)]})))
+        stock.receive(
+            "shop", pack((Kind.KEPT, "first", 1, number, pack({"offer": [("stock", *offer)]})))
+        )
     assert [len(stock.take()) for _tick in range(2)] == [2, 1]

@@ -15,7 +15,7 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluator import Tick
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
-from bloomish.runtime.network.framing import Kind, pack, rows_in_frame, unpack
+from bloomish.runtime.network.framing import Kind, pack, rows_in_frame
 from bloomish.runtime.node.durable_delivery import STREAMS, DurableDelivery, StoredRows
 from bloomish.runtime.node.founding import Founding
 from bloomish.runtime.store.store import Store
@@ -46,7 +46,7 @@ def sent(shop: DurableDelivery, *items: int) -> list[bytes]:
 def taken(stock: DurableDelivery, frames: list[bytes]) -> list[object]:
     """Return the items that take effect at `stock`."""
     for frame in frames:
-        stock.receive("shop", unpack(frame))
+        stock.receive("shop", frame)
     items = []
     while stock.waiting:
         for _, frame in stock.take():
@@ -56,7 +56,7 @@ def taken(stock: DurableDelivery, frames: list[bytes]) -> list[object]:
 
 def acknowledged(shop: DurableDelivery, stock: DurableDelivery) -> None:
     for _, frame in stock.acknowledgements():
-        shop.receive("stock", unpack(frame))
+        shop.receive("stock", frame)
 
 
 def test_a_receiver_without_its_disk_gets_what_it_had_not_acknowledged() -> None:
@@ -99,7 +99,7 @@ def test_a_receiver_without_its_disk_forgets_single_numbers_that_a_range_covers(
 
     assert taken(stock, [message(1, 2)]) == [2]
     for first, number in ((4, 4), (1, 3)):
-        stock.receive("shop", unpack(message(first, number)))
+        stock.receive("shop", message(first, number))
     stock.take()
     assert stock.changes() == {"-taken": ([], [("shop", (("a", (4, ())),))])}
     assert taken(stock, [message(1, 3)]) == []

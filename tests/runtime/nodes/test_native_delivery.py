@@ -6,9 +6,10 @@ from random import Random
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.network.framing import Kind, Malformed, pack, rows_in_frame, unpack
+from bloomish.runtime.network.framing import Kind, Malformed, pack, rows_in_frame
 from bloomish.runtime.node import durable_delivery
 from bloomish.runtime.node.durable_delivery import DurableDelivery
+from bloomish.runtime.store.changes import join_changes, unpack_changes
 
 NativeDelivery = pytest.importorskip("bloomish.runtime.node.native_delivery").NativeDelivery
 NativeEvaluator = pytest.importorskip("bloomish.runtime.native").NativeEvaluator
@@ -26,14 +27,19 @@ CHANNELS = channel("hint", 0, False), channel("offer", 2, True), channel("order"
 PROGRAM = ir.Program("Shop", CHANNELS, ())
 
 
+def rows_of_tick(evaluator):
+    evaluator.tick()
+    return {one.name: rows for one in CHANNELS if (rows := evaluator.contents(one.name))}
+
+
 class Pair:
     """Both copies for one node.  Each call goes to both, and must have equal results."""
 
     def __init__(self, name, stream, disk, now):
-        evaluator = NativeEvaluator(PROGRAM, node=name)
+        self.evaluators = [NativeEvaluator(PROGRAM, node=name) for _ in range(2)]
         self.both = (
             DurableDelivery(PROGRAM, name, NODES, stream),
-            NativeDelivery(PROGRAM, evaluator, NODES, stream),
+            NativeDelivery(PROGRAM, self.evaluators[1], NODES, stream),
         )
         self.disk = {table: set(rows) for table, rows in disk.items()}
         assert self.call("load", self.disk | {"own": [(1,)]}, now) == {"own": [(1,)]}
@@ -44,14 +50,22 @@ class Pair:
             python, native = sorted(python), sorted(native)
         if method == "due":  # only the order for each receiver matters
             python, native = (sorted(found, key=lambda one: one[0]) for found in (python, native))
-        if method == "changes":
-            python = {table: tuple(map(tuple, rows)) for table, rows in python.items()}
         assert python == native, method
         assert len({(bool(one.waiting), one.unfinished, one.sends) for one in self.both}) == 1
         return python
 
+    def tick(self):
+        """Return how many messages the tick takes."""
+        frames, irregular = (one.take() for one in self.both)
+        assert not irregular
+        for _, frame in frames:
+            self.evaluators[0].receive(frame)
+        python, native = map(rows_of_tick, self.evaluators)
+        assert python == native
+        return len(frames)
+
     def commit(self):
-        for table, (removed, added) in self.call("changes").items():
+        for table, (removed, added) in unpack_changes(join_changes(self.call("packed_changes"))):
             rows = self.disk.setdefault(table, set())
             assert rows >= {*removed}
             self.disk[table] = rows.difference(removed).union(added)
@@ -82,10 +96,10 @@ def play(seed):
             mine = [one for one in flying if one[0] == name and chance.random() < 0.7]
             flying = [one for one in flying if one not in mine or chance.random() < 0.1]
             for _, sender, body in chance.sample(mine, len(mine) * 9 // 10):
-                pair.call("receive", sender, unpack(body))
+                pair.call("receive", sender, body)
             leaving = pair.call("due")
         elif event < 85:
-            seen["shared tick"] += len(pair.call("take")) > 1
+            seen["shared tick"] += pair.tick() > 1
             seen["next tick"] += bool(pair.both[0].waiting)
             leaving = pair.commit() if chance.random() < 0.7 else []
         elif event < 93:
@@ -118,16 +132,22 @@ def test_both_copies_decide_the_same_with_many_seeds(small_limits, many_seeds):
 
 
 @pytest.fixture
-def native():
-    return NativeDelivery(PROGRAM, NativeEvaluator(PROGRAM, node="a"), NODES, "first")
+def evaluator():
+    return NativeEvaluator(PROGRAM, node="a")
 
 
-def test_a_message_of_another_program_has_a_tick_of_its_own(native):
+@pytest.fixture
+def native(evaluator):
+    return NativeDelivery(PROGRAM, evaluator, NODES, "first")
+
+
+def test_a_message_of_another_program_has_a_tick_of_its_own(native, evaluator):
     wires = ["order", "unknown", "offer", "hint"]
     for number, wire in enumerate(wires, start=1):
-        native.receive("b", (Kind.KEPT, "first", 1, number, pack({wire: [("a", 1, 1)]})))
-    ticks = [[[*rows_in_frame(frame)] for _, frame in native.take()] for _ in range(3)]
-    assert ticks == [[["order"]], [["unknown"]], [["offer"], ["hint"]]]
+        native.receive("b", pack((Kind.KEPT, "first", 1, number, pack({wire: [("a", 1, 1)]}))))
+    for left, taken in [([], ["order"]), ([["unknown"]], []), ([], ["hint", "offer"])]:
+        assert [[*rows_in_frame(frame)] for _, frame in native.take()] == left
+        assert [*rows_of_tick(evaluator)] == taken
 
 
 @pytest.mark.parametrize(
@@ -143,5 +163,5 @@ def test_a_message_of_another_program_has_a_tick_of_its_own(native):
 )
 def test_nonsense_is_refused_and_changes_nothing(native, message):
     with pytest.raises(Malformed):
-        native.receive("b", message)
+        native.receive("b", pack(message))
     assert not (native.waiting or native.unfinished)

@@ -7,7 +7,7 @@ use crate::execution::exec::Run;
 use crate::execution::gil::Gil;
 use crate::maintenance::engine::{Engine, Series};
 use crate::node::delivery::{Addressed, Delivery};
-use crate::node::frames::{take_frame, Post, USUAL};
+use crate::node::frames::{Post, USUAL};
 use crate::store::journal::{take_changes, Changes};
 use crate::values::word::Word;
 use std::mem::take;
@@ -77,9 +77,8 @@ pub struct Core<'a, D> {
 impl<D: Driver> Core<'_, D> {
     /// Take a tick, and those that follow it directly.
     pub fn tick(&mut self) -> Run<Series> {
-        for (_, frame) in self.driver.delivery().take(self.engine) {
-            take_frame(self.engine, &frame).expect("only regular messages wait during a run");
-        }
+        let irregular = self.driver.delivery().take(self.engine);
+        assert!(irregular.is_none(), "only regular messages wait during a run");
         self.engine.sweep(self.gil);
         let done = if self.policy.commits_series { self.whole_series()? } else { self.series()? };
         self.state.is_unusual |= self.has_rows(&self.policy.signals);

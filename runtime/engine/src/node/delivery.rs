@@ -4,7 +4,7 @@
 //! function by function. `tests/runtime/nodes/test_native_delivery.py` requires equal results.
 
 use crate::maintenance::engine::Engine;
-use crate::node::frames::rows_in;
+use crate::node::frames::{take_frame, Mark};
 use crate::node::messages::{channels_in, frame_of_rows, packed_channels, put_taken};
 use crate::node::messages::{Message, Taken};
 use crate::store::stored_rows::StoredRows;
@@ -115,51 +115,62 @@ impl Delivery {
         }
     }
 
-    pub fn receive(&mut self, peer: &str, message: Message) {
-        match message {
+    /// Handle a message. Return `None` for any other frame, and if `accepts` refuses its rows.
+    pub fn receive(
+        &mut self,
+        peer: &str,
+        message: &[u8],
+        accepts: impl FnOnce(&[u8]) -> bool,
+    ) -> Option<()> {
+        match Message::read(message).ok()? {
             Message::Committed { stream, taken } => self.acknowledged(peer, stream, taken),
             Message::Kept { stream, first, number, rows } => {
+                let frame = Some(frame_of_rows(peer, rows)).filter(|frame| accepts(frame))?;
                 let (below, beyond) = self.taken_of(peer, stream);
-                if number <= below || beyond.contains(&number) {
-                    self.owed.insert((peer.into(), stream.into()));
-                    return;
-                }
                 let name = (peer.to_string(), stream.to_string(), number);
-                if self.waiting.insert(name.clone(), (first, frame_of_rows(peer, rows))).is_none() {
+                if number <= below || beyond.contains(&number) {
+                    self.owed.insert((name.0, name.1));
+                } else if self.waiting.insert(name.clone(), (first, frame)).is_none() {
                     self.order.push_back(name);
                 }
             }
         }
+        Some(())
     }
 
-    /// Return the rows for the next tick, as frames with their senders.
+    /// Put messages into the next tick, up to the first that shares a key with one of them.
     ///
-    /// A message with a row that does not fit the program shares its tick with no other message.
-    pub fn take(&mut self, engine: &mut Engine) -> Addressed {
-        let (mut frames, mut there) = (Vec::new(), HashSet::new());
+    /// A message with a row that does not fit the program gets a tick of its own. The engine does
+    /// not read it: it is returned as a frame, with its sender.
+    pub fn take(&mut self, engine: &mut Engine) -> Option<(String, Vec<u8>)> {
+        let (waited, mut there) = (self.order.len(), HashSet::new());
         while let Some(name) = self.order.front() {
-            let is_alone = frames.is_empty() && self.order.len() == 1;
-            let keys = if is_alone { None } else { self.keys(engine, &self.waiting[name].1) };
-            if !(frames.is_empty() || keys.as_ref().is_some_and(|keys| keys.is_disjoint(&there))) {
-                break;
+            let mark = Mark::of(engine);
+            if take_frame(engine, &self.waiting[name].1).is_none() {
+                let is_first = self.order.len() == waited;
+                return if is_first { self.take_first() } else { None };
             }
-            frames.extend(self.take_first());
-            let Some(keys) = keys else { break };
-            there.extend(keys);
+            if waited > 1 {
+                let keys = self.keys(engine, &mark);
+                if !keys.is_disjoint(&there) {
+                    mark.undo(engine);
+                    break;
+                }
+                there.extend(keys);
+            }
+            self.take_first();
         }
-        frames
+        None
     }
 
-    /// Return what identifies the rows of a frame in a tick, if they fit the program.
-    fn keys(&self, engine: &mut Engine, frame: &[u8]) -> Option<HashSet<(usize, Vec<Word>)>> {
-        let rows = rows_in(engine, frame)?.into_iter();
-        let keys = rows.map(|(place, mut row)| {
+    /// Return what identifies the rows after a mark in a tick.
+    fn keys(&self, engine: &Engine, mark: &Mark) -> HashSet<(usize, Vec<Word>)> {
+        let keys = mark.later_rows(engine).map(|(place, row)| {
             let wire = engine.plan.arrivals[place].wire.as_ref();
             let columns = wire.and_then(|wire| *self.terms.channels.get(wire)?);
-            row.truncate(columns.unwrap_or(usize::MAX));
-            (place, row)
+            (place, row[..columns.unwrap_or(row.len())].to_vec())
         });
-        Some(keys.collect())
+        keys.collect()
     }
 
     fn take_first(&mut self) -> Option<(String, Vec<u8>)> {
@@ -190,19 +201,19 @@ impl Delivery {
         owed.map(answer).collect()
     }
 
-    /// Append the changes of the three tables since the last call to the content of a commit.
-    pub fn put_changes(&mut self, out: &mut Vec<u8>) {
-        self.outbox.put_changes(out, "-outbox", |out, (receiver, number), rows| {
+    /// Return the packed changes of each table since the last call.
+    pub fn changes(&mut self) -> Vec<(&'static str, Vec<u8>)> {
+        let outbox = self.outbox.changes(|out, (receiver, number), rows| {
             begin_row(out, 3, receiver);
             put_int(out, *number);
             put_blob(out, rows);
         });
-        self.sent.put_changes(out, "-sent", |out, receiver, (stream, last)| {
+        let sent = self.sent.changes(|out, receiver, (stream, last)| {
             begin_row(out, 3, receiver);
             put_str(out, stream.as_bytes());
             put_int(out, *last);
         });
-        self.taken.put_changes(out, "-taken", |out, sender, streams| {
+        let taken = self.taken.changes(|out, sender, streams| {
             begin_row(out, 2, sender);
             put_array(out, streams.len());
             for (stream, taken) in streams {
@@ -211,6 +222,8 @@ impl Delivery {
                 put_taken(out, taken);
             }
         });
+        let tables = [("-outbox", outbox), ("-sent", sent), ("-taken", taken)];
+        tables.into_iter().filter_map(|(name, changes)| Some((name, changes?))).collect()
     }
 }
 

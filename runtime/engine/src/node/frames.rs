@@ -71,43 +71,59 @@ impl Post {
     }
 }
 
+/// How many words of each channel had arrived for the next tick at one moment.
+pub struct Mark(Vec<usize>);
+
+impl Mark {
+    pub fn of(engine: &Engine) -> Mark {
+        Mark(engine.arrivals.iter().map(Vec::len).collect())
+    }
+
+    /// Return the rows that have arrived since, each with the place of its channel.
+    pub fn later_rows<'a>(
+        &'a self,
+        engine: &'a Engine,
+    ) -> impl Iterator<Item = (usize, &'a [Word])> {
+        let later = engine.arrivals.iter().zip(&self.0).map(|(words, &mark)| &words[mark..]);
+        later.enumerate().filter(|(_, words)| !words.is_empty()).flat_map(|(place, words)| {
+            let arity = engine.plan.relations[engine.plan.arrivals[place].relation].arity;
+            words.chunks_exact(arity).map(move |row| (place, row))
+        })
+    }
+
+    /// Take these rows out of the next tick again.
+    pub fn undo(self, engine: &mut Engine) {
+        for (words, mark) in engine.arrivals.iter_mut().zip(self.0) {
+            words.truncate(mark);
+        }
+    }
+}
+
 /// Read a frame that is regular throughout. Return the number of rows and the sender, or `None`.
 pub fn take_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Option<(usize, &'f str)> {
     if frame.len() > wire::LARGEST {
         return None;
     }
-    let marks: Vec<usize> = engine.arrivals.iter().map(Vec::len).collect();
+    let mark = Mark::of(engine);
     let taken = read_frame(engine, frame).ok();
     if taken.is_none() {
-        for (rows, mark) in engine.arrivals.iter_mut().zip(marks) {
-            rows.truncate(mark);
-        }
+        mark.undo(engine);
     }
     taken
 }
 
-/// Return the rows of a regular frame, each with the place of its channel. No tick gets them.
-pub fn rows_in(engine: &mut Engine, frame: &[u8]) -> Option<Vec<(usize, Vec<Word>)>> {
-    let marks: Vec<usize> = engine.arrivals.iter().map(Vec::len).collect();
-    take_frame(engine, frame)?;
-    let mut found = Vec::new();
-    for (place, (words, mark)) in engine.arrivals.iter_mut().zip(marks).enumerate() {
-        if words.len() > mark {
-            let arity = engine.plan.relations[engine.plan.arrivals[place].relation].arity;
-            found.extend(words[mark..].chunks_exact(arity).map(|row| (place, row.to_vec())));
-            words.truncate(mark);
-        }
-    }
-    Some(found)
+/// Would `take_frame` take a frame?
+pub fn is_regular(engine: &mut Engine, frame: &[u8]) -> bool {
+    let mark = Mark::of(engine);
+    let is_taken = take_frame(engine, frame).is_some();
+    mark.undo(engine);
+    is_taken
 }
 
 fn read_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Result<(usize, &'f str), Odd> {
     let plan = Arc::clone(&engine.plan);
     let mut reader = Reader::new(frame);
-    if reader.array()? != 3 || reader.int()? != i64::from(wire::VERSION) {
-        return Err(Odd);
-    }
-    let sender = reader.str()?;
+    let sender = reader.sender()?;
     let mut count = 0;
     for _ in 0..reader.map()? {
         let name = Some(reader.str()?);

@@ -1,7 +1,8 @@
 //! Reads and writes the frames of durable channels: see `Kind` in `runtime/network/framing.py`.
 
 use crate::store::changes::skip;
-use crate::values::wire::{put_array, put_blob, put_int, put_map, put_str, Odd, Reader, VERSION};
+use crate::values::wire::{put_array, put_blob, put_int, put_map, put_str};
+use crate::values::wire::{start_of_frame, Odd, Reader};
 
 const KEPT: &[u8] = b"\x95\x0a";
 const COMMITTED: &[u8] = b"\x94\x0b";
@@ -62,7 +63,7 @@ pub fn put_taken(out: &mut Vec<u8>, (below, beyond): &Taken) {
 /// Return the channels in a frame of rows.
 pub fn channels_in(frame: &[u8]) -> Option<Vec<Channel<'_>>> {
     let mut reader = Reader::new(frame);
-    reader.expect(&[0x93, VERSION]).and_then(|()| reader.str()).ok()?;
+    reader.sender().ok()?;
     let mut found = Vec::new();
     for _ in 0..reader.map().ok()? {
         let (wire, mut after) = (reader.str().ok()?, reader.rest());
@@ -85,8 +86,5 @@ pub fn packed_channels(channels: &[Channel]) -> Vec<u8> {
 
 /// Return the frame of rows that has such a map.
 pub fn frame_of_rows(sender: &str, channels: &[u8]) -> Vec<u8> {
-    let mut frame = vec![0x93, VERSION];
-    put_str(&mut frame, sender.as_bytes());
-    frame.extend_from_slice(channels);
-    frame
+    [&start_of_frame(sender), channels].concat()
 }

@@ -4,9 +4,8 @@ use crate::execution::gil::Gil;
 use crate::maintenance::engine::Engine;
 use crate::node::core::{interned, Driver, Frames};
 use crate::node::delivery::{Addressed, Delivery};
-use crate::node::frames::{rows_in, take_frame};
+use crate::node::frames::{is_regular, take_frame};
 use crate::node::links::Links;
-use crate::node::messages::{frame_of_rows, Message};
 use crate::values::wire::LARGEST;
 use pyo3::prelude::*;
 
@@ -29,21 +28,6 @@ impl Outlet<'_> {
     }
 }
 
-/// Take a message of a durable channel. Return `None` for any other frame, and for an odd one.
-pub fn take_message(
-    engine: &mut Engine,
-    delivery: &mut Delivery,
-    peer: &str,
-    frame: &[u8],
-) -> Option<()> {
-    let message = Message::read(frame).ok()?;
-    if let Message::Kept { rows, .. } = message {
-        rows_in(engine, &frame_of_rows(peer, rows))?;
-    }
-    delivery.receive(peer, message);
-    Some(())
-}
-
 impl Driver for Outlet<'_> {
     fn send(&mut self, engine: &mut Engine, frames: Frames) {
         for (to, body) in frames {
@@ -53,7 +37,7 @@ impl Driver for Outlet<'_> {
                     self.wants_tick = true;
                     continue;
                 }
-                if take_message(engine, self.delivery, &peer, &body).is_some() {
+                if self.delivery.receive(&peer, &body, |rows| is_regular(engine, rows)).is_some() {
                     self.wants_tick |= self.delivery.has_waiting();
                     self.send_due(engine);
                     continue;

@@ -6,13 +6,14 @@ use crate::execution::exec::Fail;
 use crate::maintenance::engine::{Engine, Series};
 use crate::node::answers::{reply, Answers, CONFIRMED, INSERTED};
 use crate::node::core::{interned, Core, Driver, Policy, State};
-use crate::node::frames::{first_frame, take_frame, Post};
+use crate::node::frames::{first_frame, is_regular, take_frame, Post};
 use crate::node::links::READ;
-use crate::node::outlet::{take_message, Outlet};
+use crate::node::outlet::Outlet;
 use crate::node::requests::{read_confirmation, take_insert, take_questions};
 use crate::node::system::{monotonic, uptime, wait};
 use crate::node::updates::{Update, Updates};
 use crate::store::journal::{join, Commit, Journal};
+use crate::values::wire::put_str;
 use crate::values::word::Mixer;
 use hashbrown::HashSet;
 use pyo3::prelude::*;
@@ -29,7 +30,7 @@ pub struct Times {
     linger: f64,
     /// Only the time of ticks counts.
     work: f64,
-    /// So long may durable channels wait for a commit that nothing else needs.
+    /// The changes of durable channels are committed at most so many seconds after they happen.
     commit: f64,
     now: f64,
     /// Whether the first tick is due without any read.
@@ -108,7 +109,11 @@ impl Steps<'_> {
             if self.outlet.wants_tick && !self.outlet.links.need_python {
                 self.step(times.now + if times.clock_runs { uptime() - began } else { 0.0 });
             }
-            commit = self.commit_messages(passed, commit.min(passed + times.commit));
+            commit = commit.min(passed + times.commit);
+            self.commit_messages(passed >= commit);
+            if !self.outlet.delivery.is_unfinished() {
+                commit = f64::INFINITY;
+            }
             let is_over = self.done.work >= times.work || uptime() - began >= end;
             if has_other_work || self.outlet.links.need_python || is_over {
                 return has_other_work;
@@ -116,16 +121,17 @@ impl Steps<'_> {
         }
     }
 
-    /// Commit what durable channels have changed, if that is due. Return when to look again.
-    fn commit_messages(&mut self, now: f64, due: f64) -> f64 {
-        if self.outlet.delivery.is_unfinished() && !self.outlet.links.need_python {
-            if self.has_slow_disk() || now >= due && !self.commit() {
-                self.outlet.links.need_python = true;
-            } else if self.outlet.delivery.is_unfinished() {
-                return due;
-            }
+    /// Commit what durable channels have changed, if that is due. A slow disk is left to Python.
+    fn commit_messages(&mut self, is_due: bool) {
+        if !self.outlet.delivery.is_unfinished() || self.outlet.links.need_python {
+            return;
         }
-        f64::INFINITY
+        if self.has_slow_disk() {
+            self.outlet.links.need_python = true;
+        } else if is_due {
+            let has_failed = !self.commit();
+            self.outlet.links.need_python |= has_failed;
+        }
     }
 
     /// Put what has arrived on a socket into the next tick. Return `None` if Python must read it.
@@ -161,10 +167,10 @@ impl Steps<'_> {
                 if body.starts_with(prefix) {
                     let Some((rows, _)) = take_frame(self.engine, body) else { break };
                     self.outlet.wants_tick |= rows > 0;
-                } else if take_message(self.engine, self.outlet.delivery, peer, body).is_some() {
-                    self.outlet.wants_tick |= self.outlet.delivery.has_waiting();
                 } else {
-                    break;
+                    let accepts = |rows: &[u8]| is_regular(self.engine, rows);
+                    let Some(()) = self.outlet.delivery.receive(peer, body, accepts) else { break };
+                    self.outlet.wants_tick |= self.outlet.delivery.has_waiting();
                 }
                 (link.frames_in, link.bytes_in) = (link.frames_in + 1, link.bytes_in + body.len());
                 rest = after;
@@ -259,7 +265,10 @@ impl Steps<'_> {
         let (state, done) = (&mut self.state, &mut self.done);
         let writes = if self.policy.has_disk { &state.writes[done.saved..] } else { &[] };
         let mut content = join(self.engine, writes.iter().flatten(), self.known);
-        self.outlet.delivery.put_changes(&mut content);
+        for (table, changes) in self.outlet.delivery.changes() {
+            put_str(&mut content, table.as_bytes());
+            content.extend(changes);
+        }
         if let Some(journal) = self.journal.as_mut().filter(|_| !content.is_empty()) {
             match journal.commit(content) {
                 Ok(commit) => done.commits.push(commit),

@@ -1,7 +1,6 @@
 //! The durable channels of a node, for `runtime/node/native_delivery.py`.
 
 use crate::node::delivery::{self, Addressed, Streams, Terms};
-use crate::node::messages::Message;
 use crate::python::node::Node;
 use pyo3::prelude::*;
 use std::collections::BTreeMap;
@@ -42,6 +41,10 @@ impl Delivery {
         self.0.acknowledgements()
     }
 
+    fn packed_changes(&mut self) -> BTreeMap<&'static str, Vec<u8>> {
+        self.0.changes().into_iter().collect()
+    }
+
     fn _keep(&mut self, receiver: &str, frame: &[u8]) -> Option<Vec<u8>> {
         self.0.keep(receiver, frame.to_vec())
     }
@@ -65,17 +68,11 @@ impl Delivery {
 
     /// Return whether the frame is a message.
     fn _receive(&mut self, peer: &str, frame: &[u8]) -> bool {
-        Message::read(frame).map(|message| self.0.receive(peer, message)).is_ok()
+        self.0.receive(peer, frame, |_| true).is_some()
     }
 
     fn _take(&mut self, node: &mut Node) -> Addressed {
-        self.0.take(&mut node.engine)
-    }
-
-    fn _changes(&mut self) -> Vec<u8> {
-        let mut joined = Vec::new();
-        self.0.put_changes(&mut joined);
-        joined
+        self.0.take(&mut node.engine).into_iter().collect()
     }
 
     fn _load(&mut self, tables: Tables, least_number: i64) {

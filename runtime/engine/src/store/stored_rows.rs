@@ -1,6 +1,6 @@
 //! A table of the runtime that no rule reads: `StoredRows` of `runtime/node/durable_delivery.py`.
 
-use crate::values::wire::{put_array, put_str};
+use crate::values::wire::put_array;
 use std::collections::BTreeMap;
 
 /// Rows by key. They remember what has changed since the last commit.
@@ -27,10 +27,10 @@ impl<K: Ord + Clone, V: PartialEq> StoredRows<K, V> {
         !self.before.is_empty()
     }
 
-    /// Append the changes since the last call to the content of a commit. `put` packs a row.
-    pub fn put_changes(&mut self, out: &mut Vec<u8>, table: &str, put: fn(&mut Vec<u8>, &K, &V)) {
+    /// Return the packed changes since the last call, if there may be any. `put` packs a row.
+    pub fn changes(&mut self, put: fn(&mut Vec<u8>, &K, &V)) -> Option<Vec<u8>> {
         if !self.has_changed() {
-            return;
+            return None;
         }
         let before = std::mem::take(&mut self.before);
         let (mut removed, mut added) = (Vec::new(), Vec::new());
@@ -41,11 +41,12 @@ impl<K: Ord + Clone, V: PartialEq> StoredRows<K, V> {
                 added.extend(new.map(|row| (key, row)));
             }
         }
-        put_str(out, table.as_bytes());
-        put_array(out, 2);
+        let mut out = Vec::new();
+        put_array(&mut out, 2);
         for rows in [removed, added] {
-            put_array(out, rows.len());
-            rows.into_iter().for_each(|(key, row)| put(out, key, row));
+            put_array(&mut out, rows.len());
+            rows.into_iter().for_each(|(key, row)| put(&mut out, key, row));
         }
+        Some(out)
     }
 }

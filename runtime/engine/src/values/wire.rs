@@ -161,6 +161,15 @@ impl<'w> Writer<'w> {
     }
 }
 
+/// Return what a frame of rows has before its map of channels.
+pub fn start_of_frame(sender: &str) -> Vec<u8> {
+    let mut start = Vec::new();
+    put_array(&mut start, 3);
+    put_int(&mut start, i64::from(VERSION));
+    put_str(&mut start, sender.as_bytes());
+    start
+}
+
 /// Writes the frames for one peer, each at most `limit` bytes long.
 pub struct Frames {
     limit: usize,
@@ -173,11 +182,13 @@ pub struct Frames {
 
 impl Frames {
     pub fn new(sender: &str, limit: usize) -> Frames {
-        let mut start = Vec::new();
-        put_array(&mut start, 3);
-        put_int(&mut start, i64::from(VERSION));
-        put_str(&mut start, sender.as_bytes());
-        Frames { limit, start, channels: Vec::new(), size: 0, done: Vec::new() }
+        Frames {
+            limit,
+            start: start_of_frame(sender),
+            channels: Vec::new(),
+            size: 0,
+            done: Vec::new(),
+        }
     }
 
     /// Add a row. The rows of one channel must follow each other.
@@ -235,6 +246,14 @@ impl<'b> Reader<'b> {
     pub fn expect(&mut self, bytes: &[u8]) -> Taken<()> {
         self.bytes = self.bytes.strip_prefix(bytes).ok_or(Odd)?;
         Ok(())
+    }
+
+    /// Read what `start_of_frame` has written.
+    pub fn sender(&mut self) -> Taken<&'b str> {
+        if self.array()? != 3 || self.int()? != i64::from(VERSION) {
+            return Err(Odd);
+        }
+        self.str()
     }
 
     /// Return the next byte, and leave it there.
