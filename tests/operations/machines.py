@@ -1,7 +1,8 @@
 """A cluster in virtual time whose machines an operator can wipe, add, restore and upgrade.
 
 Each machine drives the core of the real node, with the rules that the real node adds.  It syncs as
-late as the core allows, and may crash between the early frames of a tick and its sync.
+late as the core allows, and may crash between the early frames of a tick and its sync.  Half of the
+starts use the engine's copy of the durable channels, so each copy reads the other one's outbox.
 
 In three of four runs, all timers fire together and ticks begin on a grid.  So more rows share each
 tick, and a run takes half the time.  In the others, each machine has its own phase.
@@ -217,6 +218,7 @@ class Machine:
             suspended=replace(software.suspended, views={}),
             note=self.note,
             trial=MigrationTrial.of(software.program, offered, self.evaluator),
+            is_lent=self.evaluator.name == "engine" and self.life % 2 == 0,
         )
         self._trusted, self._has_heard_clocks = TrustedClock(), False
         if software.program.service is None:

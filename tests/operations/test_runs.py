@@ -9,6 +9,7 @@ import pytest
 
 from bloomish import ir
 from bloomish.programs.log.interface import ADD, REMOVE
+from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.node import (
     core,
     durable_delivery,
@@ -137,6 +138,8 @@ def unwitnessed_answers_before_the_sync(patch: pytest.MonkeyPatch) -> None:
 
 def messages_wait_for_who_has_left(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(durable_delivery.DurableDelivery, "drop", lambda self, nodes: None)
+    if engine_built():
+        patch.setattr(f"{core.__package__}.native_delivery.NativeDelivery.drop", lambda *_: None)
 
 
 def no_view_is_suspended(patch: pytest.MonkeyPatch) -> None:
