@@ -125,6 +125,8 @@ COPYING, REACHES, PART = "imaged", "reaches", "part"
 """While a snapshot is made: the replica that wants it, how far it goes, and its rows."""
 GIVING, KEPT_PARTS = "giving", "kept"
 """Have the snapshot that this replica offers, with the number of its rows, and these rows."""
+TAKING = "taking"
+"""Has a row while this replica takes a snapshot."""
 MORE, PIECE = "more", "piece"
 """Carry the request for a block, and its rows."""
 BLOCK = 100

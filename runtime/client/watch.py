@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Generator, Iterable
 from dataclasses import dataclass
@@ -10,6 +11,8 @@ from typing import Any, Generic, TypeVar
 
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.evaluator import Row
+
+log = logging.getLogger("bloomish.client")
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,9 +39,9 @@ class Watch(Generic[Item]):
     A watch begins before any later request to the same node.  To miss nothing that *another*
     node causes, wait until the watch has begun: `done = await node.watch("done")`.
 
-    It goes on when the connection comes back.  Events of the time between are missed, like those of
-    the commands that a replica skips with a snapshot.  A view is compared with what it was, so none
-    of its changes are missed.
+    It goes on after a lost connection, and after its replica has taken a snapshot.  It may then
+    miss events, so it logs a warning and adds one to `gaps`.  A view is compared with what it was,
+    so none of its changes are missed.
 
     Items wait in memory until somebody takes them.  If too many events wait, the watch ends with an
     error.  A view instead leaves out the states in between, and ends on the current one.
@@ -49,6 +52,8 @@ class Watch(Generic[Item]):
     ) -> None:
         self.collection = collection
         self.begun: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
+        self.gaps = 0
+        """How often the watch may have missed events."""
         self._to_items = to_items
         self._limit = limit
         self._end = end
@@ -89,6 +94,14 @@ class Watch(Generic[Item]):
         again, self._again = self._again, None
         if not is_view:
             self._known = None
+            if self.begun.done():
+                self.gaps += 1
+                log.warning(
+                    "the watch of %s may have missed events: its connection was lost, or its "
+                    "replica has taken a snapshot\n  help: to miss nothing, keep the rows in a "
+                    "table, and watch a view of it",
+                    self.collection,
+                )
         elif again is not None and self._known is not None:
             known, self._known = self._known, again
             if self._queued is None:

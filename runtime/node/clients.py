@@ -499,6 +499,12 @@ class ClientRequests:
             raise RequestError(why)
         return declared
 
+    def tell_of_gap(self) -> None:
+        """Let each watch of events begin again, as it does on a new connection."""
+        for name in self._watchers.keys() - self._views:
+            for client, watch in tuple(self._watchers.get(name, ())):
+                reply(client, watch, False)
+
     def end_suspended_watches(self) -> None:
         """End the watches of suspended views, which would look empty."""
         for name, watchers in tuple(self._watchers.items()):

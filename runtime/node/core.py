@@ -90,6 +90,8 @@ class Ready:
     """What a repair has changed, if one has ended."""
     changes: Sequence[Mapping[str, bytes]] = ()
     """All changes of durable tables, also at a node without a disk."""
+    may_have_skipped: bool = False
+    """Whether a snapshot may have taken the place of commands, and so of their events."""
 
 
 class Policy(NamedTuple):
@@ -277,6 +279,7 @@ class Core:
     def _serve(self, ready: Ready, now: float) -> None:
         """Do what the rules ask for: snapshots, checksums, trials of migrations, and repairs."""
         ready.again |= self._snapshots.serve() | self.checksums.serve(now)
+        ready.may_have_skipped = self._snapshots.has_stopped_taking()
         if self._trial is not None:
             ready.again |= self._trial.serve()
         if repaired := self._repairs.serve(self.checksums):

@@ -61,6 +61,9 @@ class Audience(Protocol):
     def tables_changed(self, packed: Mapping[str, bytes]) -> None:
         """Tell the clients whose queries may have other answers now."""
 
+    def tell_of_gap(self) -> None:
+        """Tell those who watch events that they may have missed some."""
+
     def end_suspended_watches(self) -> None:
         """End the watches of suspended views, which would look empty."""
 
@@ -265,6 +268,8 @@ class Loop:
         counters.ticks += done.count
         counters.rows_in += done.rows_in
         frames = core.frames(ready)
+        if ready.may_have_skipped:
+            self._sender.leave(audience.tell_of_gap)
         tell = audience.after_ticks(done.shown, rejected)
         if tell and not is_traced:
             self._sender.leave(tell)  # clients wait for their answers, and peers mostly do not

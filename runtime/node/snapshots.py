@@ -32,9 +32,10 @@ from bloomish.programs.log.interface import (
     PART,
     PIECE,
     REACHES,
+    TAKING,
 )
 from bloomish.runtime.evaluator import Evaluator, Row
-from bloomish.runtime.node.membership import log_prefixes
+from bloomish.runtime.node.membership import log_prefixes, present_in_logs
 from bloomish.runtime.selection import Selection
 
 COPIED, SERVED, NUMBERS = "-copied", "-served", "-numbers"
@@ -163,7 +164,7 @@ class _Copy:
 
 
 class Snapshots:
-    """The snapshots that one node gives.  `stream` is a name that no earlier start has had."""
+    """The snapshots of one node.  `stream` is a name that no earlier start has had."""
 
     def __init__(self, evaluator: Evaluator, stream: str) -> None:
         self._evaluator = evaluator
@@ -174,8 +175,16 @@ class Snapshots:
             for log in (name.removesuffix(COPIED) for name in names if name.endswith(COPIED))
         }
         self._copies: dict[str, _Copy] = {}
-        self.signals = [log + name for log in self._sources for name in (COPYING, GIVING)]
-        """`serve` has work only while one of these has rows, and once more afterwards."""
+        self._taking, self._was_taking = present_in_logs(evaluator.program, TAKING), False
+        giving = [log + name for log in self._sources for name in (COPYING, GIVING)]
+        self.signals = giving + self._taking
+        """The methods have work only while one of these has rows, and once more afterwards."""
+
+    def has_stopped_taking(self) -> bool:
+        """Return whether the node has finished a snapshot since the last call, or given it up."""
+        was_taking = self._was_taking
+        self._was_taking = any(map(self._evaluator.count, self._taking))
+        return was_taking and not self._was_taking
 
     def serve(self) -> bool:
         """Do what the last tick asks for.  Return whether that has brought rows for another."""

@@ -7,6 +7,7 @@ import gc
 import os
 import signal
 import socket
+import threading
 import urllib.request
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -104,6 +105,35 @@ async def test_a_replica_that_has_lost_its_disk_has_no_vote(
         assert "an empty disk, so it has no vote until it is a member of the log" in caplog.text
         await first.insert("write", [("me", 2, "key", "new")])
         await written.take(1)
+
+
+@pytest.mark.slow
+@async_test
+async def test_a_watch_says_that_a_snapshot_may_have_taken_its_events(tmp_path, caplog) -> None:
+    async with AsyncExitStack() as stack:
+        cluster, (first, second, third) = await three_replicas(stack, tmp_path)
+        await asyncio.gather(first.status(), second.status(), third.status())  # they have begun
+        await third.close()
+        written = await first.watch("write_ok")
+        await first.insert("write", [("me", 1, "key", "value")])
+        await written.take(1)
+
+        async def logs_are_empty() -> bool:
+            return not any([await one.contents("order.log.log") for one in (first, second)])
+
+        await until(logs_are_empty)
+        is_watched = threading.Event()
+        stack.callback(is_watched.set)
+        for giver in (first, second):
+            giver._thread.loop.call_soon_threadsafe(is_watched.wait)
+        late = await stack.enter_async_context(join(cluster, name="node-2", data=tmp_path))
+        watch = await late.watch("write_ok")
+        assert watch.gaps == 0
+        is_watched.set()
+        await until(lambda: late.contents("store"))
+        assert watch.gaps and "the watch of write_ok may have missed events" in caplog.text
+        await late.insert("write", [("me", 2, "key", "new")])
+        assert await watch.take(1) == [("me", 2)]
 
 
 @async_test

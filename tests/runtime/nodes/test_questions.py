@@ -105,7 +105,7 @@ async def test_an_answer_that_a_view_still_has_is_found_after_a_restart(tmp_path
 
 
 @async_test
-async def test_a_watch_goes_on_after_a_restart(tmp_path: Path) -> None:
+async def test_a_watch_goes_on_after_a_restart(tmp_path: Path, caplog) -> None:
     async with launch(DESK, data=tmp_path, restart="on-failure") as cluster:
         async with cluster.connect("desk-0") as node:
             drawn = await node.watch("drawn")
@@ -115,6 +115,7 @@ async def test_a_watch_goes_on_after_a_restart(tmp_path: Path) -> None:
             assert (
                 [row[1] for row in await drawn.take(2)] == [first.number, second.number] == [1, 2]
             )
+            assert drawn.gaps == 1 and "the watch of drawn may have missed events" in caplog.text
 
 
 @async_test
