@@ -14,6 +14,7 @@ from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import Directory, UnknownNode, parse_host_port, role_name
+from bloomish.runtime.network.native_tls import NativeContext
 from bloomish.runtime.network.reachability import unless_back
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 
@@ -141,7 +142,10 @@ class Dialer:
             credentials = self._tls
             if credentials is not None and not isinstance(credentials, Credentials):
                 credentials = Credentials.of(credentials, "client")
-            tls = credentials.client() if credentials is not None else None
+            tls = None
+            if credentials is not None:
+                tls = credentials.client()
+                NativeContext.beside(tls, credentials)  # only for its offer
             async with asyncio.timeout(seconds):
                 connecting = asyncio.get_running_loop().create_connection(
                     lambda: NodeConnection(cluster, name, tls is not None, receiver, self._brief),

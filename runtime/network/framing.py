@@ -346,6 +346,8 @@ class FramedConnection(asyncio.BufferedProtocol):
         """Return whether the connection works, and no bytes wait in either direction."""
         if self.holds or self._gathered or self._start != self._end or not self.works():
             return False
+        if self.records is not None and not self.records.is_quiet:
+            return False
         below = self._socket_transport
         return not (self.transport.get_write_buffer_size() or below.get_write_buffer_size())
 

@@ -32,6 +32,7 @@ from bloomish.runtime.network.framing import (
     pack,
     unpack,
 )
+from bloomish.runtime.network.native_tls import NativeContext
 from bloomish.runtime.network.reachability import give_up_early, unless_back
 from bloomish.runtime.network.tls import wrong_name
 
@@ -145,6 +146,8 @@ class Outbound:
         """The queue is over the limit, and the peer may soon take from it."""
         self._connection: OutboundConnection | None = None
         self._dialing: asyncio.Task[None] | None = None
+        self._tries_native = True
+        """Whether the next attempt uses the engine's TLS.  Each failed handshake flips it."""
         self._connected_at: float | None = None
         self._backoff = context.limits.backoff_first
         self._stall_timer: asyncio.TimerHandle | None = None
@@ -277,16 +280,24 @@ class Outbound:
         loop = asyncio.get_running_loop()
         try:
             host, port = context.directory.find(self.peer)
-            tls = context.credentials.client() if context.credentials is not None else None
+            tls = self._tls()
             started = loop.time()
             connecting = loop.create_connection(lambda: connection, host, port, ssl=tls)
             await unless_back(connecting, host, port)
             # The peer's kernel answers this, even if the peer itself is busy or still starting.
             self.round_trip = loop.time() - started
             return await connection.welcome
-        except BaseException:  # when cancelled, the connection may exist all the same
+        except BaseException as fault:  # when cancelled, the connection may exist all the same
+            self._tries_native ^= isinstance(fault, ssl.SSLError)
             connection.cancel()
             raise
+
+    def _tls(self) -> ssl.SSLContext | None:
+        if (credentials := self.context.credentials) is None:
+            return None
+        usual = credentials.client()
+        native = NativeContext.beside(usual, credentials)
+        return native if native is not None and self._tries_native else usual
 
     def connection_lost(self, connection: OutboundConnection) -> None:
         """Queue the unacknowledged frames again and reconnect."""

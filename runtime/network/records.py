@@ -5,6 +5,8 @@ from __future__ import annotations
 import ssl
 from typing import Any
 
+from bloomish.runtime.network.native_tls import NativeSession
+
 RECORD = 1 << 14
 """The most bytes that one record holds."""
 
@@ -13,9 +15,16 @@ class Records:
     """The records of one connection.  `protocol` is asyncio's, which has no public name."""
 
     def __init__(self, protocol: Any) -> None:
-        self._tls: ssl.SSLObject = protocol._sslobj
+        self._tls: Any = protocol._sslobj
+        self.engine = self._tls.engine if isinstance(self._tls, NativeSession) else None
+        """What the native loop uses in place of the methods, if the engine has the connection."""
         self._incoming: ssl.MemoryBIO = protocol._incoming
         self._outgoing: ssl.MemoryBIO = protocol._outgoing
+
+    @property
+    def is_quiet(self) -> bool:
+        """Whether the native loop may go on with the next bytes of the socket."""
+        return self.engine is None or bool(self._tls.is_quiet)
 
     def decrypt(self, data: bytes) -> tuple[bytes, bool]:
         """Return the content of all complete records, and whether the connection has ended."""

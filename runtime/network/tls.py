@@ -6,10 +6,8 @@ node's address (`replica-0`) as a DNS name.  A client's certificate may carry an
 
 from __future__ import annotations
 
-import os
 import ssl
 import time
-from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -78,29 +76,6 @@ class Credentials:
         context.load_verify_locations(self.authority)
         context.load_cert_chain(self.certificate, self.key)
         return context
-
-
-class Renewed:
-    """Returns the TLS settings of the side that listens, and follows changes of the files."""
-
-    def __init__(self, credentials: Credentials, warn: Callable[[str, str], None]) -> None:
-        self._credentials = credentials
-        self._warn = warn
-        self._changed = self._times()
-        self._context = credentials.server()
-
-    def __call__(self) -> ssl.SSLContext:
-        """Return the settings.  If the new files cannot be used, keep the old ones."""
-        try:
-            if (changed := self._times()) != self._changed:
-                self._context, self._changed = self._credentials.server(), changed
-        except OSError as fault:
-            self._warn("certificate", f"keeps its old certificate; the new one fails: {fault}")
-        return self._context
-
-    def _times(self) -> list[int]:
-        files = self._credentials
-        return [os.stat(one).st_mtime_ns for one in (files.authority, files.certificate, files.key)]
 
 
 def expiry_warning(days: float | None) -> str:

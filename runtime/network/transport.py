@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import socket
-import ssl
 from contextlib import suppress
 from functools import partial
 
+from bloomish.runtime.network.accepted_tls import AcceptedTls
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.forks import not_inherited
 from bloomish.runtime.network.framing import FramedConnection
 from bloomish.runtime.network.inbound import Inbound, InboundConnection, most_unidentified
 from bloomish.runtime.network.outbound import Outbound
 from bloomish.runtime.network.reachability import keep_alive
-from bloomish.runtime.network.tls import Renewed
+from bloomish.runtime.network.records import RECORD
 
 BACKLOG = 2048
 """Connections that the kernel may hold until the node accepts them."""
@@ -28,13 +28,24 @@ def open_listener(host: str, port: int) -> socket.socket:
     return socket.create_server(name[:2], family=family, backlog=BACKLOG)
 
 
-async def _readable(listener: socket.socket) -> None:
+async def _readable(one: socket.socket) -> None:
     loop, ready = asyncio.get_running_loop(), asyncio.Event()
-    loop.add_reader(listener, ready.set)
+    loop.add_reader(one, ready.set)
     try:
         await ready.wait()
     finally:
-        loop.remove_reader(listener)
+        loop.remove_reader(one)
+
+
+async def _first_bytes(connection: socket.socket, seconds: float) -> bytes:
+    """Return what arrives first, and leave it to be read.  Close the connection if that fails."""
+    try:
+        async with asyncio.timeout(seconds):
+            await _readable(connection)
+        return connection.recv(RECORD, socket.MSG_PEEK | socket.MSG_DONTWAIT)
+    except BaseException:
+        connection.close()
+        raise
 
 
 class Transport:
@@ -54,11 +65,11 @@ class Transport:
         """Accept the connections of a socket that listens.  A node can have several."""
         not_inherited(listener).setblocking(False)
         credentials = self.context.credentials
-        tls = Renewed(credentials, self.context.warn) if credentials is not None else None
+        tls = AcceptedTls(credentials, self.context.warn) if credentials is not None else None
         loop = asyncio.get_running_loop()
         self._accepting.append(loop.create_task(self._accept(listener, tls)))
 
-    async def _accept(self, listener: socket.socket, tls: Renewed | None) -> None:
+    async def _accept(self, listener: socket.socket, tls: AcceptedTls | None) -> None:
         """Accept connections, and go on after any failure.
 
         asyncio's own server drops a connection silently if its TLS handshake fails.
@@ -84,8 +95,7 @@ class Transport:
                 keep_alive(not_inherited(connection))
                 with suppress(OSError):  # asyncio sets this only on its own sockets
                     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                settings = tls() if tls else None
-                task = loop.create_task(self._handshake(connection, str(name), settings))
+                task = loop.create_task(self._handshake(connection, str(name), tls))
                 self._handshakes[task] = None
                 task.add_done_callback(partial(self._handshake_ends, connection))
                 await asyncio.sleep(0)  # existing connections have their turn, too
@@ -97,19 +107,26 @@ class Transport:
                 connection.shutdown(socket.SHUT_RDWR)
 
     async def _handshake(
-        self, connection: socket.socket, name: str, tls: ssl.SSLContext | None
+        self, connection: socket.socket, name: str, tls: AcceptedTls | None
     ) -> None:
-        protocol = InboundConnection(self.inbound)
+        protocol, seconds = InboundConnection(self.inbound), self.context.limits.handshake
         try:
+            settings = None
+            if tls is not None:
+                if not (first := await _first_bytes(connection, seconds)):
+                    connection.close()  # somebody has only looked whether the port is open
+                    return
+                settings = tls.context_for(first)
             await asyncio.get_running_loop().connect_accepted_socket(
                 lambda: protocol,
                 connection,
-                ssl=tls,
-                ssl_handshake_timeout=self.context.limits.handshake if tls else None,
+                ssl=settings,
+                ssl_handshake_timeout=seconds if tls else None,
             )
         except OSError as fault:
             self.context.counters.connections_refused += 1
-            self.context.warn("tls", f"refused the connection from {name}: {fault}")
+            reason = str(fault) or "it has not finished its TLS handshake"
+            self.context.warn("tls", f"refused the connection from {name}: {reason}")
             connection.close()
 
     async def accept_local(self, connection: socket.socket) -> None:

@@ -3,7 +3,7 @@
 Python opens, checks and closes every connection.  It lends one only while it has no byte of it in a
 buffer.  So the native loop can use the socket itself, and no byte overtakes another.
 
-TLS stays with the `ssl` module, so both loops accept the same certificates.
+The engine encrypts, unless a connection needs the `ssl` module: see `network/native_tls.py`.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from bloomish._engine import TlsSession
 from bloomish.runtime.network.framing import FramedConnection, unpack
 from bloomish.runtime.network.inbound import InboundConnection
 from bloomish.runtime.network.outbound import OutboundConnection
@@ -30,6 +31,8 @@ class Terms(NamedTuple):
     """What the native loop must know about a connection."""
 
     is_encrypted: bool
+    tls: TlsSession | None = None
+    """What encrypts it, unless the lender must do that."""
     peer: tuple[str, bytes] | None = None
     """Its name, and how its frames of rows begin."""
     session: str | None = None
@@ -71,15 +74,16 @@ class Lender:
         connection = self._transport.connection_with(socket)
         if connection is None or not connection.is_quiet():
             return None
-        self._lent[socket], is_encrypted = connection, connection.records is not None
+        self._lent[socket], records = connection, connection.records
+        encryption = (False, None) if records is None else (True, records.engine)
         if not isinstance(connection, InboundConnection):
-            return Terms(is_encrypted)
+            return Terms(*encryption)
         if connection.peer:
-            return Terms(is_encrypted, (connection.peer, connection.rows_prefix))
+            return Terms(*encryption, (connection.peer, connection.rows_prefix))
         if (session := self._clients.session_of(connection)) is None:
             return None
         self._sessions[socket] = session
-        return Terms(is_encrypted, None, session.prefix, connection.reads_batches)
+        return Terms(*encryption, None, session.prefix, connection.reads_batches)
 
     def socket_to(self, peer: str) -> int | None:
         """Return the socket to a peer, unless frames wait for it."""
@@ -120,7 +124,7 @@ class Lender:
         assert connection.records is not None
         plain, has_ended = connection.records.decrypt(data)
         if has_ended:
-            self._ended.append(connection)
+            self.end(socket)
         return plain, has_ended
 
     def encrypt(self, socket: int, data: bytes) -> bytes:
@@ -128,8 +132,12 @@ class Lender:
         connection = self._lent[socket]
         assert connection.records is not None
         if not (records := connection.records.encrypt(data)):
-            self._ended.append(connection)
+            self.end(socket)
         return records
+
+    def end(self, socket: int) -> None:
+        """Close a connection after the run, because its TLS has ended or failed."""
+        self._ended.append(self._lent[socket])
 
     def with_sessions(self, questions: Mapping[str, Question]) -> Asked:
         """Return questions of the native loop in Python's form."""

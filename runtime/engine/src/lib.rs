@@ -11,6 +11,7 @@
 //! |---|---|---|
 //! | take a step | `node/steps.rs` | `runtime/node/loop.py` |
 //! | decide what may leave before a sync | `node/core.rs` | `runtime/node/core.py` |
+//! | encrypt | `node/tls.rs` | `ssl` |
 //! | write a commit | `store/journal.rs` | `runtime/store/journal.py` |
 //! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/questions.py` |
 //! | check the arguments of a call | `python/arguments.rs` | `runtime/service/wire.py` |
@@ -111,6 +112,7 @@ mod node {
     pub mod steps;
     #[cfg(target_os = "linux")]
     pub mod system;
+    pub mod tls;
     #[cfg(target_os = "linux")]
     pub mod updates;
 }
@@ -138,6 +140,8 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
         module.add_class::<python::native_loop::NativeLoop>()?;
         module.add_class::<node::answers::Asked>()?;
     }
+    module.add_class::<node::tls::TlsSession>()?;
+    module.add_class::<node::tls::TlsSettings>()?;
     module.add_class::<python::delivery::Delivery>()?;
     module.add_class::<python::node::Node>()?;
     module.add_class::<python::node::State>()?;

@@ -23,12 +23,12 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
 from bloomish.runtime.node.administration import Administration
 from bloomish.runtime.node.clients import ClientRequests
 from bloomish.runtime.node.loop import Loop
 from bloomish.runtime.store.store import Store
+from tests.runtime.nodes.authorities import write_certificates
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import HERE, async_test, until
 
@@ -69,10 +69,15 @@ async def native_ticks(node):
     return (await node.status())["counters"]["native_ticks"]
 
 
-@pytest.mark.parametrize("tls", [False, True])
+@pytest.mark.parametrize("tls", [None, "engine", "ssl"])
 @async_test
-async def test_questions_of_any_size_get_their_answers_among_other_requests(tmp_path, tls):
-    add_certificates(tmp_path, ["node-0", "client"])
+async def test_questions_of_any_size_get_their_answers_among_other_requests(
+    tmp_path, tls, monkeypatch
+):
+    write_certificates(tmp_path, {"node-0": "usual", "client": "odd" if tls == "ssl" else "usual"})
+    if tls == "engine":
+        for method in ("decrypt", "encrypt"):
+            monkeypatch.delattr(f"bloomish.runtime.node.lender.Lender.{method}")
     folder, chance = tmp_path if tls else None, Random(1)
 
     async def call(client):
@@ -91,6 +96,20 @@ async def test_questions_of_any_size_get_their_answers_among_other_requests(tmp_
         await call(one)
         await asyncio.gather(*map(call, (one, one, one, other, other)))
         assert await native_ticks(node) > 20
+
+
+@async_test
+async def test_a_forged_record_ends_its_connection_and_no_call(tmp_path):
+    write_certificates(tmp_path, {"node-0": "usual", "client": "usual"})
+    async with (
+        joined(tmp_path, echo(tmp_path), tls=tmp_path) as (_, port),
+        connect(f"127.0.0.1:{port}", tls=tmp_path) as client,
+    ):
+        for connections in (1, 2, 3):
+            for text in "abcde":
+                assert (await client.ask("say", text)).text == text + text
+            assert client._session.welcomes == connections
+            client._session._connection.write_rest(b"\x17\x03\x03\x00\x20" + bytes(32))
 
 
 @async_test

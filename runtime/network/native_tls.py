@@ -1,0 +1,157 @@
+"""Lets the engine encrypt the connections of a node, so that the native loop needs no Python.
+
+The engine's library, rustls, refuses some certificates that the `ssl` module accepts, such as those
+of version 1.  Users have these, so both libraries stay, and each side of a connection picks one:
+
+- Who dials checks that rustls accepts its own certificate.  If so, it makes an `OFFER` in its first
+  message.  A node then dials with rustls, and with `ssl` if that handshake has failed.
+- A node that listens takes rustls if it sees the offer, and rustls accepts its own certificate.
+
+Either library checks the other side's certificate, so a false offer gains nothing.  A client always
+uses `ssl`, because its work needs Python anyway.
+"""
+
+from __future__ import annotations
+
+import ssl
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Self
+
+from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.network.tls import Credentials
+
+if TYPE_CHECKING:
+    from bloomish import _engine
+
+OFFER = "bloomish-rustls"
+"""The name of a protocol in ALPN.  A side that does not know it ignores it."""
+
+
+class NativeContext(ssl.SSLContext):
+    """Gives asyncio a `NativeSession` where it asks for an `ssl.SSLObject`."""
+
+    settings: _engine.TlsSettings
+    expires: float
+    """When the first root expires.  rustls does not look at that."""
+
+    @classmethod
+    def beside(cls, usual: ssl.SSLContext, credentials: Credentials) -> Self | None:
+        """Return the same settings for rustls, and let `usual` make the offer; or return None."""
+        if not engine_built():
+            return None
+        from bloomish._engine import TlsSettings
+
+        context, roots = cls(ssl.PROTOCOL_TLS_CLIENT), dict(_valid_roots(usual))
+        try:
+            chain, key = (
+                Path(one).read_bytes() for one in (credentials.certificate, credentials.key)
+            )
+            context.settings = TlsSettings([*roots], chain, key, OFFER)
+        except (OSError, ValueError):
+            return None
+        context.expires = min(roots.values())
+        usual.set_alpn_protocols([OFFER])
+        return context
+
+    def serves(self, first_message: bytes) -> bool:
+        """Return whether rustls shall accept a connection that begins with these bytes."""
+        return OFFER.encode() in first_message and time.time() < self.expires
+
+    def wrap_bio(
+        self,
+        incoming: ssl.MemoryBIO,
+        outgoing: ssl.MemoryBIO,
+        server_side: bool = False,
+        server_hostname: object = None,
+        session: object = None,
+    ) -> Any:
+        """Begin a connection."""
+        return NativeSession(self.settings.session(server_side), incoming, outgoing)
+
+
+def _valid_roots(usual: ssl.SSLContext) -> Iterator[tuple[bytes, float]]:
+    """Yield each root that `ssl` trusts now, with the time at which it expires."""
+    described: list[Any] = usual.get_ca_certs()
+    for root, fields in zip(usual.get_ca_certs(binary_form=True), described, strict=True):
+        begins, ends = (ssl.cert_time_to_seconds(fields[one]) for one in ("notBefore", "notAfter"))
+        if fields["subject"] == fields["issuer"] and begins <= time.time() < ends:
+            yield root, ends
+
+
+class NativeSession:
+    """What an event loop needs of an `ssl.SSLObject`.  That class explains the methods."""
+
+    def __init__(
+        self, engine: _engine.TlsSession, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO
+    ) -> None:
+        self.engine, self._incoming, self._outgoing = engine, incoming, outgoing
+        self._plain = ssl.MemoryBIO()
+        self._has_ended = False
+
+    @property
+    def is_quiet(self) -> bool:
+        """Whether Python has read all that has arrived, and more may come."""
+        return not (self._incoming.pending or self._plain.pending or self._has_ended)
+
+    def _decrypt(self) -> None:
+        try:
+            plain, has_ended = self.engine.decrypt(self._incoming.read())
+        except ValueError as fault:
+            raise ssl.SSLError(ssl.SSL_ERROR_SSL, str(fault)) from None
+        finally:
+            self.write(b"")  # the next step of a handshake, or an alert
+        self._plain.write(plain)
+        self._has_ended |= has_ended
+
+    def do_handshake(self) -> None:
+        """Go on with the handshake."""
+        self._decrypt()
+        if self.engine.certificate() is None:
+            raise ssl.SSLWantReadError
+
+    def read(self, size: int, buffer: memoryview | None = None) -> bytes | int:
+        """Return some content, or put it into a buffer and return its size."""
+        if self._incoming.pending and not self._has_ended:
+            self._decrypt()
+        if not (self._plain.pending or self._has_ended):
+            raise ssl.SSLWantReadError
+        plain = self._plain.read(size)
+        if buffer is None:
+            return plain
+        buffer[: len(plain)] = plain
+        return len(plain)
+
+    def pending(self) -> int:
+        """Return how many bytes are decrypted, and not read."""
+        return self._plain.pending
+
+    def write(self, data: bytes | memoryview) -> int:
+        """Encrypt all of some data."""
+        self._outgoing.write(self.engine.encrypt(bytes(data)))
+        return len(data)
+
+    def unwrap(self) -> None:
+        """Say that this side closes, and go on until the other one has done the same."""
+        self.engine.close()
+        self._decrypt()
+        if not self._has_ended:
+            raise ssl.SSLWantReadError
+
+    def getpeercert(self) -> dict[str, Any]:
+        """Return the DNS names in the certificate of the other side."""
+        from cryptography import x509  # takes long to import, and a client never needs it
+
+        names: list[str] = []
+        with suppress(ValueError, x509.ExtensionNotFound, x509.DuplicateExtension):
+            extensions = x509.load_der_x509_certificate(self.engine.certificate() or b"").extensions
+            found = extensions.get_extension_for_class(x509.SubjectAlternativeName)
+            names = found.value.get_values_for_type(x509.DNSName)
+        return {"subjectAltName": tuple(("DNS", name) for name in names)}
+
+    def cipher(self) -> None:
+        """Return nothing.  asyncio asks for this, and no node reads it."""
+
+    compression = cipher
