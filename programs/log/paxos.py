@@ -321,6 +321,12 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     )
     learned(slot, batch) <= MultiPaxos.entry(_, slot, batch)
     log(slot, batch) <+- learned(slot, batch) & current(first, _) & (slot >= first)
+    # A leader whose slot has gone to another batch was overtaken. It may have no proposal left that
+    # would tell it so, and its commands wait for a new ballot.
+    campaign(above(ballot, here)) <+ (
+        MultiPaxos.entry(_, slot, batch) & leading(ballot) & proposal(ballot, slot, mine)
+        & (mine != batch)
+    )
 
     Epochs.awaited(0) <= (
         Epochs.detector.beat(_) & Epochs.detector.leader(here) & notin(ready(_))

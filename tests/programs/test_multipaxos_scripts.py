@@ -239,6 +239,15 @@ def test_a_leader_that_takes_a_snapshot_proposes_again_what_it_has_not_applied()
     assert proposed(said, ballot) == {2: batch("b")}
 
 
+@pytest.mark.parametrize("word", ["a", "h"])
+def test_a_leader_whose_slot_has_gone_to_another_batch_begins_anew(word: str) -> None:
+    """It has nothing left to send, so nobody would tell it that it was overtaken."""
+    leader = elected()
+    request(leader, "a")
+    said = leader.hears("entry", (1, batch(word)))
+    assert {row[:2] for row in said["prepare"]} == {(to, (1, 2, A)) for to in FIVE if word == "h"}
+
+
 def step_down(leader: Scripted) -> Said:
     """Let the others know that the leader has failed, so that the next one leads."""
     return leader.hears("failed", (A, 1))
