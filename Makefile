@@ -140,7 +140,7 @@ $(BIN)/python:
 .venv/for-check: EXTRAS = [test,bench,dev]
 .venv/for-release: EXTRAS = [test,release]
 .venv/for-%: $(MADE_FROM) | $(BIN)/python
-	@echo "setting up .venv (a minute or two the first time)"
+	@echo "setting up .venv (the first build of the engine takes about five minutes)"
 	@$(BIN)/python -m pip install --quiet --disable-pip-version-check --editable '.$(EXTRAS)'
 	@# pip compiles what it copies, but not a clone. Without this, each process may do it again.
 	@$(BIN)/python -m compileall -q bloomish analysis runtime programs
