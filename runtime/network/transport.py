@@ -111,17 +111,18 @@ class Transport:
     ) -> None:
         protocol, seconds = InboundConnection(self.inbound), self.context.limits.handshake
         try:
-            settings = None
+            loop, settings = asyncio.get_running_loop(), None
+            end = loop.time() + seconds
             if tls is not None:
                 if not (first := await _first_bytes(connection, seconds)):
                     connection.close()  # somebody has only looked whether the port is open
                     return
                 settings = tls.context_for(first)
-            await asyncio.get_running_loop().connect_accepted_socket(
+            await loop.connect_accepted_socket(
                 lambda: protocol,
                 connection,
                 ssl=settings,
-                ssl_handshake_timeout=seconds if tls else None,
+                ssl_handshake_timeout=max(end - loop.time(), 1e-3) if tls else None,
             )
         except OSError as fault:
             self.context.counters.connections_refused += 1
