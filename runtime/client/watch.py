@@ -39,7 +39,7 @@ class Watch(Generic[Item]):
     A watch begins before any later request to the same node.  To miss nothing that *another*
     node causes, wait until the watch has begun: `done = await node.watch("done")`.
 
-    It goes on after a lost connection, and after its replica has taken a snapshot.  It may then
+    It goes on after a lost connection, and after its replica receives a snapshot.  It may then
     miss events, so it logs a warning and adds one to `gaps`.  A view is compared with what it was,
     so none of its changes are missed.
 
@@ -98,7 +98,7 @@ class Watch(Generic[Item]):
                 self.gaps += 1
                 log.warning(
                     "the watch of %s may have missed events: its connection was lost, or its "
-                    "replica has taken a snapshot\n  help: to miss nothing, keep the rows in a "
+                    "replica has received a snapshot\n  help: to miss nothing, keep the rows in a "
                     "table, and watch a view of it",
                     self.collection,
                 )

@@ -3,12 +3,13 @@
 The engine's library, rustls, refuses some certificates that the `ssl` module accepts, such as those
 of version 1.  Users have these, so both libraries stay, and each side of a connection picks one:
 
-- Who dials checks that rustls accepts its own certificate.  If so, it makes an `OFFER` in its first
-  message.  A node then dials with rustls, and with `ssl` if that handshake has failed.
-- A node that listens takes rustls if it sees the offer, and rustls accepts its own certificate.
+- The side that dials sends an `OFFER` in its first message, if rustls accepts that side's
+  certificate.  A node then dials with rustls, and with `ssl` if that handshake has failed.
+- A node that listens uses rustls if it sees the offer, and if rustls accepts the node's
+  certificate.
 
-Either library checks the other side's certificate, so a false offer gains nothing.  A client always
-uses `ssl`, because its work needs Python anyway.
+Both libraries require a valid certificate that the authority has signed.  So a false offer lets no
+stranger in.  A client always uses `ssl`, because its work needs Python anyway.
 """
 
 from __future__ import annotations
@@ -39,7 +40,10 @@ class NativeContext(ssl.SSLContext):
 
     @classmethod
     def beside(cls, usual: ssl.SSLContext, credentials: Credentials) -> Self | None:
-        """Return the same settings for rustls, and let `usual` make the offer; or return None."""
+        """Return a context for rustls, or None if rustls cannot use these certificates.
+
+        If it can, this also changes `usual`, so that its connections send the offer.
+        """
         if not engine_built():
             return None
         from bloomish._engine import TlsSettings
