@@ -17,7 +17,6 @@ from __future__ import annotations
 import ssl
 import time
 from collections.abc import Iterator
-from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
@@ -35,18 +34,17 @@ class NativeContext(ssl.SSLContext):
     """Gives asyncio a `NativeSession` where it asks for an `ssl.SSLObject`."""
 
     settings: _engine.TlsSettings
+    roots: list[bytes]
     expires: float
     """When the first root expires.  rustls does not look at that."""
 
     @classmethod
     def beside(cls, usual: ssl.SSLContext, credentials: Credentials) -> Self | None:
-        """Return a context for rustls, or None if rustls cannot use these certificates.
-
-        If it can, this also changes `usual`, so that its connections send the offer.
-        """
+        """Return a context for rustls, or None if rustls cannot use these certificates."""
         if not engine_built():
             return None
         from bloomish._engine import TlsSettings
+        from bloomish.runtime.network.chains import proved_names  # takes long to import
 
         context, roots = cls(ssl.PROTOCOL_TLS_CLIENT), dict(_valid_roots(usual))
         try:
@@ -54,10 +52,10 @@ class NativeContext(ssl.SSLContext):
                 Path(one).read_bytes() for one in (credentials.certificate, credentials.key)
             )
             context.settings = TlsSettings([*roots], chain, key, OFFER)
+            proved_names(context.settings.chain, [*roots], is_client=True)
         except (OSError, ValueError):
             return None
-        context.expires = min(roots.values())
-        usual.set_alpn_protocols([OFFER])
+        context.roots, context.expires = [*roots], min(roots.values())
         return context
 
     def serves(self, first_message: bytes) -> bool:
@@ -73,7 +71,16 @@ class NativeContext(ssl.SSLContext):
         session: object = None,
     ) -> Any:
         """Begin a connection."""
-        return NativeSession(self.settings.session(server_side), incoming, outgoing)
+        return NativeSession(self, server_side, incoming, outgoing)
+
+
+def dialing_context(credentials: Credentials, native: bool) -> ssl.SSLContext:
+    """Return the settings of the side that dials.  `native` asks for rustls, where it can serve."""
+    usual = credentials.client()
+    if (context := NativeContext.beside(usual, credentials)) is None:
+        return usual
+    usual.set_alpn_protocols([OFFER])
+    return context if native else usual
 
 
 def _valid_roots(usual: ssl.SSLContext) -> Iterator[tuple[bytes, float]]:
@@ -89,9 +96,16 @@ class NativeSession:
     """What an event loop needs of an `ssl.SSLObject`.  That class explains the methods."""
 
     def __init__(
-        self, engine: _engine.TlsSession, incoming: ssl.MemoryBIO, outgoing: ssl.MemoryBIO
+        self,
+        context: NativeContext,
+        server_side: bool,
+        incoming: ssl.MemoryBIO,
+        outgoing: ssl.MemoryBIO,
     ) -> None:
-        self.engine, self._incoming, self._outgoing = engine, incoming, outgoing
+        self.engine = context.settings.session(server_side)
+        self._roots, self._server_side = context.roots, server_side
+        self._incoming, self._outgoing = incoming, outgoing
+        self._names: list[str] = []
         self._plain = ssl.MemoryBIO()
         self._has_ended = False
 
@@ -112,9 +126,15 @@ class NativeSession:
 
     def do_handshake(self) -> None:
         """Go on with the handshake."""
+        from bloomish.runtime.network.chains import proved_names
+
         self._decrypt()
-        if self.engine.certificate() is None:
+        if (chain := self.engine.chain()) is None:
             raise ssl.SSLWantReadError
+        try:
+            self._names = proved_names(chain, self._roots, is_client=self._server_side)
+        except ValueError as fault:
+            raise ssl.SSLError(ssl.SSL_ERROR_SSL, str(fault)) from None
 
     def read(self, size: int, buffer: memoryview | None = None) -> bytes | int:
         """Return some content, or put it into a buffer and return its size."""
@@ -146,14 +166,7 @@ class NativeSession:
 
     def getpeercert(self) -> dict[str, Any]:
         """Return the DNS names in the certificate of the other side."""
-        from cryptography import x509  # takes long to import, and a client never needs it
-
-        names: list[str] = []
-        with suppress(ValueError, x509.ExtensionNotFound, x509.DuplicateExtension):
-            extensions = x509.load_der_x509_certificate(self.engine.certificate() or b"").extensions
-            found = extensions.get_extension_for_class(x509.SubjectAlternativeName)
-            names = found.value.get_values_for_type(x509.DNSName)
-        return {"subjectAltName": tuple(("DNS", name) for name in names)}
+        return {"subjectAltName": tuple(("DNS", name) for name in self._names)}
 
     def cipher(self) -> None:
         """Return nothing.  asyncio asks for this, and no node reads it."""

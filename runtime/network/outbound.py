@@ -32,7 +32,7 @@ from bloomish.runtime.network.framing import (
     pack,
     unpack,
 )
-from bloomish.runtime.network.native_tls import NativeContext
+from bloomish.runtime.network.native_tls import dialing_context
 from bloomish.runtime.network.reachability import give_up_early, unless_back
 from bloomish.runtime.network.tls import wrong_name
 
@@ -280,7 +280,7 @@ class Outbound:
         loop = asyncio.get_running_loop()
         try:
             host, port = context.directory.find(self.peer)
-            tls = self._tls()
+            tls = context.credentials and dialing_context(context.credentials, self._tries_native)
             started = loop.time()
             connecting = loop.create_connection(lambda: connection, host, port, ssl=tls)
             await unless_back(connecting, host, port)
@@ -291,13 +291,6 @@ class Outbound:
             self._tries_native ^= isinstance(fault, ssl.SSLError)
             connection.cancel()
             raise
-
-    def _tls(self) -> ssl.SSLContext | None:
-        if (credentials := self.context.credentials) is None:
-            return None
-        usual = credentials.client()
-        native = NativeContext.beside(usual, credentials)
-        return native if native is not None and self._tries_native else usual
 
     def connection_lost(self, connection: OutboundConnection) -> None:
         """Queue the unacknowledged frames again and reconnect."""

@@ -30,9 +30,8 @@ KEPT = (-1, 0, 0.0)
 class Terms(NamedTuple):
     """What the native loop must know about a connection."""
 
-    is_encrypted: bool
-    tls: TlsSession | None = None
-    """What encrypts it, unless the lender must do that."""
+    tls: TlsSession | bool
+    """What encrypts it, or else whether the lender must do that."""
     peer: tuple[str, bytes] | None = None
     """Its name, and how its frames of rows begin."""
     session: str | None = None
@@ -75,15 +74,15 @@ class Lender:
         if connection is None or not connection.is_quiet():
             return None
         self._lent[socket], records = connection, connection.records
-        encryption = (False, None) if records is None else (True, records.engine)
+        tls = records is not None and (records.engine or True)
         if not isinstance(connection, InboundConnection):
-            return Terms(*encryption)
+            return Terms(tls)
         if connection.peer:
-            return Terms(*encryption, (connection.peer, connection.rows_prefix))
+            return Terms(tls, (connection.peer, connection.rows_prefix))
         if (session := self._clients.session_of(connection)) is None:
             return None
         self._sessions[socket] = session
-        return Terms(*encryption, None, session.prefix, connection.reads_batches)
+        return Terms(tls, None, session.prefix, connection.reads_batches)
 
     def socket_to(self, peer: str) -> int | None:
         """Return the socket to a peer, unless frames wait for it."""

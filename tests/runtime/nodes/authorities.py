@@ -1,5 +1,6 @@
 """Certificates as other tools make them."""
 
+import inspect
 from datetime import UTC, datetime, timedelta
 
 from cryptography import x509
@@ -12,6 +13,11 @@ EXTENSIONS = {
     "odd": [AUTHORITY],  # `openssl req -x509` adds it. rustls refuses it, and `ssl` does not.
     "for mail": [x509.ExtendedKeyUsage([x509.ExtendedKeyUsageOID.EMAIL_PROTECTION])],
 }
+
+
+def key_usage(*allowed):
+    uses = inspect.signature(x509.KeyUsage).parameters
+    return x509.KeyUsage(*(one in allowed for one in uses))
 
 
 def signed(name, signer=None, extensions=(), seconds=3600, key=None):
@@ -44,7 +50,11 @@ def write_certificates(folder, kinds, root_seconds=3600):
     """Write a root, and a certificate of the given kind for each name."""
     root = signed("ca", None, [AUTHORITY], root_seconds)
     chains = {name: chain_of(name, kind, root) for name, kind in kinds.items()}
-    for name, chain in (chains | {"ca": [root]}).items():
+    write_chains(folder, chains | {"ca": [root]})
+
+
+def write_chains(folder, chains):
+    for name, chain in chains.items():
         certificates = b"".join(one.public_bytes(Encoding.PEM) for one, _ in chain)
         key = chain[0][1].private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
         (folder / f"{name}.pem").write_bytes(certificates)

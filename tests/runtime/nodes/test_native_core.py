@@ -182,7 +182,6 @@ class NativeTwin(Twin):
         name = self.names[number]
         return (
             True,
-            None,
             None if name == CLIENT else (name, START_OF_ROWS),
             "session" if name == CLIENT else None,
             True,

@@ -7,13 +7,22 @@ from contextlib import suppress
 from itertools import product
 
 import pytest
+from cryptography import x509
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
 
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.framing import Kind, framed, hello
-from bloomish.runtime.network.native_tls import OFFER, NativeContext
+from bloomish.runtime.network.native_tls import OFFER, NativeContext, dialing_context
 from bloomish.runtime.network.reachability import accepts
 from bloomish.runtime.network.tls import Credentials
-from tests.runtime.nodes.authorities import write_certificates
+from tests.runtime.nodes.authorities import (
+    AUTHORITY,
+    key_usage,
+    signed,
+    write_certificates,
+    write_chains,
+)
 from tests.runtime.nodes.support import Peer, async_test, until
 from tests.runtime.nodes.test_bounds import running
 from tests.runtime.nodes.test_links import closed_in_silence, note, pair, rows_of
@@ -91,6 +100,72 @@ def test_the_engine_dials_no_node_without_a_valid_certificate(kind, tmp_path):
     else:
         with pytest.raises(ssl.SSLError, match="invalid peer certificate"):
             client.do_handshake()
+
+
+def accepts_the_other(context, other, server_side):
+    """Return whether a handshake ends well for one side.  The other side accepts anybody."""
+    other.check_hostname, other.verify_mode = False, ssl.CERT_NONE
+    sent, received = ssl.MemoryBIO(), ssl.MemoryBIO()
+    own = context.wrap_bio(received, sent, server_side)
+    for side in (other.wrap_bio(sent, received, not server_side), own) * 3:
+        try:
+            side.do_handshake()
+        except ssl.SSLWantReadError:
+            continue
+        except ssl.SSLError:
+            return False
+        if side is own:
+            return True
+    raise AssertionError("the handshake has not ended")
+
+
+def extensions(*kinds):
+    """Draw at most one extension of each kind."""
+    drawn = st.tuples(*(st.sampled_from(kind) for kind in kinds))
+    return drawn.map(lambda found: [one for one in found if one is not None])
+
+
+CLIENT, SERVER = x509.ExtendedKeyUsageOID.CLIENT_AUTH, x509.ExtendedKeyUsageOID.SERVER_AUTH
+PURPOSES = [None] * 6 + [*map(x509.ExtendedKeyUsage, ([CLIENT], [SERVER], [CLIENT, SERVER]))]
+USES = ("digital_signature", "key_encipherment", "key_agreement", "content_commitment")
+LAST = x509.BasicConstraints(ca=True, path_length=0)
+SIGNERS = extensions(
+    [AUTHORITY, LAST, x509.BasicConstraints(ca=True, path_length=1)],
+    [None, None, key_usage("key_cert_sign"), key_usage("digital_signature")],
+    PURPOSES,
+)
+
+
+@settings(max_examples=100, derandomize=True)
+@example([[LAST], [AUTHORITY]], [], False)  # a node with an "odd" certificate has signed another
+@given(
+    st.lists(SIGNERS, min_size=1, max_size=3),
+    extensions([None, *map(key_usage, USES)], PURPOSES),
+    st.booleans(),
+)
+def test_both_libraries_accept_the_same_chains(tmp_path_factory, signers, uses, sends_more):
+    folder, chain = tmp_path_factory.mktemp("chain"), []
+    for number, one in enumerate([*signers, uses]):
+        chain.insert(0, signed(f"level-{number}", chain[0] if chain else None, one))
+    root, plain = chain.pop(), signed("plain", None, [AUTHORITY])
+    chain += [root, signed("unused", plain, [AUTHORITY])] * sends_more
+    write_chains(folder, {"ca": [root, plain], "own": [signed("own", plain)], "other": chain})
+    own, other = (Credentials.of(folder, name) for name in ("own", "other"))
+    native = NativeContext.beside(own.server(), own)
+    for usual, peer, serves in (
+        (own.server, other.client, True),
+        (own.client, other.server, False),
+    ):
+        expected = accepts_the_other(usual(), peer(), serves)
+        assert accepts_the_other(native, peer(), serves) == expected
+
+
+def test_the_engine_dials_a_node_that_does_not_know_it(tmp_path):
+    """A node of 0.5.0 listens with these settings."""
+    write_certificates(tmp_path, {"new": "usual", "old": "usual"})
+    new = dialing_context(Credentials.of(tmp_path, "new"), native=True)
+    assert isinstance(new, NativeContext)
+    assert accepts_the_other(Credentials.of(tmp_path, "old").server(), new, True)
 
 
 def test_the_engine_trusts_no_root_that_has_expired(tmp_path, monkeypatch):

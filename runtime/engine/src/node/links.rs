@@ -11,12 +11,17 @@ use std::os::fd::RawFd;
 /// One read takes at most so many bytes. Python reads frames that are longer.
 pub const READ: usize = 1 << 18;
 
+/// What encrypts a connection, or else whether the lender must do that.
+#[derive(FromPyObject)]
+enum Tls {
+    Engine(TlsSession),
+    Lender(bool),
+}
+
 /// One connection, and what has happened on it.
 #[derive(Default)]
 pub struct Link {
-    is_encrypted: bool,
-    /// What encrypts it, unless the lender must do that.
-    tls: Option<TlsSession>,
+    tls: Option<Tls>,
     /// From a peer: its name, and how its frames of rows begin.
     pub peer: Option<(String, Vec<u8>)>,
     /// From a client: what the names of its questions begin with.
@@ -67,8 +72,12 @@ impl<'a> Links<'a> {
     pub fn get(&mut self, socket: RawFd) -> Option<&mut Link> {
         if !self.sockets.contains_key(&socket) {
             let lent = self.ask(|lender| lender.call_method1("lend", (socket,))?.extract());
-            let link = lent.flatten().map(|(is_encrypted, tls, peer, session, reads_batches)| {
-                Link { tls, is_encrypted, peer, session, reads_batches, ..Link::default() }
+            let link = lent.flatten().map(|(tls, peer, session, reads_batches)| Link {
+                tls,
+                peer,
+                session,
+                reads_batches,
+                ..Link::default()
             });
             self.sockets.insert(socket, link);
         }
@@ -96,12 +105,12 @@ impl<'a> Links<'a> {
         let size = unsafe { libc::recv(socket, room.as_mut_ptr().cast(), room.len(), 0) };
         let bytes = &room[..usize::try_from(size).ok().filter(|&size| size > 0)?];
         link.is_used = true;
-        if let Some(tls) = &link.tls {
+        if let Some(Tls::Engine(tls)) = &link.tls {
             if !matches!(tls.decrypt_into(bytes, &mut link.unread), Ok(false)) {
                 self.ask(|lender| lender.call_method1("end", (socket,)).map(drop));
                 self.need_python = true;
             }
-        } else if link.is_encrypted {
+        } else if let Some(Tls::Lender(true)) = link.tls {
             let (plain, has_ended): (Vec<u8>, bool) = self.ask(|lender| {
                 lender
                     .call_method1("decrypt", (socket, PyBytes::new(lender.py(), bytes)))?
@@ -141,9 +150,9 @@ impl<'a> Links<'a> {
     fn write(&mut self, socket: RawFd) -> Option<()> {
         let link = self.get(socket)?;
         let mut bytes = std::mem::take(&mut link.gathered);
-        if let Some(tls) = &link.tls {
+        if let Some(Tls::Engine(tls)) = &link.tls {
             bytes = tls.encrypt(&bytes);
-        } else if link.is_encrypted {
+        } else if let Some(Tls::Lender(true)) = link.tls {
             bytes = self.ask(|lender| {
                 let plain = PyBytes::new(lender.py(), &bytes);
                 lender.call_method1("encrypt", (socket, plain))?.extract()

@@ -29,6 +29,8 @@ fn to_python(fault: impl ToString) -> PyErr {
 pub struct TlsSettings {
     client: Arc<ClientConfig>,
     server: Arc<ServerConfig>,
+    #[pyo3(get)]
+    chain: Vec<Vec<u8>>,
 }
 
 #[pymethods]
@@ -59,6 +61,7 @@ fn settings(roots: Vec<Vec<u8>>, chain: &[u8], key: &[u8], offer: &str) -> Falli
     let (roots, provider) = (Arc::new(store), Arc::new(aws_lc_rs::default_provider()));
     let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<Vec<_>, _>>()?;
     let key = PrivateKeyDer::from_pem_slice(key)?;
+    let copy = chain.iter().map(|one| one.to_vec()).collect();
 
     let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
     let clients = clients.build()?;
@@ -78,7 +81,7 @@ fn settings(roots: Vec<Vec<u8>>, chain: &[u8], key: &[u8], offer: &str) -> Falli
         .with_client_auth_cert(chain, key)?;
     client.resumption = Resumption::disabled();
     client.alpn_protocols = vec![offer.into()];
-    Ok(TlsSettings { client: Arc::new(client), server: Arc::new(server) })
+    Ok(TlsSettings { client: Arc::new(client), server: Arc::new(server), chain: copy })
 }
 
 /// Checks all of a server's certificate but its name, which Python compares with a node's address.
@@ -156,11 +159,11 @@ impl TlsSession {
         self.lock().send_close_notify();
     }
 
-    /// Return the certificate of the other side, once the handshake has proved it.
-    fn certificate(&self) -> Option<Vec<u8>> {
+    /// Return the certificates of the other side, once the handshake has proved the first.
+    fn chain(&self) -> Option<Vec<Vec<u8>>> {
         let connection = self.lock();
-        let first = connection.peer_certificates()?.first()?;
-        (!connection.is_handshaking()).then(|| first.to_vec())
+        let chain = connection.peer_certificates()?.iter().map(|one| one.to_vec());
+        (!connection.is_handshaking()).then(|| chain.collect())
     }
 }
 

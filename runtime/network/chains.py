@@ -1,0 +1,59 @@
+"""Checks the limits of a chain of certificates that the `ssl` module checks and rustls ignores.
+
+These are the key usages, and a root's purposes and path length.  The last one matters most: a
+certificate from `openssl req -x509` may sign others, and only the root's path length forbids that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TypeVar
+
+from cryptography import x509
+
+Extension = TypeVar("Extension", bound=x509.ExtensionType)
+UNREADABLE = (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType)
+
+
+def proved_names(chain: Sequence[bytes], roots: Sequence[bytes], is_client: bool) -> list[str]:
+    """Return the DNS names of a chain that rustls has accepted.  Raise ValueError at a misuse."""
+    try:
+        own, *others = map(x509.load_der_x509_certificate, chain)
+        trusted = [*map(x509.load_der_x509_certificate, roots)]
+        _check_uses(own, is_client, signs=False)
+        signers = _signers(own, [*others, *trusted])
+        between = [one for one in signers if one.subject != one.issuer]
+        for signer in signers:
+            _check_uses(signer, is_client, signs=True)
+            limit = _extension(signer, x509.BasicConstraints)
+            most = limit.path_length if limit and signer in trusted else None
+            if most is not None and len(between) > most:
+                raise ValueError(f"its root allows only {most} certificates between them")
+        names = _extension(own, x509.SubjectAlternativeName)
+    except UNREADABLE as fault:
+        raise ValueError(f"invalid peer certificate: {fault}") from None
+    return [] if names is None else names.get_values_for_type(x509.DNSName)
+
+
+def _signers(own: x509.Certificate, known: list[x509.Certificate]) -> list[x509.Certificate]:
+    """Return all that may be on a path to a root, as rustls does not say which path it took."""
+    found = [own]
+    for signed in found:
+        found += {one for one in known if one.subject == signed.issuer} - {*found}
+    return found[1:]
+
+
+def _check_uses(certificate: x509.Certificate, is_client: bool, signs: bool) -> None:
+    name, known = certificate.subject.rfc4514_string(), x509.ExtendedKeyUsageOID
+    purposes = _extension(certificate, x509.ExtendedKeyUsage)
+    if purposes and (known.CLIENT_AUTH if is_client else known.SERVER_AUTH) not in purposes:
+        raise ValueError(f"{name} is not for a {'client' if is_client else 'server'}")
+    if (usage := _extension(certificate, x509.KeyUsage)) is None:
+        return
+    proves = usage.digital_signature or usage.key_agreement
+    if not (usage.key_cert_sign if signs else proves or (usage.key_encipherment and not is_client)):
+        raise ValueError(f"the key of {name} is not for {'certificates' if signs else 'TLS'}")
+
+
+def _extension(certificate: x509.Certificate, kind: type[Extension]) -> Extension | None:
+    return next((one.value for one in certificate.extensions if isinstance(one.value, kind)), None)
