@@ -133,10 +133,12 @@ def test_no_two_rules_of_a_mutant_have_one_name(seed: int, kinds: Sequence[Chang
 
 @pytest.mark.campaign
 @pytest.mark.parametrize("nodes", [(NODE,), NODES], ids=["one node", "two nodes"])
-@settings(max_examples=300)
-@given(seed=st.integers(0, 1 << 40))
-def test_many_mutants_keep_their_promises(nodes: Sequence[str], seed: int) -> None:
-    mutant_keeps_its_promises(seed, nodes, MORE_CHANGES)
+@pytest.mark.parametrize("part", range(10))
+@settings(max_examples=30)
+@given(seed=st.integers(0, 1 << 36))
+def test_many_mutants_keep_their_promises(nodes: Sequence[str], part: int, seed: int) -> None:
+    """A campaign can stop only between cases, so each case is short."""
+    mutant_keeps_its_promises(10 * seed + part, nodes, MORE_CHANGES)
 
 
 @pytest.mark.slow
