@@ -30,7 +30,7 @@ from bloomish.runtime.client.errors import (
     RowsRejected,
 )
 from bloomish.runtime.client.opening import Opening
-from bloomish.runtime.client.session import Dial, Session, unsendable
+from bloomish.runtime.client.session import USUAL, Dial, Session, unsendable
 from bloomish.runtime.client.watch import Change, Item, Watch
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row
 from bloomish.runtime.network.directory import Directory
@@ -154,7 +154,7 @@ class RemoteNode(SharedState):
         self,
         question: str,
         *values: object,
-        timeout: float | None = 10.0,
+        timeout: float | None = USUAL,
         repeatable: bool = False,
         read_only: bool = False,
         **named: object,
@@ -176,7 +176,26 @@ class RemoteNode(SharedState):
         true for one that is `read_only`: it changes nothing, so it has no unknown outcome.
         """
         if REPLY in self.collections:
-            return await self.calls.ask(question, values, named, timeout)
+            plain, calls = self._session.plain, self.calls
+            if (
+                plain is None
+                or named
+                or timeout != USUAL
+                or (success := plain.call(question, values, calls.token)) is None
+            ):
+                return await calls.ask(question, values, named, timeout)
+            if plain.is_due:
+                self._session.send_plain_calls()
+            try:
+                result = await success
+            except asyncio.CancelledError:
+                self._session.plain_call_cancelled(success)
+                raise
+            except (TimeoutError, RequestFailed):
+                result = None  # only a released call fails, and `go_on` sees that again
+            if success not in plain.released:
+                return result
+            return await calls.go_on(*plain.released.pop(success))
         asked = self.collections.get(question, UNKNOWN)
         if len(values) == asked.arguments and not named:
             given: list[object] = ["", *values]

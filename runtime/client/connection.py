@@ -23,6 +23,9 @@ _REPLY, _ANSWERS = int(Kind.REPLY), int(Kind.ANSWERS)  # a member of an Enum tak
 class Receiver(Protocol):
     """Handles what a node sends."""
 
+    def without_successes(self, body: bytes) -> bytes:
+        """Handle the successes of plain calls in a message.  Return the rest of it, if any."""
+
     def replied(self, number: int, error: str | None, result: Any) -> None:
         """Handle the answer to a request."""
 
@@ -104,6 +107,8 @@ class NodeConnection(FramedConnection):
 
     def frame_received(self, body: bytes) -> None:
         """Handle a message of the node."""
+        if not (body := self._receiver.without_successes(body)):
+            return
         try:
             message = unpack(body)
             kind = message[0]

@@ -14,7 +14,8 @@ Another replica has no notes either.  A node of another cluster ends the session
 what the client has seen.  A process that is a fork begins a session of its own.
 
 The questions of one turn of the event loop are a *batch*: they are packed and sent together.
-In all other respects, each of them is a request of its own.
+In all other respects, each of them is a request of its own.  The engine keeps the plain calls of
+a service, until it releases them: see `service/plain_calls.py`.
 """
 
 from __future__ import annotations
@@ -25,7 +26,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from math import inf
 from secrets import token_hex
-from typing import Any
+from typing import TYPE_CHECKING, Any
+from weakref import WeakSet
 
 from bloomish.ir.service import REPLY
 from bloomish.runtime.client.connection import NodeConnection, Receiver
@@ -37,6 +39,11 @@ from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB, Row
 from bloomish.runtime.network.framing import EFFECTS, Kind, pack
 from bloomish.runtime.network.origin import Origin
 
+if TYPE_CHECKING:
+    from bloomish.runtime.service.plain_calls import PlainCalls
+
+USUAL = 10.0
+"""The time-out of a question that names none."""
 CONFIRM, CONFIRM_BYTES = 64, 4 * MIB
 """After so many answers, or bytes, a client confirms its answers.  The node then forgets them."""
 BATCH, BATCH_OF_READS = 512, 32
@@ -61,9 +68,16 @@ class _Process:
     """Knows its id without a system call for each question."""
 
     id = os.getpid()
+    sessions: WeakSet[Session] = WeakSet()
+
+    @classmethod
+    def has_forked(cls) -> None:
+        cls.id = os.getpid()
+        for session in cls.sessions:
+            session.plain = None  # so Python makes the next call, and begins another session
 
 
-os.register_at_fork(after_in_child=lambda: setattr(_Process, "id", os.getpid()))
+os.register_at_fork(after_in_child=_Process.has_forked)
 
 
 @dataclass(slots=True)
@@ -104,6 +118,7 @@ class Session:
         self.welcomes = 0
         """How many connections there have been.  Each may lead to another program."""
         self._begin()
+        _Process.sessions.add(self)
 
     def _begin(self) -> None:
         self.name = token_hex(8)
@@ -126,6 +141,7 @@ class Session:
         self._is_alone = False
         """Whether the last question had no others beside it."""
         self._requests: dict[int, Request] = {}
+        self.plain: PlainCalls | None = None
         self._watches: dict[int, Watch[Any]] = {}
         self._contents: dict[int, list[Row]] = {}
         """Rows that have come so far for each `contents` request."""
@@ -151,6 +167,11 @@ class Session:
     def closed(self) -> bool:
         """Whether the session has ended for good."""
         return self._closed
+
+    @property
+    def takes_batches(self) -> bool:
+        """Whether this process can send a batch now."""
+        return self._ready and self._takes_batches and self._process == _Process.id
 
     # -- connecting
 
@@ -192,10 +213,13 @@ class Session:
         return self.request("confirm", self._answers)
 
     def _is_waiting(self) -> bool:
+        if self.plain is not None and self.plain.unanswered:
+            return True
         return any(not request.answer.done() for request in self._requests.values())
 
     def _busy_seconds(self) -> float:
         """Return for how long a question of this client may keep the node from answering."""
+        self._take_over()
         limits = self.welcome.get("long_calls", {})
         waiting = (one for one in self._requests.values() if not one.answer.done())
         asked = {one.arguments[0] for one in waiting if one.verb == "ask"}
@@ -227,8 +251,7 @@ class Session:
         """Connect again, unless the node wants nothing more from this client."""
         if connection is not self._connection:
             return
-        self._ready = False
-        self._send_batch()  # only what can be packed is sent again
+        self._stop_sending()
         if self._closed:
             return
         for number, watch in tuple(self._watches.items()):
@@ -238,6 +261,13 @@ class Session:
             self._end(connection.reason)
         elif self._reconnecting is None:
             self._reconnecting = asyncio.get_running_loop().create_task(self._reconnect())
+
+    def _stop_sending(self) -> None:
+        self._ready = False
+        self._send_batch()  # only what can be packed is sent again
+        self._take_over()
+        if self.plain is not None:
+            self.plain.forget()
 
     async def _reconnect(self) -> None:
         loop = asyncio.get_running_loop()
@@ -354,6 +384,8 @@ class Session:
         if timeout != self.timeout:
             self.request("timeout", timeout).add_done_callback(lambda done: done.exception())
             self.timeout = timeout
+            if self.plain is not None:
+                self.plain.forget()
 
     def question(
         self,
@@ -375,7 +407,7 @@ class Session:
             "ask", arguments, answer, repeatable or read_only, read_only, batched, number, deadline
         )
         if batched:
-            batch, is_alone = self._batch, self._is_alone and not self._requests
+            batch, is_alone = self._batch, self._is_alone and not self._unanswered()
             self._requests[number] = request
             batch.append(arguments)
             if is_alone or len(batch) >= (BATCH_OF_READS if read_only else BATCH):
@@ -390,11 +422,26 @@ class Session:
 
     def _send_batch(self) -> None:
         """Send the questions that wait."""
-        batch, connection = self._batch, self._connection
-        if not batch or connection is None:
+        connection, plain = self._connection, self.plain
+        if connection is None:
             return
+        if self._batch:
+            self._send_questions(connection)
+        if plain is not None and plain.unsent and self._loop is not None:
+            first, deadline = self._last_number + 1, self._loop.time() + USUAL
+            self._last_number += plain.unsent
+            connection.send_all((plain.take_batch(first, deadline),))
+            self._is_alone = self._unanswered() == 1
+            if deadline < self._deadline:
+                self._set_timer(deadline)
+
+    def _unanswered(self) -> int:
+        return len(self._requests) + (0 if self.plain is None else self.plain.unanswered)
+
+    def _send_questions(self, connection: NodeConnection) -> None:
+        batch = self._batch
         self._batch, first = [], self._last_number + 1 - len(batch)
-        self._is_alone = len(self._requests) == 1
+        self._is_alone = self._unanswered() == 1
         if len(batch) > 1 and (body := _packed_together(first, batch)):
             connection.send_all((body,))
             return
@@ -452,6 +499,7 @@ class Session:
         """End the questions whose time is over."""
         now, self._deadline = max(self._deadline, asyncio.get_running_loop().time()), inf
         first = inf
+        self._take_over()
         for request in self._requests.values():
             if request.answer.done():
                 continue
@@ -505,6 +553,36 @@ class Session:
         if self._connection is not None:
             await self._connection.writable()
 
+    # -- plain calls
+
+    def send_plain_calls(self) -> None:
+        """Send a batch that is full, or has a single caller.  Send a new one after this turn."""
+        assert self.plain is not None and self._loop is not None
+        if self.plain.unsent > 1 or (self._is_alone and not self._unanswered()):
+            self._send_batch()
+        else:
+            self._loop.call_soon(self._send_batch)
+
+    def without_successes(self, body: bytes) -> bytes:
+        """Handle the successes of plain calls in a message.  Return the rest of it, if any."""
+        if self.plain is None or not self.plain.unanswered:
+            return body
+        if not (rest := self.plain.without_successes(body)):
+            self._count_answer()
+        return rest
+
+    def _take_over(self, numbers: Sequence[int] | None = None) -> None:
+        """Make requests of the sent plain calls with these numbers, or of all."""
+        if self.plain is not None and self.plain.unanswered:
+            self._requests |= {one.number: one for one in self.plain.requests(numbers)}
+
+    def plain_call_cancelled(self, answer: asyncio.Future[Any]) -> None:
+        """Do what `cancelled` does."""
+        self._send_batch()
+        self._take_over()
+        if self.plain is not None and answer in self.plain.released:
+            self.cancelled(self.plain.released.pop(answer)[1])
+
     # -- what the node sends
 
     def updated(self, number: int, tick: int, added: Any, removed: Any, first: bool) -> None:
@@ -522,6 +600,7 @@ class Session:
             else:
                 self._watches.pop(number).fail(RequestFailed(error))
             return
+        self._take_over((number,))
         request = self._requests.pop(number, None)
         if request is None:
             return
@@ -537,6 +616,7 @@ class Session:
 
     def answered(self, output: str, numbers: Sequence[int], rows: Sequence[Row]) -> None:
         """Handle the answers to several questions.  For `confirm`, they count as one."""
+        self._take_over(numbers)
         take, pairs = self._requests.pop, zip(numbers, rows, strict=True)
         set_results([(one.answer, (output, row)) for n, row in pairs if (one := take(n, None))])
         self._count_answer()
@@ -558,8 +638,8 @@ class Session:
 
     def _end(self, reason: str) -> None:
         """Fail everything, now and later."""
-        self._send_batch()
-        self._closed, self._ready, self._problem = True, False, reason
+        self._stop_sending()
+        self._closed, self._problem = True, reason
         if self._watching is not None:
             self._watching.cancel()
         if self._timer is not None:

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextvars import Context
 from typing import Any
 
@@ -23,6 +23,11 @@ def set_results(results: Iterable[tuple[asyncio.Future[Any], object]]) -> None:
             future.remove_done_callback(callback)
             waiters.append((context, callback, future))
         future.set_result(result)
+    wake_soon(waiters)
+
+
+def wake_soon(waiters: Sequence[Waiter]) -> None:
+    """Let those go on whose futures have their results."""
     if waiters:
         waiters[0][2].get_loop().call_soon(_wake, iter(waiters))
 

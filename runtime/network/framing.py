@@ -107,17 +107,22 @@ def _extension(code: int, data: bytes) -> object:
         return msgpack.ExtType(code, data)
 
 
-def unpack(body: bytes, strict: bool = True) -> tuple[Any, ...]:
-    """Unpack the message in the body of a frame, with arrays as tuples.  Raise Malformed.
+def unpack_value(packed: bytes, strict: bool = True) -> Any:
+    """Unpack a value, with arrays as tuples.  Raise Malformed.
 
     Unless it is `strict`, a map may have keys that are not text.
     """
     try:
-        message = msgpack.unpackb(
-            body, use_list=False, raw=False, strict_map_key=strict, ext_hook=_extension
+        return msgpack.unpackb(
+            packed, use_list=False, raw=False, strict_map_key=strict, ext_hook=_extension
         )
     except (ValueError, TypeError, OverflowError, RecursionError) as fault:
         raise Malformed(f"not MessagePack: {fault}") from fault
+
+
+def unpack(body: bytes, strict: bool = True) -> tuple[Any, ...]:
+    """Unpack the message in the body of a frame, as `unpack_value` does."""
+    message = unpack_value(body, strict)
     if not isinstance(message, tuple) or not message or type(message[0]) is not int:
         raise Malformed("not an array that starts with the kind of the message")
     return message

@@ -6,8 +6,9 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.client.session import USUAL
 from bloomish.runtime.service.answers import Ok
-from bloomish.runtime.service.caller import USUAL, Caller
+from bloomish.runtime.service.caller import Caller
 from bloomish.runtime.service.wire import CALLER
 
 

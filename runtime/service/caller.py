@@ -5,16 +5,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import suppress
-from os import urandom
-from time import time as wall_clock
 from typing import TYPE_CHECKING, Any
 
 from bloomish.ir.service import GROUPS
-from bloomish.programs.serving.records import EDIT, OK, OUTDATED, PASSED, TRIAL, Edit, Note
+from bloomish.programs.serving.records import EDIT, OUTDATED, PASSED, TRIAL, Edit, Note
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
-from bloomish.runtime.client.session import Dial, Request, Session
+from bloomish.runtime.client.session import USUAL, Dial, Request, Session
+from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
 from bloomish.runtime.service.wire import (
@@ -24,14 +23,12 @@ from bloomish.runtime.service.wire import (
     Attempts,
     Signature,
     callable_inputs,
-    token_of,
+    new_ids,
 )
 
 if TYPE_CHECKING:
     from bloomish.runtime.service.groups import GroupSessions
 
-USUAL = 10.0
-"""The time-out of a call that names none."""
 LONGEST = 60.0
 """No call is retried for longer.  The service remembers a made-up key for twice that time."""
 PAUSE = 0.1
@@ -39,7 +36,6 @@ PAUSE = 0.1
 LAST_CHANCE = 1.0
 """For how many seconds a query is retried at a replica whose stale tables are too old."""
 OPTIONS = ("idempotency_key", "latest", "session", CALLER)
-_new = tuple.__new__  # the constructor of a NamedTuple takes twice as long
 
 
 class Caller:
@@ -83,43 +79,9 @@ class Caller:
         self, name: str, values: Sequence[object], named: dict[str, Any], timeout: float | None
     ) -> Ok[Any]:
         """Call an operation or a query.  `named` has arguments, and the options of the call."""
-        signature = self._signatures.get(name)
-        if signature is None or self._session.welcomes != self._welcomes:
-            signature = self._signature(name)
-        if named or timeout != USUAL or self._groups is not None or signature.has_caller:
-            return await self._ask_with(signature, values, named, timeout)
-        # Most calls have no options, and succeed at once.  For them, each step counts.
-        session, token, is_query = self._session, self.token, signature.is_query
-        arguments = signature.arguments(values, named)
-        id_ = "" if is_query else _new_id()
-        row = ("", token.parts, not is_query and (id_, False, False), *arguments)
-        if session.timeout != USUAL:
-            session.announce(USUAL)
-        first = session.question(name, row, timeout, False, is_query)
-        try:
-            _output, (_request, (outcome, _reason, rows), parts) = await first.answer
-        except asyncio.CancelledError:
-            session.cancelled(first)
-            raise
-        except (TimeoutError, RequestFailed):
-            outcome = None
-        if outcome != OK:
-            return await self._finish(
-                Attempts(signature, arguments, token, id_), USUAL, True, first
-            )
-        if parts != token.parts:
-            token = token_of(parts) | token
-        if token is not self.token:
-            self.token |= token
-        return _new(Ok, (id_, signature.rows(rows), token))
-
-    async def _ask_with(
-        self,
-        signature: Signature,
-        values: Sequence[object],
-        named: dict[str, Any],
-        timeout: float | None,
-    ) -> Ok[Any]:
+        signature = self._signature(name)
+        if not named and timeout == USUAL and self._groups is None:
+            self._prepare_plain_calls(signature)
         key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
         own = "session" not in named
         token = self.token if own else Token.read(named.pop("session"))
@@ -128,12 +90,27 @@ class Caller:
         arguments = signature.arguments(values, named, caller)
         after = None if cursor is None else signature.row_before(cursor)
         _check_options(signature, key, latest, timeout)
-        id_ = "" if signature.is_query or key is not None else _new_id()
+        id_ = "" if signature.is_query or key is not None else new_ids(1)[0]
         attempts = Attempts(signature, arguments, token, id_, False, latest, after)
         attempts.caller = caller
         if key is not None:
             attempts.use_key(key, in_order and signature.arguments(in_order, {}, caller))
         return await self._finish(attempts, timeout or LONGEST, own)
+
+    def _prepare_plain_calls(self, signature: Signature) -> None:
+        """Let the engine make the next plain calls of an operation."""
+        session = self._session
+        session.announce(USUAL)
+        if session.takes_batches and engine_built():
+            if session.plain is None:
+                from bloomish.runtime.service.plain_calls import PlainCalls  # it needs the engine
+
+                session.plain = PlainCalls(self, asyncio.get_running_loop())
+            signature.teach(session.plain)
+
+    async def go_on(self, attempts: Attempts, first: Request) -> Ok[Any]:
+        """Finish a plain call that the engine has released."""
+        return await self._finish(attempts, USUAL, True, first)
 
     async def _finish(
         self, attempts: Attempts, timeout: float, own: bool, first: Request | None = None
@@ -264,7 +241,7 @@ class Caller:
 
     async def edit(self, edit: Edit, timeout: float) -> str:
         """Send an edit of an operator, and return its id.  A trial that passes raises nothing."""
-        signature, id_ = Signature(EDIT, self._collections()), _new_id()
+        signature, id_ = Signature(EDIT, self._collections()), new_ids(1)[0]
         try:
             await self.retry(Attempts(signature, (edit,), self.token, id_), timeout)
         except Refused as refusal:
@@ -287,15 +264,6 @@ class Caller:
         """Close the sessions that were opened for groups."""
         if self._groups is not None:
             await self._groups.close()
-
-
-def _new_id() -> str:
-    """Return the id of a call without a key: 120 random bits after the last byte of the second.
-
-    So the answers of one moment lie together in a store.  Otherwise SQLite would write a page for
-    each one, when it is added and again when it is forgotten.
-    """
-    return f"{int(wall_clock()) & 0xFF:02x}{urandom(15).hex()}"
 
 
 def _check_options(signature: Signature, key: object, latest: object, timeout: object) -> None:

@@ -15,12 +15,12 @@ from bloomish.lattices.values import shortened
 from bloomish.programs.serving.records import BLOCK
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.session import Session
+from bloomish.runtime.client.session import USUAL, Session
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.network.framing import Malformed, pack, unpack
 from bloomish.runtime.selection import Comparison, Selection
 from bloomish.runtime.service.answers import CursorExpired, FeedSnapshot, RowChange
-from bloomish.runtime.service.caller import USUAL, Caller
+from bloomish.runtime.service.caller import Caller
 
 FEED, CHANGES = f"{SERVING}.feed", f"{SERVING}.changes"
 PAUSE = 0.05

@@ -8,6 +8,8 @@ from contextlib import suppress
 from functools import lru_cache, partial
 from hashlib import blake2b
 from operator import itemgetter
+from os import urandom
+from time import time as wall_clock
 from typing import Any, NamedTuple
 
 from bloomish import ir
@@ -47,6 +49,16 @@ def token_of(parts: tuple[str, int, tuple[tuple[str, int], ...]]) -> Token:
     return Token.of(*parts)
 
 
+def new_ids(count: int) -> list[str]:
+    """Return ids for calls without a key: 120 random bits after the last byte of the second.
+
+    So the answers of one moment lie together in a store.  Otherwise SQLite would write a page for
+    each one, when it is added and again when it is forgotten.
+    """
+    second = f"{int(wall_clock()) & 0xFF:02x}"
+    return [second + bits for bits in urandom(15 * count).hex(" ", 15).split()]
+
+
 class Signature:
     """An operation or a query, as a client knows it from the collections of a node."""
 
@@ -83,6 +95,13 @@ class Signature:
         """The columns of the answer."""
         row = self._returns.columns[0].type if self._returns else None
         return dict(zip(row.fields, row.items, strict=True)) if isinstance(row, ir.TupleOf) else {}
+
+    def teach(self, calls: _engine.PlainCalls) -> None:
+        """Let the engine make the plain calls of this operation, unless they name a caller."""
+        if self._natively is not None and not self.has_caller:
+            is_flat = self._returns and self._conform is None and not self.page_size
+            record = (self._row, self._width) if is_flat else None
+            calls.learn(self.name, self, self._natively, self.is_query, record)
 
     def arguments(
         self, values: Sequence[object], named: Mapping[str, object], caller: str = ""

@@ -13,9 +13,11 @@ from bloomish import Cluster, compile, simulate
 from bloomish.analysis.services.plan import plan_of
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.pairs import Pairs
+from tests.services.plain_twin import plain_twin  # noqa: F401
 from tests.services.random_services import machine_of
 from tests.services.typed_services import generated
 
+pytestmark = pytest.mark.usefixtures("plain_twin")
 BURSTS, CALLS = 4, 6
 
 

@@ -107,6 +107,7 @@ mod node {
     pub mod messages;
     #[cfg(target_os = "linux")]
     pub mod outlet;
+    pub mod replies;
     pub mod requests;
     #[cfg(target_os = "linux")]
     pub mod steps;
@@ -124,6 +125,7 @@ mod python {
     #[cfg(target_os = "linux")]
     pub mod native_loop;
     pub mod node;
+    pub mod plain_calls;
     pub mod plan;
     pub mod questions;
 }
@@ -148,6 +150,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<python::plan::ReadPlan>()?;
     module.add_function(wrap_pyfunction!(python::questions::answered, module)?)?;
     module.add_class::<python::arguments::Forms>()?;
+    module.add_class::<python::plain_calls::PlainCalls>()?;
     module.add_class::<store::changes::Net>()?;
     module.add_class::<store::pages::Pages>()?;
     module.add_class::<store::sql::Translator>()?;

@@ -4,17 +4,14 @@ use crate::maintenance::engine::Engine;
 use crate::maintenance::state::{Rows, Shown};
 use crate::node::frames::USUAL;
 use crate::node::links::Links;
+use crate::node::replies::messages;
 use crate::node::system::monotonic;
-use crate::values::wire::{put_array, put_int, put_row, put_str};
+use crate::values::wire::put_row;
+use crate::values::word::Mixer;
 use pyo3::prelude::*;
 use std::collections::HashMap;
 use std::os::fd::RawFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-
-/// How these messages begin: `[8, number, nil, [output, row]]` and `[12, output, numbers, rows]`.
-const REPLY: &[u8] = b"\x94\x08";
-const NO_ERROR: &[u8] = b"\xc0\x92";
-const ANSWERS: &[u8] = b"\x94\x0c";
 
 /// The socket of the client, the number of the request, and when it came.
 pub type Question = (RawFd, i64, f64);
@@ -24,7 +21,7 @@ pub type Question = (RawFd, i64, f64);
 /// Python reads them during a tick, too, when it needs the time-out of a call.
 #[pyclass(frozen)]
 #[derive(Default)]
-pub struct Asked(Mutex<HashMap<String, Question>>);
+pub struct Asked(Mutex<HashMap<String, Question, Mixer>>);
 
 #[pymethods]
 impl Asked {
@@ -33,17 +30,17 @@ impl Asked {
         Asked::default()
     }
 
-    fn copy(&self) -> HashMap<String, Question> {
+    fn copy(&self) -> HashMap<String, Question, Mixer> {
         self.lock().clone()
     }
 
-    fn take(&self) -> HashMap<String, Question> {
+    fn take(&self) -> HashMap<String, Question, Mixer> {
         std::mem::take(&mut self.lock())
     }
 }
 
 impl Asked {
-    pub fn lock(&self) -> MutexGuard<'_, HashMap<String, Question>> {
+    pub fn lock(&self) -> MutexGuard<'_, HashMap<String, Question, Mixer>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -118,39 +115,4 @@ impl Answers<'_> {
         }
         found
     }
-}
-
-/// The result of an insert without rejected rows, `[0, []]`, and that of a confirmation.
-pub const INSERTED: &[u8] = b"\x92\x00\x90";
-pub const CONFIRMED: &[u8] = b"\xc0";
-
-/// Return `[8, number, nil, result]`.
-pub fn reply(number: i64, result: &[u8]) -> Vec<u8> {
-    let mut body = REPLY.to_vec();
-    put_int(&mut body, number);
-    [&body[..], &[0xC0], result].concat()
-}
-
-/// Return the messages for one client: a single one if that is allowed and short.
-fn messages(output: &str, answers: &[(i64, Vec<u8>)], in_one: bool) -> Vec<Vec<u8>> {
-    if in_one && answers.len() > 1 {
-        let mut body = ANSWERS.to_vec();
-        put_str(&mut body, output.as_bytes());
-        put_array(&mut body, answers.len());
-        answers.iter().for_each(|(number, _)| put_int(&mut body, *number));
-        put_array(&mut body, answers.len());
-        answers.iter().for_each(|(_, row)| body.extend_from_slice(row));
-        if body.len() <= USUAL {
-            return vec![body];
-        }
-    }
-    let reply = |(number, row): &(i64, Vec<u8>)| {
-        let mut body = REPLY.to_vec();
-        put_int(&mut body, *number);
-        body.extend(NO_ERROR);
-        put_str(&mut body, output.as_bytes());
-        body.extend_from_slice(row);
-        body
-    };
-    answers.iter().map(reply).collect()
 }

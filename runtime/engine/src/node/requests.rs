@@ -8,12 +8,11 @@ use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::wire::{Odd, Reader};
 use crate::values::word::Word;
-use std::fmt::Write;
 use std::ops::Range;
 
 /// A request is `[7, number, "ask", question]`, or has several questions: `"ask_all", [..]`.
 /// A question is `[input, row, false]`.
-const REQUEST: &[u8] = b"\x94\x07";
+pub const REQUEST: &[u8] = b"\x94\x07";
 const QUESTION: &[u8] = b"\x93";
 const FIRST_TIME: &[u8] = b"\xc2";
 const INSERT: &[u8] = b"\xa6insert\x92";
@@ -132,7 +131,7 @@ impl<'b> Questions<'b> {
             reader.expect(QUESTION)?;
             let place = self.arrival(engine, is_input, reader.str()?).ok_or(Odd)?;
             let start = self.names.len();
-            let _ = write!(self.names, "{prefix}.{number}");
+            self.names.extend([prefix, ".", itoa::Buffer::new().format(number)]);
             let name = engine.interner.str(&self.names[start..]);
             let width = self.row(&mut reader, engine, place, name)?;
             reader.expect(FIRST_TIME)?;

@@ -4,11 +4,12 @@
 
 use crate::execution::exec::Fail;
 use crate::maintenance::engine::{Engine, Series};
-use crate::node::answers::{reply, Answers, CONFIRMED, INSERTED};
+use crate::node::answers::Answers;
 use crate::node::core::{interned, Core, Driver, Policy, State};
 use crate::node::frames::{first_frame, is_regular, take_frame, Post};
 use crate::node::links::READ;
 use crate::node::outlet::Outlet;
+use crate::node::replies::{reply, CONFIRMED, INSERTED};
 use crate::node::requests::{read_confirmation, take_insert, take_questions};
 use crate::node::system::{monotonic, uptime, wait};
 use crate::node::updates::{Update, Updates};

@@ -30,7 +30,7 @@ impl Forms {
     }
 
     /// Return the arguments, with tuples for all lists, sets and maps; or `None`.
-    fn formed<'py>(&self, values: Bound<'py, PyTuple>) -> Option<Bound<'py, PyTuple>> {
+    pub fn formed<'py>(&self, values: Bound<'py, PyTuple>) -> Option<Bound<'py, PyTuple>> {
         if values.len() != self.types.len() {
             return None;
         }

@@ -1,9 +1,9 @@
 //! The values that SQLite stores.
 
-use crate::store::digest::{put_bytes, put_str, put_value};
+use crate::store::digest::{put_bytes, put_digits, put_str, put_value};
+use crate::values::wire::Reader;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyFloat, PyInt, PyString};
-use std::io::Write;
 
 #[derive(Clone, Copy)]
 pub enum Cell<'b> {
@@ -15,7 +15,20 @@ pub enum Cell<'b> {
     Blob(&'b [u8]),
 }
 
-impl Cell<'_> {
+impl<'b> Cell<'b> {
+    /// Read a packed value that has no parts, and is no extension.
+    pub fn read(reader: &mut Reader<'b>) -> Option<Cell<'b>> {
+        let cell = match reader.peek()? {
+            0xC0 => reader.expect(&[0xC0]).map(|()| Cell::Null),
+            code @ (0xC2 | 0xC3) => reader.expect(&[code]).map(|()| Cell::Bool(code == 0xC3)),
+            0xCB => reader.float().map(Cell::Float),
+            0xA0..=0xBF | 0xD9..=0xDB => reader.str().map(Cell::Text),
+            0xC4..=0xC6 => reader.blob().map(Cell::Blob),
+            _ => reader.int().map(Cell::Int),
+        };
+        cell.ok()
+    }
+
     pub fn value<'py>(self, py: Python<'py>) -> Bound<'py, PyAny> {
         match self {
             Cell::Null => py.None().into_bound(py),
@@ -32,7 +45,7 @@ impl Cell<'_> {
         match self {
             Cell::Null => text.extend(b"None"),
             Cell::Bool(truth) => text.extend(if truth { &b"True"[..] } else { b"False" }),
-            Cell::Int(int) => write!(text, "{int}")?,
+            Cell::Int(int) => put_digits(text, int),
             Cell::Float(_) => put_value(text, &self.value(py))?,
             Cell::Text(string) => put_str(text, string)?,
             Cell::Blob(bytes) => put_bytes(text, bytes),

@@ -89,7 +89,7 @@ pub fn put_value(text: &mut Vec<u8>, value: &Bound<'_, PyAny>) -> PyResult<()> {
     } else if let Some(Ok(int)) =
         value.is_exact_instance_of::<PyInt>().then(|| value.extract::<i64>())
     {
-        write!(text, "{int}")?;
+        put_digits(text, int);
     } else {
         text.extend(value.repr()?.to_str()?.as_bytes());
     }
@@ -102,6 +102,10 @@ pub fn usual(bytes: &[u8], special: impl Fn(u8) -> bool) -> usize {
     let is_usual = |chunk: &&[u8]| !chunk.iter().fold(false, |any, &byte| any | special(byte));
     let start = 16 * bytes.chunks_exact(16).take_while(is_usual).count();
     start + bytes[start..].iter().take_while(|&&byte| !special(byte)).count()
+}
+
+pub fn put_digits(text: &mut Vec<u8>, int: i64) {
+    text.extend_from_slice(itoa::Buffer::new().format(int).as_bytes());
 }
 
 pub fn hex(byte: u8) -> [u8; 2] {

@@ -23,6 +23,8 @@ const DEEPEST: usize = 32;
 /// SQLite's pages have at least so many bytes, and its rows at most so many.
 const SMALLEST_PAGE: usize = 512;
 const LONGEST_ROW: usize = 1 << 30;
+/// How many bytes a value of each kind has, unless it is a text or a blob.
+static SIZES: [usize; 12] = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
 /// So many rows are read together, or about so many bytes.
 const MANY: usize = 50;
 const LONG: usize = 1 << 20;
@@ -280,7 +282,12 @@ fn number(bytes: &[u8], start: usize, width: usize) -> Option<usize> {
 }
 
 /// Read a size. It has seven bits in each of at most five bytes.
+#[inline(always)]
 fn varint(rest: &mut &[u8]) -> Option<usize> {
+    if let [only @ 0..0x80, after @ ..] = *rest {
+        *rest = after;
+        return Some(usize::from(*only));
+    }
     let (bytes, after) = rest.split_at(1 + rest.iter().take(5).position(|&byte| byte < 0x80)?);
     *rest = after;
     Some(bytes.iter().fold(0, |number, &byte| number << 7 | usize::from(byte & 0x7F)))
@@ -292,7 +299,7 @@ fn cells<'b>(record: &'b [u8], columns: &[Column], found: &mut Vec<Cell<'b>>) ->
     varint(&mut header)?;
     for &Column(has_floats, has_bools, ..) in columns {
         let kind = varint(&mut header)?;
-        let size = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0].get(kind).copied();
+        let size = SIZES.get(kind).copied();
         let bytes;
         (bytes, body) = body.split_at_checked(size.unwrap_or_else(|| (kind - 12) / 2))?;
         let sign = || if bytes[0] < 0x80 { 0 } else { -1 };

@@ -4,7 +4,7 @@
 //! that is only in a journal.
 
 use crate::store::cells::Cell;
-use crate::store::digest::Sum;
+use crate::store::digest::{put_digits, Sum};
 use crate::store::json::{put_bytes, put_float, put_string};
 use crate::values::references::{BYTES, REFERENCE_HEADER, TEXT, TUPLE};
 use crate::values::wire::Reader;
@@ -139,7 +139,7 @@ impl<'b> Source<'b, '_> {
         match cell {
             Cell::Null => text.extend(b"null"),
             Cell::Bool(truth) => write!(text, "{truth}").ok()?,
-            Cell::Int(int) => write!(text, "{int}").ok()?,
+            Cell::Int(int) => put_digits(text, int),
             Cell::Float(float) => put_float(self.py, text, float)?,
             Cell::Text(string) => put_string(text, string.as_bytes()),
             Cell::Blob(bytes) => put_bytes(text, bytes),
@@ -158,17 +158,10 @@ impl<'b> Source<'b, '_> {
     }
 
     fn cell(&mut self) -> Option<Cell<'b>> {
-        let reader = &mut self.reader;
-        let cell = match reader.peek()? {
-            0xC0 => reader.expect(&[0xC0]).map(|()| Cell::Null),
-            code @ (0xC2 | 0xC3) => reader.expect(&[code]).map(|()| Cell::Bool(code == 0xC3)),
-            0xCB => reader.float().map(Cell::Float),
-            0xA0..=0xBF | 0xD9..=0xDB => reader.str().map(Cell::Text),
-            0xC4..=0xC6 => reader.blob().map(Cell::Blob),
-            0xC7 => return long_cell(self.referred()?),
-            _ => reader.int().map(Cell::Int),
-        };
-        cell.ok()
+        match self.reader.peek()? {
+            0xC7 => long_cell(self.referred()?),
+            _ => Cell::read(&mut self.reader),
+        }
     }
 
     /// Read a reference. Return the form and the bytes of its value.

@@ -438,8 +438,11 @@ impl Interner {
 impl Interner {
     /// Return a copy of a string; `None` for any other value.
     pub fn string(&self, word: Word) -> Option<String> {
-        let Value::Str(text) = self.value(word) else { return None };
-        Some(String::from_utf8_lossy(text.bytes(&mut [0; 9])).into_owned())
+        match self.value(word) {
+            Value::Str(Text::Long(text)) => Some(text.to_string()),
+            Value::Str(text) => Some(String::from_utf8_lossy(text.bytes(&mut [0; 9])).into_owned()),
+            _ => None,
+        }
     }
 
     #[inline(always)]

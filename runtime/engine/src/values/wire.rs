@@ -231,6 +231,10 @@ pub struct Odd;
 
 type Taken<T> = Result<T, Odd>;
 
+pub fn require(holds: bool) -> Taken<()> {
+    holds.then_some(()).ok_or(Odd)
+}
+
 pub struct Reader<'b> {
     bytes: &'b [u8],
     /// The items of the tuples that are being read, the innermost at the end.
@@ -402,11 +406,14 @@ impl<'b> Reader<'b> {
                 if self.array()? != types.len() {
                     return Err(Odd);
                 }
-                let mut items = Vec::with_capacity(types.len());
+                let start = self.items.len();
                 for type_ in types {
-                    items.push(self.value(interner, type_)?);
+                    let item = self.value(interner, type_)?;
+                    self.items.push(item);
                 }
-                Ok(interner.tuple(&items))
+                let word = interner.tuple(&self.items[start..]);
+                self.items.truncate(start);
+                Ok(word)
             }
             Type::Any | Type::Lattice(_) => self.any(interner, 0),
             Type::Scalar(_) | Type::Choices(_) | Type::Optional(_) | Type::List(_) => {

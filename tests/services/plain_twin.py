@@ -1,0 +1,57 @@
+"""Repeats each simulated call as a plain call in the engine, and requires the same of both."""
+
+import asyncio
+from contextlib import closing
+from types import SimpleNamespace
+
+import pytest
+
+from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.network.framing import Kind, pack, unpack
+from bloomish.runtime.service.tokens import NEW
+from bloomish.runtime.service.wire import Attempts
+
+
+def twin_of(attempts, reply, loop):
+    """Return what the engine makes of a reply: an `Ok`, or None if it leaves that to Python."""
+    from bloomish.runtime.service.plain_calls import PlainCalls
+
+    signature, caller = attempts.signature, SimpleNamespace(token=NEW)
+    calls = PlainCalls(caller, loop)
+    signature.teach(calls)
+    future = calls.call(signature.name, tuple(attempts.arguments), attempts.token)
+    assert future is not None
+    _, number, _, question = unpack(calls.take_batch(7, 0.0))
+    id = "" if signature.is_query else question[1][2][0]
+    first = Attempts(signature, attempts.arguments, attempts.token, id)
+    assert pack(question) == pack((signature.name, first.row(), False))
+
+    message = pack([Kind.REPLY, number, None, ["serving.reply", reply]])
+    if calls.without_successes(message) == message:
+        assert [pack(one.arguments) for one in calls.requests(None)] == [pack(question)]
+        return None
+    assert (future.result().id, caller.token) == (id, future.result().token)
+    return future.result()
+
+
+@pytest.fixture
+def plain_twin(monkeypatch):
+    answer = Attempts.answer
+
+    def compare(attempts, reply):
+        signature = attempts.signature
+        if signature.has_caller or attempts.input != signature.name or "." in signature.name:
+            return answer(attempts, reply)
+        twin = twin_of(attempts, reply, loop)
+        assert (twin is not None) == (reply[1][0] == "ok")
+        found = answer(attempts, reply)
+        if twin is not None:
+            assert (repr(twin.rows), twin.token, twin.cursor) == (
+                repr(found.rows), found.token, found.cursor,
+            )  # fmt: skip
+        return found
+
+    with closing(asyncio.new_event_loop()) as loop:
+        if engine_built():
+            monkeypatch.setattr(Attempts, "answer", compare)
+        yield

@@ -1,0 +1,84 @@
+"""Calls that the engine makes behave like all others, whatever happens to them."""
+
+import asyncio
+import os
+import random
+
+import pytest
+
+from bloomish import OutcomeUnknown, Refused, connect
+from tests.runtime.nodes.support import async_test
+from tests.runtime.nodes.test_questions import cut
+from tests.services.test_calls import opened
+
+pytest.importorskip("bloomish._engine")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("desk")
+    with opened(folder):
+        yield folder / "cluster.toml"
+
+
+async def visits(node):
+    return sum(row.visits for row in (await node.ask("visited")).rows)
+
+
+@pytest.mark.parametrize("seed", range(3))
+@async_test
+async def test_each_call_counts_once_among_refusals_options_cancellations_and_cuts(cluster, seed):
+    chance, ids = random.Random(seed), []
+
+    async def work(key):
+        for number in range(25):
+            options = chance.choice([{}] * 20 + [{"timeout": 20}, {"session": None}])
+            ids.append((await node.ask("visit", 1, **options)).id)
+            await node.ask("replace", key, number)
+            doomed = asyncio.ensure_future(node.ask("replace", "doomed", number))
+            asyncio.get_running_loop().call_later(chance.random() / 1000, doomed.cancel)
+            assert (await node.ask("value_of", key)).rows == [(number,)]
+            if chance.random() < 0.2:
+                with pytest.raises(Refused, match="zero"):
+                    await node.ask("divide", 0)
+            if chance.random() < 0.01:
+                cut(node)
+            await asyncio.wait([doomed])
+
+    async with connect(cluster) as node:
+        before, keys = await visits(node), ["long" * 1000, *map(str, range(39))]
+        await asyncio.gather(*map(work, keys))
+        assert await visits(node) - before == len(set(ids)) == 25 * len(keys)
+        await node.status()
+        session = node._session
+        assert session.welcomes > 1
+        assert not (session._requests or session.plain.released or session.plain.unanswered)
+
+
+@async_test
+async def test_a_plain_call_has_a_time_out(cluster):
+    async with connect(cluster) as node:
+        await node.ask("visit", 1)
+        session = node._session
+        session._connection.transport.pause_reading()
+        asking = asyncio.ensure_future(node.ask("visit", 1))
+        while not session.plain.unanswered:
+            await asyncio.sleep(0)
+        loop = asyncio.get_running_loop()
+        loop.time = lambda time=loop.time: time() + 10.1
+        with pytest.raises(OutcomeUnknown, match="visit: no answer within 10 s"):
+            await asking
+
+
+def test_a_fork_makes_its_plain_calls_in_a_session_of_its_own(cluster):
+    with connect(cluster) as node:
+        for value in (1, 2):
+            node.ask("replace", "fork", value)
+        if (child := os.fork()) == 0:
+            try:
+                for value in (3, 4):
+                    node.ask("replace", "fork", value)
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+        assert node.ask("value_of", "fork").rows == [(4,)]
