@@ -17,7 +17,7 @@ from statistics import median
 from tempfile import TemporaryDirectory
 
 from benchmarks import omnipaxos
-from benchmarks.closed_loop import TURNS, Sessions
+from benchmarks.closed_loop import Sessions
 from benchmarks.commit import figures
 from benchmarks.counting import quiet, sent
 from benchmarks.programs.sessions import SAMPLED, WORDS
@@ -29,6 +29,7 @@ from bloomish.runtime.cluster.cluster import RunningCluster
 TARGET = str(Path(__file__).parent / "programs" / "consensus.py")
 REPLICAS = 3
 CLIENTS = 100
+TURNS = 3
 MEDIAN_MS = 1.0
 TIMES_OMNIPAXOS = 0.35
 
@@ -59,7 +60,7 @@ class Measured:
 
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
-    seconds = 3.0 if quick else 10.0
+    seconds = 3.0 if quick else 30.0
     omnipaxos.build()
     memory = asyncio.run(multipaxos(seconds, None))
     yield beside(
@@ -70,7 +71,7 @@ def run(quick: bool) -> Iterable[Row]:
     yield from _latency("Multi-Paxos in memory", memory, MEDIAN_MS)
     yield from _messages(memory)
     with TemporaryDirectory() as folder:
-        durable = asyncio.run(multipaxos(seconds, folder))
+        durable = asyncio.run(multipaxos(seconds / 3, folder))
     yield Row(
         "Multi-Paxos durable", "commands/s", durable.rate, "in memory", memory.rate,
         durable.rate / memory.rate, note=f"a sync per commit, {durable.batch:.0f} a batch",
@@ -122,7 +123,7 @@ async def multipaxos(seconds: float, data: str | None) -> Measured:
         for _ in range(TURNS):
             ours.append(CLIENTS * each / await sessions.play(CLIENTS, each))
             latencies += await sessions.took()
-            theirs.append(await peer(CLIENTS, seconds / TURNS / 2) if data is None else 0.0)
+            theirs.append(await peer(CLIENTS, seconds / TURNS) if data is None else 0.0)
         rows, frames, resent = await quiet(cluster, before)
         return Measured(
             operations=TURNS * CLIENTS * each,

@@ -36,6 +36,8 @@ CLIENTS = 64
 ACCOUNTS = 10_000
 DISTANCE = 0.010
 AUTHORS, POSTS_AT_ONCE = 10, 1000
+BRIEF = 0.2
+"""A warm-up, or a count of slots, takes this share of a turn."""
 FRESH = itertools.count()
 
 Call = Callable[[int], Awaitable[object]]
@@ -44,7 +46,7 @@ Call = Callable[[int], Awaitable[object]]
 
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
-    turns, seconds = (1, 0.5) if quick else (5, 1.5)
+    turns, seconds = (1, 0.5) if quick else (3, 10.0)
     yield from asyncio.run(_rates(turns, seconds))
     yield from asyncio.run(_checksums(3 if quick else 20))
     yield asyncio.run(_distant(20 if quick else 200))
@@ -118,8 +120,8 @@ async def _rates(turns: int, seconds: float) -> list[Row]:
             seen: dict[str, list[float]] = {name: [] for name in calls}
             for turn, name in itertools.product(range(turns + 1), calls):
                 log.info("%s, turn %d of %d", name, turn, turns)
-                seen[name].append(await _rate(calls[name], seconds))
-            slots = await _slots_per_write(planned, seconds)
+                seen[name].append(await _rate(calls[name], seconds if turn else seconds * BRIEF))
+            slots = await _slots_per_write(planned, seconds * BRIEF)
     rate = {name: median(rates[1:]) for name, rates in seen.items()}  # the first turn warms up
     peer, many = f"etcd {etcd.version()}", f"{CLIENTS} clients"
     return [
@@ -132,7 +134,14 @@ async def _rates(turns: int, seconds: float) -> list[Row]:
             at_least=1,
         ),
         beside(f"free call, {many}", "calls/s", rate["free"], peer, rate["etcd free"]),
-        beside(f"free call, {many}", "calls/s", rate["free"], "ordered=True", rate["not free"]),
+        beside(
+            f"free call, {many}",
+            "calls/s",
+            rate["free"],
+            "ordered=True",
+            rate["not free"],
+            at_least=1.3,
+        ),
         at_most(f"log slots per free write, {many}", "slots", slots, 0.1, note="at all replicas"),
     ]
 

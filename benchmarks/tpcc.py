@@ -4,7 +4,7 @@ Both run the same five transactions in the standard mix, serializable, and synce
 1 % of the items and 15 % of the payments belong to another warehouse.  1 % of the orders are
 refused.  This is no audited run: clients do not think, there are fewer items and customers than the
 standard has, no orders at first, and no names, addresses or taxes.  Each system is tried with
-several numbers of clients, and the best counts.
+several numbers of clients, and keeps the best one.  Then the systems take turns.
 
 Source: Transaction Processing Performance Council, "TPC Benchmark C", revision 5.11.
 """
@@ -15,9 +15,10 @@ import asyncio
 import logging
 import time
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 from random import Random
 from statistics import median
@@ -35,6 +36,8 @@ QUERIES = ("order_status", "stock_level", "totals")
 DISTRICTS = 10
 AT_ONCE = 2000
 """How many items one call adds."""
+TRIAL = 0.3
+"""A number of clients is tried for this share of a turn."""
 
 Ask = Callable[[int, str, Sequence[Any]], Awaitable[Sequence[Any] | None]]
 """Makes a call for the client with this number.  Returns the rows, or None if it is refused."""
@@ -49,7 +52,7 @@ class Size:
     customers: int = 300
     clients: tuple[int, ...] = (16, 64)
     turns: int = 3
-    seconds: float = 1.5
+    seconds: float = 10.0
 
 
 QUICK = Size(warehouses=4, items=200, customers=10, clients=(4,), turns=1, seconds=1.0)
@@ -85,47 +88,58 @@ def calls(size: Size, w: int, random: Random) -> Iterator[tuple[str, Sequence[An
             yield name, (w, d, c if name == "order_status" else random.randint(10, 20))
 
 
-async def _measure(system: str, ask: Ask, size: Size) -> tuple[float, int]:
-    """Fill a database.  Return its best rate of new orders, and the clients that reach it."""
-    done: Counter[tuple[str, int]] = Counter()
-    streams = [calls(size, n % size.warehouses, Random(n)) for n in range(max(size.clients))]
+class Database:
+    """One system with its clients, and what it has acknowledged."""
 
-    async def fill(w: int) -> None:
-        for first in range(0, size.items, AT_ONCE):
-            await ask(w, "add_items", (w, set(range(first, min(size.items, first + AT_ONCE)))))
+    def __init__(self, name: str, ask: Ask, size: Size) -> None:
+        self.name, self._ask, self._size = name, ask, size
+        self._done: Counter[tuple[str, int]] = Counter()
+        numbers = range(max(size.clients))
+        self._streams = [calls(size, n % size.warehouses, Random(n)) for n in numbers]
+        self.clients = 0
+        """The number of clients with the best rate."""
+
+    async def prepare(self) -> None:
+        """Add the first rows, warm up, and choose the number of clients."""
+        log.info("%s: the first rows", self.name)
+        size = self._size
+        await asyncio.gather(*map(self._fill, range(size.warehouses)))
+        await self.rate(size.clients[0], size.seconds * TRIAL)
+        rates = [(await self.rate(one, size.seconds * TRIAL), one) for one in size.clients]
+        self.clients = max(rates)[1]
+
+    async def _fill(self, w: int) -> None:
+        items, customers = range(self._size.items), set(range(self._size.customers))
+        for first in items[::AT_ONCE]:
+            await self._ask(w, "add_items", (w, set(items[first : first + AT_ONCE])))
         for d in range(DISTRICTS):
-            await ask(w, "add_district", (w, d, set(range(size.customers))))
+            await self._ask(w, "add_district", (w, d, customers))
 
-    async def client(number: int, end: float) -> int:
-        orders = 0
-        while time.perf_counter() < end:
-            name, arguments = next(streams[number])
-            if await ask(number, name, arguments) is not None:
-                orders += name == "new_order"
-                done[name, arguments[0]] += arguments[-1] if name == "payment" else 1
-        return orders
-
-    async def rate(clients: int) -> float:
+    async def rate(self, clients: int, seconds: float) -> float:
+        """Return the new orders per second."""
         started = time.perf_counter()
-        orders = await asyncio.gather(*(client(n, started + size.seconds) for n in range(clients)))
+        orders = await asyncio.gather(*(self._client(n, started + seconds) for n in range(clients)))
         return sum(orders) / (time.perf_counter() - started)
 
-    log.info("%s: the first rows", system)
-    await asyncio.gather(*map(fill, range(size.warehouses)))
-    await rate(size.clients[0])  # warms up
-    rates: dict[int, list[float]] = {clients: [] for clients in size.clients}
-    for turn in range(size.turns):
-        log.info("%s, turn %d of %d", system, turn + 1, size.turns)
-        for clients, seen in rates.items():
-            seen.append(await rate(clients))
-    for w in range(size.warehouses):
-        for orders, paid in await ask(0, "totals", (w,)) or ():
-            if (orders, paid) != (done["new_order", w], done["payment", w]):
-                raise AssertionError(f"{system}: warehouse {w} differs from what was acknowledged")
-    return max((median(seen), clients) for clients, seen in rates.items())
+    async def _client(self, number: int, end: float) -> int:
+        orders = 0
+        while time.perf_counter() < end:
+            name, arguments = next(self._streams[number])
+            if await self._ask(number, name, arguments) is not None:
+                orders += name == "new_order"
+                self._done[name, arguments[0]] += arguments[-1] if name == "payment" else 1
+        return orders
+
+    async def check(self) -> None:
+        """Raise AssertionError unless the totals are those of the acknowledged calls."""
+        for w in range(self._size.warehouses):
+            for orders, paid in await self._ask(0, "totals", (w,)) or ():
+                if (orders, paid) != (self._done["new_order", w], self._done["payment", w]):
+                    raise AssertionError(f"{self.name}: warehouse {w} differs from its answers")
 
 
-async def _on_postgres(size: Size) -> tuple[str, float, int]:
+@asynccontextmanager
+async def _on_postgres(size: Size) -> AsyncIterator[Database]:
     import asyncpg
 
     def plain(value: Any) -> Any:
@@ -145,10 +159,11 @@ async def _on_postgres(size: Size) -> tuple[str, float, int]:
     async with postgres.replicated(max(size.warehouses, *size.clients)) as connections:
         await connections[0].execute(PROGRAM.with_suffix(".sql").read_text())
         name = f"PostgreSQL {connections[0].get_server_version().major}"
-        return name, *await _measure(name, ask, size)
+        yield Database(name, ask, size)
 
 
-async def _on_bloomish(name: str, size: Size) -> tuple[float, int]:
+@asynccontextmanager
+async def _on_bloomish(name: str, size: Size) -> AsyncIterator[Database]:
     async def ask(client: int, name: str, arguments: Sequence[Any]) -> Sequence[Any] | None:
         latest = {"latest": True} if name in QUERIES else {}
         with suppress(Refused):
@@ -160,16 +175,29 @@ async def _on_bloomish(name: str, size: Size) -> tuple[float, int]:
             launch(f"{PROGRAM}:{name}", data=folder) as cluster,
             cluster.connect(cluster.roles.nodes[0]) as node,
         ):
-            return await _measure(name.replace("_", " "), ask, size)
+            yield Database(name.replace("_", " "), ask, size)
 
 
 async def new_orders(size: Size) -> list[Row]:
     """Return the rates of new orders: with warehouses as the keys of two groups, and on one log."""
-    peer, theirs, their_clients = await _on_postgres(size)
-    rows = []
-    for name, goal in (("two_groups", 1), ("one_log", 1.5)):
-        ours, clients = await _on_bloomish(name, size)
-        title = f"TPC-C, {size.warehouses} warehouses, {name.replace('_', ' ')}"
-        note = f"{clients} and {their_clients} clients"
-        rows.append(beside(title, "new-orders/s", ours, peer, theirs, at_least=goal, note=note))
+    async with (
+        _on_postgres(size) as peer,
+        _on_bloomish("two_groups", size) as groups,
+        _on_bloomish("one_log", size) as one_log,
+    ):
+        rates: dict[Database, list[float]] = {one: [] for one in (peer, one_log, groups)}
+        for one in rates:
+            await one.prepare()
+        for turn, one in product(range(size.turns), rates):
+            log.info("%s, turn %d of %d", one.name, turn + 1, size.turns)
+            rates[one].append(await one.rate(one.clients, size.seconds))
+        for one in rates:
+            await one.check()
+    rows, theirs = [], median(rates[peer])
+    for one, goal in ((groups, 1), (one_log, 1.5)):
+        title, ours = f"TPC-C, {size.warehouses} warehouses, {one.name}", median(rates[one])
+        note = f"{one.clients} and {peer.clients} clients"
+        rows.append(
+            beside(title, "new-orders/s", ours, peer.name, theirs, at_least=goal, note=note)
+        )
     return rows
