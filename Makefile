@@ -21,7 +21,8 @@ SELECTION := --tier quick tests/releases/test_surface.py tests/releases/test_for
 	tests/language/test_messages.py tests/analysis/sql/test_verdicts.py \
 	tests/readers/test_pydatalog.py tests/runtime/nodes/test_digests.py \
 	tests/runtime/nodes/test_certificates.py tests/runtime/nodes/test_framing.py \
-	tests/runtime/nodes/test_waking.py tests/runtime/nodes/test_native_tls.py
+	tests/runtime/nodes/test_waking.py tests/runtime/nodes/test_native_tls.py \
+	tests/services/test_plain_calls.py
 DEPENDENCIES = $(BIN)/python -c 'import tomllib; \
 	print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")'
 

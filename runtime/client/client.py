@@ -30,7 +30,8 @@ from bloomish.runtime.client.errors import (
     RowsRejected,
 )
 from bloomish.runtime.client.opening import Opening
-from bloomish.runtime.client.session import USUAL, Dial, Session, unsendable
+from bloomish.runtime.client.requests import USUAL, unsendable
+from bloomish.runtime.client.session import Dial, Session
 from bloomish.runtime.client.watch import Change, Item, Watch
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row
 from bloomish.runtime.network.directory import Directory
@@ -175,27 +176,27 @@ class RemoteNode(SharedState):
         After a restart, a `repeatable` question is asked again, under the same name.  The same is
         true for one that is `read_only`: it changes nothing, so it has no unknown outcome.
         """
-        if REPLY in self.collections:
-            plain, calls = self._session.plain, self.calls
-            if (
-                plain is None
-                or named
-                or timeout != USUAL
-                or (success := plain.call(question, values, calls.token)) is None
-            ):
-                return await calls.ask(question, values, named, timeout)
+        plain = self._session.plain
+        if (
+            plain is not None
+            and not named
+            and timeout == USUAL
+            and (future := plain.call(question, values, plain.caller.token)) is not None
+        ):
             if plain.is_due:
                 self._session.send_plain_calls()
             try:
-                result = await success
+                success = await future
             except asyncio.CancelledError:
-                self._session.plain_call_cancelled(success)
+                self._session.plain_call_cancelled(future)
                 raise
             except (TimeoutError, RequestFailed):
-                result = None  # only a released call fails, and `go_on` sees that again
-            if success not in plain.released:
-                return result
-            return await calls.go_on(*plain.released.pop(success))
+                success = None  # only a released call fails, and `go_on` sees that again
+            if future not in plain.released:
+                return success
+            return await self.calls.go_on(*plain.released.pop(future))
+        if REPLY in self.collections:
+            return await self.calls.ask(question, values, named, timeout)
         asked = self.collections.get(question, UNKNOWN)
         if len(values) == asked.arguments and not named:
             given: list[object] = ["", *values]

@@ -26,6 +26,9 @@ class Receiver(Protocol):
     def without_successes(self, body: bytes) -> bytes:
         """Handle the successes of plain calls in a message.  Return the rest of it, if any."""
 
+    def read_done(self) -> None:
+        """Handle that all messages of one read have been passed on."""
+
     def replied(self, number: int, error: str | None, result: Any) -> None:
         """Handle the answer to a request."""
 
@@ -107,7 +110,7 @@ class NodeConnection(FramedConnection):
 
     def frame_received(self, body: bytes) -> None:
         """Handle a message of the node."""
-        if not (body := self._receiver.without_successes(body)):
+        if body and not (body := self._receiver.without_successes(body)):
             return
         try:
             message = unpack(body)
@@ -129,6 +132,10 @@ class NodeConnection(FramedConnection):
                 raise Malformed(f"unexpected message of kind {kind}")
         except (Malformed, TypeError, LookupError) as fault:
             self.protocol_error(f"the node sent an invalid message: {fault}")
+
+    def batch_done(self) -> None:
+        """Tell the receiver."""
+        self._receiver.read_done()
 
     def protocol_error(self, reason: str) -> None:
         """Close the connection, because the node sent something invalid."""

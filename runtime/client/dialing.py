@@ -142,7 +142,7 @@ class Dialer:
             credentials = self._tls
             if credentials is not None and not isinstance(credentials, Credentials):
                 credentials = Credentials.of(credentials, "client")
-            tls = credentials and dialing_context(credentials, native=False)
+            tls = dialing_context(credentials, native=False)
             async with asyncio.timeout(seconds):
                 connecting = asyncio.get_running_loop().create_connection(
                     lambda: NodeConnection(cluster, name, tls is not None, receiver, self._brief),

@@ -23,7 +23,6 @@ from __future__ import annotations
 import asyncio
 import os
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import dataclass
 from math import inf
 from secrets import token_hex
 from typing import TYPE_CHECKING, Any
@@ -31,25 +30,29 @@ from weakref import WeakSet
 
 from bloomish.ir.service import REPLY
 from bloomish.runtime.client.connection import NodeConnection, Receiver
-from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
 from bloomish.runtime.client.keepalive import keep_watch
+from bloomish.runtime.client.requests import (
+    BATCH,
+    BATCH_OF_READS,
+    USUAL,
+    Request,
+    fail,
+    packed,
+    packed_together,
+    unavailable,
+)
 from bloomish.runtime.client.waking import set_results
 from bloomish.runtime.client.watch import ToItems, Watch
-from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB, Row
-from bloomish.runtime.network.framing import EFFECTS, Kind, pack
+from bloomish.runtime.evaluator import MIB, Row
+from bloomish.runtime.network.framing import EFFECTS
 from bloomish.runtime.network.origin import Origin
 
 if TYPE_CHECKING:
     from bloomish.runtime.service.plain_calls import PlainCalls
 
-USUAL = 10.0
-"""The time-out of a question that names none."""
 CONFIRM, CONFIRM_BYTES = 64, 4 * MIB
 """After so many answers, or bytes, a client confirms its answers.  The node then forgets them."""
-BATCH, BATCH_OF_READS = 512, 32
-"""The most questions in a batch.  Reads leave earlier, so that both sides work at the same time."""
-QUESTION_MAXIMUM = MIB
-"""How many bytes a question may have.  Much longer ones would hold up a log for all others."""
 WHY = 0.1
 """For this part of its time-out, a question without an answer also waits for the cause."""
 LATE = 0.005
@@ -58,7 +61,6 @@ FIRST_WAIT, LAST_WAIT = 0.05, 0.5
 """Seconds between two attempts to connect again."""
 INHERITED: list[object] = []
 """What a fork has of its parent's sessions.  Collecting it would disturb the parent's sockets."""
-_REQUEST = int(Kind.REQUEST)
 
 Dial = Callable[[Receiver], Awaitable[NodeConnection]]
 """Opens a connection.  Returns it when the node has welcomed it, or raises NodeUnavailable."""
@@ -78,28 +80,6 @@ class _Process:
 
 
 os.register_at_fork(after_in_child=_Process.has_forked)
-
-
-@dataclass(slots=True)
-class Request:
-    """What a client has asked for, until it has the answer."""
-
-    verb: str
-    arguments: Sequence[object]
-    answer: asyncio.Future[Any]
-    repeatable: bool
-    """Whether it does no harm if the request takes effect twice."""
-    read_only: bool = False
-    """Whether it changes nothing."""
-    sent: bool = False
-    number: int = 0
-    deadline: float = inf
-    """When the caller stops waiting."""
-
-    @property
-    def outcome_unknown(self) -> bool:
-        """Whether the request may have taken effect."""
-        return self.sent and self.verb in EFFECTS
 
 
 class Session:
@@ -317,9 +297,9 @@ class Session:
             if request.outcome_unknown and taken is not None and number <= taken:
                 continue  # the answer will come
             if request.outcome_unknown and taken is None and not request.repeatable:
-                _fail(request, "the node has been restarted" if stays else "its replica has failed")
+                fail(request, "the node has been restarted" if stays else "its replica has failed")
             if request.verb == "ask" and self._is_outdated(request.arguments[0], connection):
-                _fail(request, "the service has been upgraded")
+                fail(request, "the service has been upgraded")
             if request.answer.done():
                 del self._requests[number]
                 continue
@@ -357,9 +337,9 @@ class Session:
     def _submit(self, number: int, request: Request) -> None:
         """Send a request on its own, now or when there is a connection."""
         if self._problem:
-            _fail(request, self._problem)
+            fail(request, self._problem)
             return
-        body = _packed(number, request)
+        body = packed(number, request)
         self._requests[number] = request
         if self._ready and self._connection is not None:
             request.sent = True
@@ -442,13 +422,13 @@ class Session:
         batch = self._batch
         self._batch, first = [], self._last_number + 1 - len(batch)
         self._is_alone = self._unanswered() == 1
-        if len(batch) > 1 and (body := _packed_together(first, batch)):
+        if len(batch) > 1 and (body := packed_together(first, batch)):
             connection.send_all((body,))
             return
         bodies = []
         for number in range(first, first + len(batch)):
             try:
-                bodies.append(_packed(number, self._requests[number]))
+                bodies.append(packed(number, self._requests[number]))
             except RequestFailed as fault:
                 if not (answer := self._requests.pop(number).answer).done():
                     answer.set_exception(fault)
@@ -466,7 +446,7 @@ class Session:
             if cause := await self._why_no_answer(timeout * WHY):
                 reason += f", because {cause}"
             reason += "\n  help: `bloomish status --cluster FILE` shows what is wrong"
-            fault = _unavailable(request, reason)
+            fault = unavailable(request, reason)
             fault.cause = cause
             raise fault from None
         except asyncio.CancelledError:
@@ -571,6 +551,11 @@ class Session:
             self._count_answer()
         return rest
 
+    def read_done(self) -> None:
+        """Handle that all messages of one read have been passed on."""
+        if self.plain is not None:
+            self.plain.wake()
+
     def _take_over(self, numbers: Sequence[int] | None = None) -> None:
         """Make requests of the sent plain calls with these numbers, or of all."""
         if self.plain is not None and self.plain.unanswered:
@@ -634,7 +619,7 @@ class Session:
 
     def _fail_requests(self) -> None:
         for request in self._requests.values():
-            _fail(request, self._problem)
+            fail(request, self._problem)
 
     def _end(self, reason: str) -> None:
         """Fail everything, now and later."""
@@ -675,54 +660,4 @@ def _watching(watch: Watch[Any]) -> Request:
 
 def _send(connection: NodeConnection, number: int, request: Request) -> None:
     request.sent = True
-    connection.send(_packed(number, request))
-
-
-def _packed(number: int, request: Request) -> bytes:
-    """Return the message of a request.  Raise RequestFailed if no node would take it."""
-    try:
-        body = pack((_REQUEST, number, request.verb, request.arguments))
-    except (TypeError, ValueError, OverflowError, RecursionError) as fault:
-        raise unsendable(fault) from None
-    limit = QUESTION_MAXIMUM if request.verb == "ask" else FRAME_MAXIMUM
-    if len(body) > limit:
-        raise RequestFailed(
-            f"{request.arguments[0]}: a row of {len(body):,} bytes; {limit:,} are accepted\n"
-            "  help: keep long data in a file or a database, and share its name"
-        )
-    return body
-
-
-def _packed_together(first: int, questions: Sequence[Sequence[object]]) -> bytes:
-    """Return the message of a batch; nothing if its questions must be judged one by one."""
-    try:
-        body = pack((_REQUEST, first, "ask_all", questions))
-    except (TypeError, ValueError, OverflowError, RecursionError):
-        return b""
-    return body if len(body) <= QUESTION_MAXIMUM else b""
-
-
-def unsendable(fault: Exception) -> RequestFailed:
-    """Return the error for a value that cannot be packed."""
-    return RequestFailed(
-        f"{fault}\n"
-        "  help: send text, bytes, numbers of up to 64 bits, bools, None, or tuples of these; "
-        "send anything else as JSON text"
-    )
-
-
-def _fail(request: Request, reason: str) -> None:
-    """Fail a request, unless it has an answer."""
-    if not request.answer.done():
-        request.answer.set_exception(_unavailable(request, reason))
-        request.answer.exception()  # or asyncio complains if nobody waits for it
-
-
-def _unavailable(request: Request, reason: str) -> NodeUnavailable:
-    """Return an error that says whether the outcome of a request is known."""
-    if request.outcome_unknown and not request.read_only:
-        why, *help = reason.split("\n", 1)
-        return OutcomeUnknown(
-            "\n".join([f"{why}; nobody knows whether the request took effect", *help])
-        )
-    return NodeUnavailable(reason)
+    connection.send(packed(number, request))

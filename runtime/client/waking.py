@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextvars import Context
 from typing import Any
 
@@ -23,19 +23,15 @@ def set_results(results: Iterable[tuple[asyncio.Future[Any], object]]) -> None:
             future.remove_done_callback(callback)
             waiters.append((context, callback, future))
         future.set_result(result)
-    wake_soon(waiters)
-
-
-def wake_soon(waiters: Sequence[Waiter]) -> None:
-    """Let those go on whose futures have their results."""
     if waiters:
-        waiters[0][2].get_loop().call_soon(_wake, iter(waiters))
+        waiters[0][2].get_loop().call_soon(wake, iter(waiters))
 
 
-def _wake(waiters: Iterator[Waiter]) -> None:
+def wake(waiters: Iterator[Waiter]) -> None:
+    """Let those go on now whose futures have their results.  No task may call this."""
     for context, callback, future in waiters:
         try:
             context.run(callback, future)
         except BaseException:  # the loop handles it, and the others must still go on
-            future.get_loop().call_soon(_wake, waiters)
+            future.get_loop().call_soon(wake, waiters)
             raise

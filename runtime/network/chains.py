@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from typing import TypeVar
 
 from cryptography import x509
+from cryptography.x509.oid import ExtendedKeyUsageOID
 
 Extension = TypeVar("Extension", bound=x509.ExtensionType)
 UNREADABLE = (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType)
@@ -44,7 +45,7 @@ def _signers(own: x509.Certificate, known: list[x509.Certificate]) -> list[x509.
 
 
 def _check_uses(certificate: x509.Certificate, is_client: bool, signs: bool) -> None:
-    name, known = certificate.subject.rfc4514_string(), x509.ExtendedKeyUsageOID
+    name, known = certificate.subject.rfc4514_string(), ExtendedKeyUsageOID
     purposes = _extension(certificate, x509.ExtendedKeyUsage)
     if purposes and (known.CLIENT_AUTH if is_client else known.SERVER_AUTH) not in purposes:
         raise ValueError(f"{name} is not for a {'client' if is_client else 'server'}")

@@ -74,8 +74,10 @@ class NativeContext(ssl.SSLContext):
         return NativeSession(self, server_side, incoming, outgoing)
 
 
-def dialing_context(credentials: Credentials, native: bool) -> ssl.SSLContext:
+def dialing_context(credentials: Credentials | None, native: bool) -> ssl.SSLContext | None:
     """Return the settings of the side that dials.  `native` asks for rustls, where it can serve."""
+    if credentials is None:
+        return None
     usual = credentials.client()
     if (context := NativeContext.beside(usual, credentials)) is None:
         return usual

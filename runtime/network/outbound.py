@@ -280,7 +280,7 @@ class Outbound:
         loop = asyncio.get_running_loop()
         try:
             host, port = context.directory.find(self.peer)
-            tls = context.credentials and dialing_context(context.credentials, self._tries_native)
+            tls = dialing_context(context.credentials, self._tries_native)
             started = loop.time()
             connecting = loop.create_connection(lambda: connection, host, port, ssl=tls)
             await unless_back(connecting, host, port)

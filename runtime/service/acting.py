@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from typing import Any
 
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.session import USUAL
+from bloomish.runtime.client.requests import USUAL
 from bloomish.runtime.service.answers import Ok
 from bloomish.runtime.service.caller import Caller
 from bloomish.runtime.service.wire import CALLER

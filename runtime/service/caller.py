@@ -12,7 +12,8 @@ from bloomish.programs.serving.records import EDIT, OUTDATED, PASSED, TRIAL, Edi
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
-from bloomish.runtime.client.session import USUAL, Dial, Request, Session
+from bloomish.runtime.client.requests import USUAL, Request
+from bloomish.runtime.client.session import Dial, Session
 from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token

@@ -15,7 +15,8 @@ from bloomish.lattices.values import shortened
 from bloomish.programs.serving.records import BLOCK
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.client.session import USUAL, Session
+from bloomish.runtime.client.requests import USUAL
+from bloomish.runtime.client.session import Session
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.network.framing import Malformed, pack, unpack
 from bloomish.runtime.selection import Comparison, Selection

@@ -10,18 +10,21 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, Self
+from typing import Any, NamedTuple, Protocol, Self
 
 from bloomish import _engine
-from bloomish.runtime.client.session import BATCH, BATCH_OF_READS, QUESTION_MAXIMUM, Request
-from bloomish.runtime.client.waking import wake_soon
+from bloomish.runtime.client.requests import BATCH, BATCH_OF_READS, QUESTION_MAXIMUM, Request
+from bloomish.runtime.client.waking import Waiter, wake
 from bloomish.runtime.network.framing import pack, unpack_value
 from bloomish.runtime.service.answers import Ok
 from bloomish.runtime.service.tokens import Token
 from bloomish.runtime.service.wire import Attempts, Signature, new_ids, token_of
 
-if TYPE_CHECKING:
-    from bloomish.runtime.service.caller import Caller
+
+class HasToken(Protocol):
+    """A `Caller`."""
+
+    token: Token
 
 
 class Terms(NamedTuple):
@@ -32,7 +35,7 @@ class Terms(NamedTuple):
     most_operations: int
     most_queries: int
     future: type[asyncio.Future[Any]]
-    future_options: dict[str, object]
+    future_options: dict[str, Any]
     new_ids: Callable[[int], list[str]]
     new_ok: Callable[[tuple[Any, ...]], Any]
     pack: Callable[[object], bytes]
@@ -46,27 +49,33 @@ def _unpack_rows(signature: Signature, ranked: bytes) -> list[Any]:
 class PlainCalls(_engine.PlainCalls):
     """The plain calls of one session.  It takes only the operations that it has learnt."""
 
-    _caller: Caller
+    caller: HasToken
+    _waiters: list[Waiter]
     released: dict[asyncio.Future[Any], tuple[Attempts, Request]]
     """By its future: each released call, until its caller goes on with it."""
 
-    def __new__(cls, caller: Caller, loop: asyncio.AbstractEventLoop) -> Self:
+    def __new__(cls, caller: HasToken, loop: asyncio.AbstractEventLoop) -> Self:
         limits = QUESTION_MAXIMUM // (BATCH + 1), BATCH, BATCH_OF_READS
         future = asyncio.Future, {"loop": loop}
         new_ok = partial(tuple.__new__, Ok)
         self = super().__new__(cls, Terms(*limits, *future, new_ids, new_ok, pack, _unpack_rows))
-        self._caller, self.released = caller, {}
+        self.caller, self._waiters, self.released = caller, [], {}
         return self
 
     def without_successes(self, body: bytes) -> bytes:
         """Answer the calls that succeed by a message.  Return the rest of that, if any."""
         waiters, rest = self.take_successes(body, self._merged)
-        wake_soon(waiters)
+        self._waiters += waiters
         return rest
+
+    def wake(self) -> None:
+        """Let the callers of these successes go on.  That saves a turn of the event loop."""
+        waiters, self._waiters = self._waiters, []
+        wake(iter(waiters))
 
     def _merged(self, sent: Token, parts: bytes) -> Token:
         token = token_of(unpack_value(parts)) | sent
-        self._caller.token |= token
+        self.caller.token |= token
         return token
 
     def requests(self, numbers: Sequence[int] | None) -> Iterator[Request]:

@@ -25,9 +25,8 @@ async def visits(node):
     return sum(row.visits for row in (await node.ask("visited")).rows)
 
 
-@pytest.mark.parametrize("seed", range(3))
-@async_test
-async def test_each_call_counts_once_among_refusals_options_cancellations_and_cuts(cluster, seed):
+async def each_call_counts_once(cluster, seed):
+    """Plain calls meet refusals, options, cancellations and lost connections."""
     chance, ids = random.Random(seed), []
 
     async def work(key):
@@ -53,6 +52,18 @@ async def test_each_call_counts_once_among_refusals_options_cancellations_and_cu
         session = node._session
         assert session.welcomes > 1
         assert not (session._requests or session.plain.released or session.plain.unanswered)
+
+
+test_each_call_counts_once = pytest.mark.parametrize("seed", [0, 1])(
+    async_test(each_call_counts_once)
+)
+
+
+@pytest.mark.slow
+def test_each_call_counts_once_on_another_event_loop(cluster):
+    import uvloop  # the runs with other versions of Python lack it
+
+    async_test(each_call_counts_once, uvloop.run)(cluster, 2)
 
 
 @async_test

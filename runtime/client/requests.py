@@ -1,0 +1,93 @@
+"""One request of a client: its limits, its message, and its failure."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
+from math import inf
+from typing import Any
+
+from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB
+from bloomish.runtime.network.framing import EFFECTS, Kind, pack
+
+USUAL = 10.0
+"""The time-out of a question that names none."""
+BATCH, BATCH_OF_READS = 512, 32
+"""The most questions in a batch.  Reads leave earlier, so that both sides work at the same time."""
+QUESTION_MAXIMUM = MIB
+"""How many bytes a question may have.  Much longer ones would hold up a log for all others."""
+_REQUEST = int(Kind.REQUEST)
+
+
+@dataclass(slots=True)
+class Request:
+    """What a client has asked for, until it has the answer."""
+
+    verb: str
+    arguments: Sequence[object]
+    answer: asyncio.Future[Any]
+    repeatable: bool
+    """Whether it does no harm if the request takes effect twice."""
+    read_only: bool = False
+    """Whether it changes nothing."""
+    sent: bool = False
+    number: int = 0
+    deadline: float = inf
+    """When the caller stops waiting."""
+
+    @property
+    def outcome_unknown(self) -> bool:
+        """Whether the request may have taken effect."""
+        return self.sent and self.verb in EFFECTS
+
+
+def packed(number: int, request: Request) -> bytes:
+    """Return the message of a request.  Raise RequestFailed if no node would take it."""
+    try:
+        body = pack((_REQUEST, number, request.verb, request.arguments))
+    except (TypeError, ValueError, OverflowError, RecursionError) as fault:
+        raise unsendable(fault) from None
+    limit = QUESTION_MAXIMUM if request.verb == "ask" else FRAME_MAXIMUM
+    if len(body) > limit:
+        raise RequestFailed(
+            f"{request.arguments[0]}: a row of {len(body):,} bytes; {limit:,} are accepted\n"
+            "  help: keep long data in a file or a database, and share its name"
+        )
+    return body
+
+
+def packed_together(first: int, questions: Sequence[Sequence[object]]) -> bytes:
+    """Return the message of a batch; nothing if its questions must be judged one by one."""
+    try:
+        body = pack((_REQUEST, first, "ask_all", questions))
+    except (TypeError, ValueError, OverflowError, RecursionError):
+        return b""
+    return body if len(body) <= QUESTION_MAXIMUM else b""
+
+
+def unsendable(fault: Exception) -> RequestFailed:
+    """Return the error for a value that cannot be packed."""
+    return RequestFailed(
+        f"{fault}\n"
+        "  help: send text, bytes, numbers of up to 64 bits, bools, None, or tuples of these; "
+        "send anything else as JSON text"
+    )
+
+
+def fail(request: Request, reason: str) -> None:
+    """Fail a request, unless it has an answer."""
+    if not request.answer.done():
+        request.answer.set_exception(unavailable(request, reason))
+        request.answer.exception()  # or asyncio complains if nobody waits for it
+
+
+def unavailable(request: Request, reason: str) -> NodeUnavailable:
+    """Return an error that says whether the outcome of a request is known."""
+    if request.outcome_unknown and not request.read_only:
+        why, *help = reason.split("\n", 1)
+        return OutcomeUnknown(
+            "\n".join([f"{why}; nobody knows whether the request took effect", *help])
+        )
+    return NodeUnavailable(reason)
