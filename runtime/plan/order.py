@@ -1,7 +1,8 @@
 """The order in which a plan joins: which literal should run next, among those that can.
 
 Atoms without variables come first, because they are tested only once.  Then come assignments,
-atoms with known columns, `each`, and all other atoms.
+atoms with known columns, `each`, and all other atoms.  An `each` goes before an atom whose key it
+completes, because that atom may have many rows with a part of the key.
 
 A failure (division by zero, say) counts only if every other literal agrees.  So no rows are looked
 up by a value whose computation can fail.  `field` and sums are exceptions, because they hardly ever
@@ -11,17 +12,20 @@ fail.
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.ir.binding import Names, assigned, assignments, firmness
+from bloomish.ir.binding import Names, assigned, assignments, firmness, is_positive, ranged
 from bloomish.ir.walk import conjuncts, variables_of, walk
 from bloomish.runtime.plan.expressions import equals_exactly
 from bloomish.runtime.plan.rule import PlannedRule
+
+_BEFORE_PARTIAL_KEYS = (2, True)
+"""Below the rank of each atom that is found by its key, and above that of the others."""
 
 
 def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, ...]:
     """Rank a literal that can run next; the greatest rank is the best."""
     literal, relation = planned.rule.body[place]
     if isinstance(literal, ir.Each):
-        return (1,)
+        return _BEFORE_PARTIAL_KEYS if _completes_a_key(planned, literal, bound) else (1,)
     if isinstance(literal, ir.Atom):
         if literal.order is not None and not bound >= set(literal.order.after):
             return (-2,)
@@ -77,6 +81,18 @@ def _is_guard(planned: PlannedRule, atom: ir.Atom) -> bool:
     if planned.rule.grouping is not None or planned.needs_all_values:
         return False
     return all(isinstance(arg, (ir.Wild, ir.Const, ir.Here)) for arg in atom.args)
+
+
+def _completes_a_key(planned: PlannedRule, each: ir.Each, bound: Names) -> bool:
+    """Return whether the elements let a table be read by its key, and not by a part of that."""
+    for atom, relation in planned.rule.body:
+        if is_positive(atom) and not planned.relations[relation].ephemeral:
+            key = set(range(planned.relations[relation].key))
+            known = _known_columns(planned, atom, relation, bound)
+            later = _known_columns(planned, atom, relation, bound | ranged(each))
+            if known and not key <= known and key <= later:
+                return True
+    return False
 
 
 def _known_columns(

@@ -26,6 +26,7 @@ from bloomish import (
     variables,
 )
 from bloomish.notation.program import compile
+from bloomish.runtime.plan.planner import plan
 from tests.runtime.randomprograms import Case, Step
 from tests.runtime.test_agreement import disagreement, needs_engine
 from tests.runtime.test_agreement_cases import differs
@@ -188,3 +189,16 @@ def test_a_change_finds_its_way_through_many_strata() -> None:
     )
     steps = (Step(), *(Step((("put", ((value,),)),)) for value in (30, 99)), Step())
     assert disagreement(Case(program, steps)) == ""
+
+
+class Picked(Two):
+    wanted = input(xs=SetUnion(int), ys=SetUnion(int))
+    picked = scratch(x=int, y=int)
+
+    picked(x, y) <= wanted(n, w) & each(x, n) & Two.left(x, y) & each(y, w)
+
+
+def test_elements_that_complete_a_key_come_before_its_table() -> None:
+    made = compile(Picked)
+    (rule,) = (one for one in plan(made.program, made.externals, {})[0].rules if "picked" in one.name)
+    assert [step.kind for step in rule.full] == ["rows", "each", "each", "rows"]
