@@ -200,5 +200,6 @@ class Picked(Two):
 
 def test_elements_that_complete_a_key_come_before_its_table() -> None:
     made = compile(Picked)
-    (rule,) = (one for one in plan(made.program, made.externals, {})[0].rules if "picked" in one.name)
+    rules = plan(made.program, made.externals, {})[0].rules
+    (rule,) = (one for one in rules if "picked" in one.name)
     assert [step.kind for step in rule.full] == ["rows", "each", "each", "rows"]
