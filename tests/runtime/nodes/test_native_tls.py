@@ -4,6 +4,7 @@ import asyncio
 import ssl
 import time
 from contextlib import suppress
+from functools import partial
 from itertools import product
 
 import pytest
@@ -83,6 +84,25 @@ async def test_an_offer_lets_in_no_client_without_a_valid_certificate(kind, tmp_
         assert await is_welcome(place, context) == (kind == "usual")
         assert receiver.counters.connections_refused == (kind != "usual")
     assert "[SSL" not in caplog.text, "the engine has not taken the connection"
+
+
+@partial(async_test, patience=2_000)
+async def test_a_late_first_byte_gives_a_stranger_no_more_time(tmp_path):
+    write_certificates(tmp_path, {"receiver-0": "usual"})
+    loop = asyncio.get_running_loop()
+
+    async def let_pass(seconds):
+        await asyncio.sleep(0.05)
+        loop.time = lambda time=loop.time: time() + seconds
+
+    async with running(Limits(handshake=1_000), tmp_path) as (receiver, place):
+        stranger = Peer(*await asyncio.open_connection(*place))
+        await let_pass(800)
+        stranger.write(b"\x16")
+        await let_pass(300)
+        await asyncio.wait_for(stranger.closed(), 20)
+        stranger.close()
+        assert receiver.counters.connections_refused == 1
 
 
 @pytest.mark.parametrize("kind", ["usual", *INVALID])
