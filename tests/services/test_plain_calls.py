@@ -81,6 +81,13 @@ async def test_a_plain_call_has_a_time_out(cluster):
             await asking
 
 
+def test_a_full_page_has_its_cursor(cluster):
+    with connect(cluster) as node:
+        node.ask("note", "ada", set(range(6)))
+        first, plain = node.ask("oldest"), node.ask("oldest")
+        assert plain.cursor is not None and (plain.rows, plain.cursor) == (first.rows, first.cursor)
+
+
 def test_a_fork_makes_its_plain_calls_in_a_session_of_its_own(cluster):
     with connect(cluster) as node:
         for value in (1, 2):
