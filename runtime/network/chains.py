@@ -13,7 +13,12 @@ from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 Extension = TypeVar("Extension", bound=x509.ExtensionType)
-UNREADABLE = (ValueError, x509.DuplicateExtension, x509.UnsupportedGeneralNameType)
+UNREADABLE = (
+    ValueError,
+    x509.DuplicateExtension,
+    x509.InvalidVersion,
+    x509.UnsupportedGeneralNameType,
+)
 
 
 def proved_names(chain: Sequence[bytes], roots: Sequence[bytes], is_client: bool) -> list[str]:
