@@ -419,8 +419,8 @@ class Session:
         return len(self._requests) + (0 if self.plain is None else self.plain.unanswered)
 
     def _send_questions(self, connection: NodeConnection) -> None:
-        batch = self._batch
-        self._batch, first = [], self._last_number + 1 - len(batch)
+        batch, self._batch = self._batch, []
+        first = self._last_number + 1 - len(batch)
         self._is_alone = self._unanswered() == 1
         if len(batch) > 1 and (body := packed_together(first, batch)):
             connection.send_all((body,))
@@ -536,7 +536,7 @@ class Session:
     # -- plain calls
 
     def send_plain_calls(self) -> None:
-        """Send a batch that is full, or has a single caller.  Send a new one after this turn."""
+        """Send the batch now if it is full or has the only caller, or else after this turn."""
         assert self.plain is not None and self._loop is not None
         if self.plain.unsent > 1 or (self._is_alone and not self._unanswered()):
             self._send_batch()
@@ -562,7 +562,7 @@ class Session:
             self._requests |= {one.number: one for one in self.plain.requests(numbers)}
 
     def plain_call_cancelled(self, answer: asyncio.Future[Any]) -> None:
-        """Do what `cancelled` does."""
+        """Tell the node that nobody waits for a plain call any more."""
         self._send_batch()
         self._take_over()
         if self.plain is not None and answer in self.plain.released:

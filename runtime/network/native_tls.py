@@ -47,15 +47,16 @@ class NativeContext(ssl.SSLContext):
         from bloomish.runtime.network.chains import proved_names  # takes long to import
 
         context, roots = cls(ssl.PROTOCOL_TLS_CLIENT), dict(_valid_roots(usual))
+        context.roots = [*roots]
         try:
             chain, key = (
                 Path(one).read_bytes() for one in (credentials.certificate, credentials.key)
             )
-            context.settings = TlsSettings([*roots], chain, key, OFFER)
-            proved_names(context.settings.chain, [*roots], is_client=True)
+            context.settings = TlsSettings(context.roots, chain, key, OFFER)
+            proved_names(context.settings.chain, context.roots, is_client=True)
         except (OSError, ValueError):
             return None
-        context.roots, context.expires = [*roots], min(roots.values())
+        context.expires = min(roots.values())
         return context
 
     def serves(self, first_message: bytes) -> bool:

@@ -63,13 +63,13 @@ class PlainCalls(_engine.PlainCalls):
         return self
 
     def without_successes(self, body: bytes) -> bytes:
-        """Answer the calls that succeed by a message.  Return the rest of that, if any."""
+        """Complete the calls whose success a message reports.  Return the rest of the message."""
         waiters, rest = self.take_successes(body, self._merged)
         self._waiters += waiters
         return rest
 
     def wake(self) -> None:
-        """Let the callers of these successes go on.  That saves a turn of the event loop."""
+        """Let the callers of completed calls go on now, which saves a turn of the event loop."""
         waiters, self._waiters = self._waiters, []
         wake(iter(waiters))
 
