@@ -14,7 +14,7 @@ from bloomish.runtime.client.connection import NodeConnection, Receiver
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import Directory, UnknownNode, parse_host_port, role_name
-from bloomish.runtime.network.native_tls import dialing_context
+from bloomish.runtime.network.native_tls import contexts_of
 from bloomish.runtime.network.reachability import unless_back
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 
@@ -142,7 +142,7 @@ class Dialer:
             credentials = self._tls
             if credentials is not None and not isinstance(credentials, Credentials):
                 credentials = Credentials.of(credentials, "client")
-            tls = dialing_context(credentials, native=False)
+            tls = None if credentials is None else contexts_of(credentials).dialing(native=False)
             async with asyncio.timeout(seconds):
                 connecting = asyncio.get_running_loop().create_connection(
                     lambda: NodeConnection(cluster, name, tls is not None, receiver, self._brief),

@@ -17,6 +17,7 @@ from __future__ import annotations
 import ssl
 import time
 from collections.abc import Iterator
+from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
@@ -59,10 +60,6 @@ class NativeContext(ssl.SSLContext):
         context.expires = min(roots.values())
         return context
 
-    def serves(self, first_message: bytes) -> bool:
-        """Return whether rustls shall accept a connection that begins with these bytes."""
-        return OFFER.encode() in first_message and time.time() < self.expires
-
     def wrap_bio(
         self,
         incoming: ssl.MemoryBIO,
@@ -75,15 +72,37 @@ class NativeContext(ssl.SSLContext):
         return NativeSession(self, server_side, incoming, outgoing)
 
 
-def dialing_context(credentials: Credentials | None, native: bool) -> ssl.SSLContext | None:
-    """Return the settings of the side that dials.  `native` asks for rustls, where it can serve."""
-    if credentials is None:
-        return None
-    usual = credentials.client()
-    if (context := NativeContext.beside(usual, credentials)) is None:
-        return usual
-    usual.set_alpn_protocols([OFFER])
-    return context if native else usual
+class Contexts:
+    """The settings of both libraries, for one version of the files of a node or client."""
+
+    def __init__(self, credentials: Credentials) -> None:
+        self._server, self._client = credentials.server(), credentials.client()
+        self._native = NativeContext.beside(self._client, credentials)
+        if self._native is not None:
+            self._client.set_alpn_protocols([OFFER])
+
+    def accepting(self, first_message: bytes) -> ssl.SSLContext:
+        """Return the settings for a connection that begins with these bytes."""
+        return self._native_or(self._server) if OFFER.encode() in first_message else self._server
+
+    def dialing(self, native: bool) -> ssl.SSLContext:
+        """Return the settings for dialing.  `native` asks for rustls, where it can serve."""
+        return self._native_or(self._client) if native else self._client
+
+    def _native_or(self, usual: ssl.SSLContext) -> ssl.SSLContext:
+        native = self._native
+        return native if native is not None and time.time() < native.expires else usual
+
+
+def contexts_of(credentials: Credentials) -> Contexts:
+    """Return the settings for the files as they are now.  Raise OSError if they cannot be used."""
+    files = credentials.authority, credentials.certificate, credentials.key
+    return _contexts(credentials, hash(tuple(Path(one).read_bytes() for one in files)))
+
+
+@lru_cache(64)
+def _contexts(credentials: Credentials, version: int) -> Contexts:
+    return Contexts(credentials)
 
 
 def _valid_roots(usual: ssl.SSLContext) -> Iterator[tuple[bytes, float]]:

@@ -32,7 +32,7 @@ from bloomish.runtime.network.framing import (
     pack,
     unpack,
 )
-from bloomish.runtime.network.native_tls import dialing_context
+from bloomish.runtime.network.native_tls import contexts_of
 from bloomish.runtime.network.reachability import give_up_early, unless_back
 from bloomish.runtime.network.tls import wrong_name
 
@@ -280,7 +280,8 @@ class Outbound:
         loop = asyncio.get_running_loop()
         try:
             host, port = context.directory.find(self.peer)
-            tls = dialing_context(context.credentials, self._tries_native)
+            own = context.credentials
+            tls = None if own is None else contexts_of(own).dialing(self._tries_native)
             started = loop.time()
             connecting = loop.create_connection(lambda: connection, host, port, ssl=tls)
             await unless_back(connecting, host, port)

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.framing import Kind, framed, hello
-from bloomish.runtime.network.native_tls import OFFER, NativeContext, dialing_context
+from bloomish.runtime.network.native_tls import OFFER, NativeContext, contexts_of
 from bloomish.runtime.network.reachability import accepts
 from bloomish.runtime.network.tls import Credentials
 from tests.runtime.nodes.authorities import (
@@ -183,7 +183,7 @@ def test_both_libraries_accept_the_same_chains(tmp_path_factory, signers, uses, 
 def test_the_engine_dials_a_node_that_does_not_know_it(tmp_path):
     """A node of 0.5.0 listens with these settings."""
     write_certificates(tmp_path, {"new": "usual", "old": "usual"})
-    new = dialing_context(Credentials.of(tmp_path, "new"), native=True)
+    new = contexts_of(Credentials.of(tmp_path, "new")).dialing(native=True)
     assert isinstance(new, NativeContext)
     assert accepts_the_other(Credentials.of(tmp_path, "old").server(), new, True)
 
@@ -191,8 +191,18 @@ def test_the_engine_dials_a_node_that_does_not_know_it(tmp_path):
 def test_the_engine_trusts_no_root_that_has_expired(tmp_path, monkeypatch):
     write_certificates(tmp_path, {"node-0": "usual"}, root_seconds=600)
     own, later = Credentials.of(tmp_path, "node-0"), time.time() + 601
-    earlier = NativeContext.beside(own.server(), own)
-    assert earlier.serves(OFFER.encode())
+    contexts = contexts_of(own)
+    native = contexts.accepting(OFFER.encode())
+    assert isinstance(native, NativeContext) and contexts.dialing(native=True) is native
     monkeypatch.setattr(time, "time", lambda: later)
-    assert not earlier.serves(OFFER.encode())
+    assert native not in (contexts.accepting(OFFER.encode()), contexts.dialing(native=True))
     assert NativeContext.beside(own.server(), own) is None
+
+
+def test_settings_are_made_once_for_each_version_of_the_files(tmp_path):
+    write_certificates(tmp_path, {"node-0": "usual"})
+    own = Credentials.of(tmp_path, "node-0")
+    first = contexts_of(own)
+    assert contexts_of(Credentials.of(tmp_path, "node-0")) is first
+    write_certificates(tmp_path, {"node-0": "usual"})
+    assert contexts_of(own) is not first
