@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, overload
 
 from bloomish.deprecated import former_keywords, former_name
 from bloomish.ir.service import PENDING_CALLS, REPLY, SERVING
+from bloomish.runtime.client.answer import Answer, answer_of
 from bloomish.runtime.client.collection import UNKNOWN, CollectionInfo, collections_in
 from bloomish.runtime.client.dialing import Dialer
 from bloomish.runtime.client.errors import (
@@ -30,10 +31,11 @@ from bloomish.runtime.client.errors import (
     RowsRejected,
 )
 from bloomish.runtime.client.opening import Opening
-from bloomish.runtime.client.requests import USUAL, unsendable
+from bloomish.runtime.client.requests import USUAL, Request, unsendable
 from bloomish.runtime.client.session import Dial, Session
 from bloomish.runtime.client.watch import Change, Item, Watch
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row
+from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.network.origin import Origin
@@ -48,6 +50,7 @@ if TYPE_CHECKING:
     from bloomish.runtime.service.caller import Caller
 
 __all__ = [
+    "Answer",
     "Change",
     "CollectionInfo",
     "LeaseLost",
@@ -69,19 +72,6 @@ LEAVE = f"{SERVING}.leave"
 """The question that drains a replica of a service."""
 WATCH_LIMIT = 1_000_000
 """Rows that may wait in a watch, besides those that were there when it began."""
-
-
-class Answer(tuple[Any, ...]):
-    """A row that answers a question.  Its columns are attributes, too."""
-
-    collection: str
-    """The output that has the row."""
-    columns: tuple[str, ...]
-
-    def __getattr__(self, name: str) -> Any:
-        if name in self.columns:
-            return self[self.columns.index(name)]
-        raise AttributeError(f"{self.collection} has no column {name!r}, only {self.columns}")
 
 
 class RemoteNode(SharedState):
@@ -112,6 +102,7 @@ class RemoteNode(SharedState):
         self.program: str = welcome["program"]
         self.evaluator: str = welcome["evaluator"]
         self.collections = collections_in(welcome)
+        self._has_taught = False
 
     def _known(self, collection: str) -> CollectionInfo:
         """Return a collection.  If there is none, the node says so when it gets the request."""
@@ -181,22 +172,25 @@ class RemoteNode(SharedState):
             plain is not None
             and not named
             and timeout == USUAL
-            and (future := plain.call(question, values, plain.caller.token)) is not None
+            and (future := plain.ask(question, values, repeatable, read_only)) is not None
         ):
             if plain.is_due:
-                self._session.send_plain_calls()
+                self._session.send_plain()
             try:
                 success = await future
             except asyncio.CancelledError:
-                self._session.plain_call_cancelled(future)
+                self._session.plain_cancelled(future)
                 raise
             except (TimeoutError, RequestFailed):
-                success = None  # only a released call fails, and `go_on` sees that again
+                success = None  # only a released request fails, and `go_on` sees that again
             if future not in plain.released:
                 return success
-            return await self.calls.go_on(*plain.released.pop(future))
+            _, go_on = plain.released.pop(future)
+            return await go_on()
         if REPLY in self.collections:
             return await self.calls.ask(question, values, named, timeout)
+        if not self._has_taught:
+            self._prepare_plain_questions()
         asked = self.collections.get(question, UNKNOWN)
         if len(values) == asked.arguments and not named:
             given: list[object] = ["", *values]
@@ -204,11 +198,23 @@ class RemoteNode(SharedState):
             given = self._question_row(question, values, named)
         (row,) = asked.sendable((given,))
         output, answer = await self._session.ask(question, row, timeout, repeatable, read_only)
-        answering = self.collections[output]
-        result = Answer(answering.received([answer])[0][1:])
-        result.collection = output
-        result.columns = answering.names[1:]
-        return result
+        return answer_of(self.collections, output, answer)
+
+    def _prepare_plain_questions(self) -> None:
+        """Let the engine ask the next plain questions of this connection."""
+        session = self._session
+        self._has_taught = session.takes_batches
+        if self._has_taught and engine_built():
+            from bloomish.runtime.client.plain import PlainQuestions  # it needs the engine
+
+            if not isinstance(session.plain, PlainQuestions):
+                session.plain = PlainQuestions(self._go_on, asyncio.get_running_loop())
+            session.plain.teach(self.collections)
+
+    async def _go_on(self, request: Request) -> Answer:
+        """Finish a plain question that the engine has released."""
+        output, answer = await self._session.outcome(request, USUAL)
+        return answer_of(self.collections, output, answer)
 
     def acting_as(self, caller: str) -> Acting:
         """Return an object whose `ask` and `watch` call a service as this user: see `caller()`."""

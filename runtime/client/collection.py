@@ -48,7 +48,7 @@ class CollectionInfo:
         return len(self.names) - 1 if takes_questions else None
 
     @cached_property
-    def _may_hold_dicts(self) -> tuple[bool, ...]:
+    def may_hold_dicts(self) -> tuple[bool, ...]:
         """For each column: whether it may.  Empty if none does."""
         found = tuple(_holds(column.type, "MapUnion") for column in self.columns)
         return found if any(found) else ()
@@ -69,7 +69,7 @@ class CollectionInfo:
 
     def sendable(self, rows: Sequence[Sequence[object]]) -> Sequence[Sequence[object]]:
         """Return the rows with dicts as lists of pairs, because maps travel as pairs."""
-        may_hold_dicts = self._may_hold_dicts
+        may_hold_dicts = self.may_hold_dicts
         if not may_hold_dicts:
             return rows
         return [

@@ -14,8 +14,8 @@ Another replica has no notes either.  A node of another cluster ends the session
 what the client has seen.  A process that is a fork begins a session of its own.
 
 The questions of one turn of the event loop are a *batch*: they are packed and sent together.
-In all other respects, each of them is a request of its own.  The engine keeps the plain calls of
-a service, until it releases them: see `service/plain_calls.py`.
+In all other respects, each of them is a request of its own.  The engine keeps plain requests
+until it releases them: see `plain.py`.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from bloomish.runtime.network.framing import EFFECTS
 from bloomish.runtime.network.origin import Origin
 
 if TYPE_CHECKING:
-    from bloomish.runtime.service.plain_calls import PlainCalls
+    from bloomish.runtime.client.plain import PlainRequests
 
 CONFIRM, CONFIRM_BYTES = 64, 4 * MIB
 """After so many answers, or bytes, a client confirms its answers.  The node then forgets them."""
@@ -121,7 +121,7 @@ class Session:
         self._is_alone = False
         """Whether the last question had no others beside it."""
         self._requests: dict[int, Request] = {}
-        self.plain: PlainCalls | None = None
+        self.plain: PlainRequests | None = None
         self._watches: dict[int, Watch[Any]] = {}
         self._contents: dict[int, list[Row]] = {}
         """Rows that have come so far for each `contents` request."""
@@ -400,31 +400,34 @@ class Session:
             self._set_timer(deadline)
         return request
 
-    def _send_batch(self) -> None:
-        """Send the questions that wait."""
+    def _send_batch(self, at_once: bool = True) -> None:
+        """Send the questions that wait: at once, or with the other messages of this turn."""
         connection, plain = self._connection, self.plain
         if connection is None:
             return
-        if self._batch:
-            self._send_questions(connection)
+        bodies = self._take_batch() if self._batch else []
         if plain is not None and plain.unsent and self._loop is not None:
             first, deadline = self._last_number + 1, self._loop.time() + USUAL
             self._last_number += plain.unsent
-            connection.send_all((plain.take_batch(first, deadline),))
+            bodies.append(plain.take_batch(first, deadline))
             self._is_alone = self._unanswered() == 1
             if deadline < self._deadline:
                 self._set_timer(deadline)
+        if bodies and at_once:
+            connection.send_all(bodies)
+        else:
+            for body in bodies:
+                connection.send(body)
 
     def _unanswered(self) -> int:
         return len(self._requests) + (0 if self.plain is None else self.plain.unanswered)
 
-    def _send_questions(self, connection: NodeConnection) -> None:
+    def _take_batch(self) -> list[bytes]:
         batch, self._batch = self._batch, []
         first = self._last_number + 1 - len(batch)
         self._is_alone = self._unanswered() == 1
         if len(batch) > 1 and (body := packed_together(first, batch)):
-            connection.send_all((body,))
-            return
+            return [body]
         bodies = []
         for number in range(first, first + len(batch)):
             try:
@@ -432,7 +435,7 @@ class Session:
             except RequestFailed as fault:
                 if not (answer := self._requests.pop(number).answer).done():
                     answer.set_exception(fault)
-        connection.send_all(bodies)
+        return bodies
 
     async def outcome(self, request: Request, timeout: float | None) -> tuple[str, Row]:
         """Return the output that answers a question, with the row."""
@@ -467,6 +470,8 @@ class Session:
         read_only: bool,
     ) -> Awaitable[tuple[str, Row]]:
         """Ask a question, and wait for its `outcome`."""
+        if self.plain is not None and self.plain.unsent:
+            self._send_batch(at_once=False)  # questions keep their order
         return self.outcome(self.question(collection, row, timeout, repeatable, read_only), timeout)
 
     def _set_timer(self, deadline: float) -> None:
@@ -533,9 +538,9 @@ class Session:
         if self._connection is not None:
             await self._connection.writable()
 
-    # -- plain calls
+    # -- plain requests
 
-    def send_plain_calls(self) -> None:
+    def send_plain(self) -> None:
         """Send the batch now if it is full or has the only caller, or else after this turn."""
         assert self.plain is not None and self._loop is not None
         if self.plain.unsent > 1 or (self._is_alone and not self._unanswered()):
@@ -544,7 +549,7 @@ class Session:
             self._loop.call_soon(self._send_batch)
 
     def without_successes(self, body: bytes) -> bytes:
-        """Handle the successes of plain calls in a message.  Return the rest of it, if any."""
+        """Handle the successes of plain requests in a message.  Return the rest of it, if any."""
         if self.plain is None or not self.plain.unanswered:
             return body
         if not (rest := self.plain.without_successes(body)):
@@ -557,16 +562,16 @@ class Session:
             self.plain.wake()
 
     def _take_over(self, numbers: Sequence[int] | None = None) -> None:
-        """Make requests of the sent plain calls with these numbers, or of all."""
+        """Let the engine release the sent requests with these numbers, or all."""
         if self.plain is not None and self.plain.unanswered:
             self._requests |= {one.number: one for one in self.plain.requests(numbers)}
 
-    def plain_call_cancelled(self, answer: asyncio.Future[Any]) -> None:
-        """Tell the node that nobody waits for a plain call any more."""
+    def plain_cancelled(self, answer: asyncio.Future[Any]) -> None:
+        """Tell the node that nobody waits for a plain request any more."""
         self._send_batch()
         self._take_over()
         if self.plain is not None and answer in self.plain.released:
-            self.cancelled(self.plain.released.pop(answer)[1])
+            self.cancelled(self.plain.released.pop(answer)[0])
 
     # -- what the node sends
 

@@ -103,9 +103,9 @@ class Caller:
         session = self._session
         session.announce(USUAL)
         if session.takes_batches and engine_built():
-            if session.plain is None:
-                from bloomish.runtime.service.plain_calls import PlainCalls  # it needs the engine
+            from bloomish.runtime.service.plain_calls import PlainCalls  # it needs the engine
 
+            if not isinstance(session.plain, PlainCalls):
                 session.plain = PlainCalls(self, asyncio.get_running_loop())
             signature.teach(session.plain)
 

@@ -1,88 +1,63 @@
-"""Lets the engine pack the plain calls of a client, and read their answers.
-
-A call is *plain* if it has no options, and arguments only by position.  Most calls are, and succeed
-at once.  For them, Python only waits for a future.  At anything else, such as a refusal, a time-out
-or a lost connection, the engine *releases* the call.  It then is a `Request` like any other.
-"""
+"""Lets the engine make the plain calls of a service: see `client/plain.py`."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any, NamedTuple, Protocol, Self
 
-from bloomish import _engine
-from bloomish.runtime.client.requests import BATCH, BATCH_OF_READS, QUESTION_MAXIMUM, Request
-from bloomish.runtime.client.waking import Waiter, wake
-from bloomish.runtime.network.framing import pack, unpack_value
+from bloomish.runtime.client.plain import PlainRequests, Released
+from bloomish.runtime.client.requests import Request
+from bloomish.runtime.network.framing import unpack_value
 from bloomish.runtime.service.answers import Ok
 from bloomish.runtime.service.tokens import Token
 from bloomish.runtime.service.wire import Attempts, Signature, new_ids, token_of
 
 
-class HasToken(Protocol):
+class Calling(Protocol):
     """A `Caller`."""
 
     token: Token
 
+    def go_on(self, attempts: Attempts, first: Request) -> Awaitable[Ok[Any]]:
+        """Finish a released call."""
 
-class Terms(NamedTuple):
-    """What the engine needs for all calls."""
 
-    longest: int
-    """How many bytes a question may have, so that a full batch fits into a message."""
-    most_operations: int
-    most_queries: int
-    future: type[asyncio.Future[Any]]
-    future_options: dict[str, Any]
+class Service(NamedTuple):
+    """What the engine needs for the calls of a service."""
+
+    caller: Calling
+    merged: Callable[[Token, bytes], Token]
+    """Takes the token of a call and the packed one of its reply, and returns both as one."""
     new_ids: Callable[[int], list[str]]
     new_ok: Callable[[tuple[Any, ...]], Any]
-    pack: Callable[[object], bytes]
     unpack_rows: Callable[[Signature, bytes], list[Any]]
+
+
+class PlainCalls(PlainRequests):
+    """The plain calls of one session."""
+
+    _caller: Calling
+
+    def __new__(cls, caller: Calling, loop: asyncio.AbstractEventLoop) -> Self:
+        merged, new_ok = partial(_merged, caller), partial(tuple.__new__, Ok)
+        self = super().__new__(cls, Service(caller, merged, new_ids, new_ok, _unpack_rows), loop)
+        self._caller = caller
+        return self
+
+    def _released(self, answer: asyncio.Future[Any], *details: Any) -> Released:
+        attempts = Attempts(*details)
+        reads = attempts.signature.is_query
+        request = Request("ask", (attempts.input, attempts.row(), False), answer, reads, reads)
+        return request, partial(self._caller.go_on, attempts, request)
+
+
+def _merged(caller: Calling, sent: Token, parts: bytes) -> Token:
+    token = token_of(unpack_value(parts)) | sent
+    caller.token |= token
+    return token
 
 
 def _unpack_rows(signature: Signature, ranked: bytes) -> list[Any]:
     return signature.rows(unpack_value(ranked))
-
-
-class PlainCalls(_engine.PlainCalls):
-    """The plain calls of one session.  It takes only the operations that it has learnt."""
-
-    caller: HasToken
-    _waiters: list[Waiter]
-    released: dict[asyncio.Future[Any], tuple[Attempts, Request]]
-    """By its future: each released call, until its caller goes on with it."""
-
-    def __new__(cls, caller: HasToken, loop: asyncio.AbstractEventLoop) -> Self:
-        limits = QUESTION_MAXIMUM // (BATCH + 1), BATCH, BATCH_OF_READS
-        future = asyncio.Future, {"loop": loop}
-        new_ok = partial(tuple.__new__, Ok)
-        self = super().__new__(cls, Terms(*limits, *future, new_ids, new_ok, pack, _unpack_rows))
-        self.caller, self._waiters, self.released = caller, [], {}
-        return self
-
-    def without_successes(self, body: bytes) -> bytes:
-        """Complete the calls whose success a message reports.  Return the rest of the message."""
-        waiters, rest = self.take_successes(body, self._merged)
-        self._waiters += waiters
-        return rest
-
-    def wake(self) -> None:
-        """Let the callers of completed calls go on now, which saves a turn of the event loop."""
-        waiters, self._waiters = self._waiters, []
-        wake(iter(waiters))
-
-    def _merged(self, sent: Token, parts: bytes) -> Token:
-        token = token_of(unpack_value(parts)) | sent
-        self.caller.token |= token
-        return token
-
-    def requests(self, numbers: Sequence[int] | None) -> Iterator[Request]:
-        """Release the sent calls with these numbers, or all."""
-        for number, deadline, answer, *call in self.release(numbers):
-            attempts = Attempts(*call)
-            question, reads = (attempts.input, attempts.row(), False), attempts.signature.is_query
-            request = Request("ask", question, answer, reads, reads, True, number, deadline)
-            self.released[answer] = attempts, request
-            yield request

@@ -59,6 +59,16 @@ def new_ids(count: int) -> list[str]:
     return [second + bits for bits in urandom(15 * count).hex(" ", 15).split()]
 
 
+class Taught(NamedTuple):
+    """What the engine needs for the plain calls of an operation."""
+
+    signature: Signature
+    forms: _engine.Forms
+    is_query: bool
+    record: tuple[object, int] | None
+    """What makes a row of so many values, if that is all that its answer needs."""
+
+
 class Signature:
     """An operation or a query, as a client knows it from the collections of a node."""
 
@@ -96,12 +106,12 @@ class Signature:
         row = self._returns.columns[0].type if self._returns else None
         return dict(zip(row.fields, row.items, strict=True)) if isinstance(row, ir.TupleOf) else {}
 
-    def teach(self, calls: _engine.PlainCalls) -> None:
+    def teach(self, calls: _engine.Batches) -> None:
         """Let the engine make the plain calls of this operation, unless they name a caller."""
         if self._natively is not None and not self.has_caller:
             is_flat = self._returns and self._conform is None and not self.page_size
             record = (self._row, self._width) if is_flat else None
-            calls.learn(self.name, self, self._natively, self.is_query, record)
+            calls.learn(self.name, Taught(self, self._natively, self.is_query, record))
 
     def arguments(
         self, values: Sequence[object], named: Mapping[str, object], caller: str = ""

@@ -8,7 +8,6 @@ import pytest
 
 from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.network.framing import Kind, pack, unpack
-from bloomish.runtime.service.tokens import NEW
 from bloomish.runtime.service.wire import Attempts
 
 
@@ -16,10 +15,10 @@ def twin_of(attempts, reply, loop):
     """Return what the engine makes of a reply: an `Ok`, or None if it leaves that to Python."""
     from bloomish.runtime.service.plain_calls import PlainCalls
 
-    signature, caller = attempts.signature, SimpleNamespace(token=NEW)
+    signature, caller = attempts.signature, SimpleNamespace(token=attempts.token, go_on=print)
     calls = PlainCalls(caller, loop)
     signature.teach(calls)
-    future = calls.call(signature.name, tuple(attempts.arguments), attempts.token)
+    future = calls.ask(signature.name, tuple(attempts.arguments), False, False)
     assert future is not None
     _, number, _, question = unpack(calls.take_batch(7, 0.0))
     id = "" if signature.is_query else question[1][2][0]

@@ -3,13 +3,16 @@
 import asyncio
 import os
 import random
+import shutil
 
 import pytest
 
-from bloomish import OutcomeUnknown, Refused, connect
+from bloomish import NodeUnavailable, OutcomeUnknown, Refused, connect
+from tests.edits.sites import site_of
 from tests.runtime.nodes.support import async_test
 from tests.runtime.nodes.test_questions import cut
-from tests.services.test_calls import opened
+from tests.services.test_calls import opened, until
+from tests.services.test_upgraded_calls import PAYMENTS
 
 pytest.importorskip("bloomish._engine")
 
@@ -100,3 +103,32 @@ def test_a_fork_makes_its_plain_calls_in_a_session_of_its_own(cluster):
                 os._exit(0)
         os.waitpid(child, 0)
         assert node.ask("value_of", "fork").rows == [(4,)]
+
+
+@pytest.mark.slow
+def test_plain_calls_follow_an_upgrade_and_end_at_a_restore(tmp_path):
+    before, after, backup = (tmp_path / name for name in ("before.py", "after.py", "old.backup"))
+    before.write_text(PAYMENTS)
+    changed = PAYMENTS.replace("Any).returns(id=str", "Any, tip=Default(int, 7)).returns(id=str, "
+        "tip=Default(int, 0)").replace("answer(i) <=", "answer(i, n) <= pay(tip=n) &")  # fmt: skip
+    after.write_text(changed)
+
+    def pay(*more):
+        return [client.ask("pay", "ada", 5, (), *more).rows[0][1:] for _ in range(3)]
+
+    with site_of(tmp_path, before, "till-0") as site, connect(site.file) as client:
+        assert pay() == [()] * 3
+        site.stop("till-0")
+        site.install(after)
+        site.start("till-0")
+        until(lambda: "tip" in client.collections["pay"].names)
+        assert pay(1) + pay() == [(1,)] * 3 + [(7,)] * 3
+        client.decided()
+        assert site.run("backup", backup)[0] == 0
+        site.stop("till-0")
+        shutil.rmtree(tmp_path / "till-0")
+        assert site.run("restore", backup, "--data", tmp_path / "{node}")[0] == 0
+        site.start("till-0")
+        with pytest.raises(NodeUnavailable, match="restored from a backup"):
+            pay(1)
+        assert len(site.rows("paid")) == 9

@@ -121,11 +121,13 @@ mod node {
 /// The evaluator as Python sees it.
 mod python {
     pub mod arguments;
+    pub mod batches;
     pub mod delivery;
     #[cfg(target_os = "linux")]
     pub mod native_loop;
     pub mod node;
     pub mod plain_calls;
+    pub mod plain_questions;
     pub mod plan;
     pub mod questions;
 }
@@ -150,7 +152,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<python::plan::ReadPlan>()?;
     module.add_function(wrap_pyfunction!(python::questions::answered, module)?)?;
     module.add_class::<python::arguments::Forms>()?;
-    module.add_class::<python::plain_calls::PlainCalls>()?;
+    module.add_class::<python::batches::Batches>()?;
     module.add_class::<store::changes::Net>()?;
     module.add_class::<store::pages::Pages>()?;
     module.add_class::<store::sql::Translator>()?;

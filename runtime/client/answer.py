@@ -1,0 +1,30 @@
+"""The row that answers a question to a program."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.evaluator import Row
+
+
+class Answer(tuple[Any, ...]):
+    """A row that answers a question.  Its columns are attributes, too."""
+
+    collection: str = ""
+    """The output that has the row."""
+    columns: tuple[str, ...] = ()
+
+    def __getattr__(self, name: str) -> Any:
+        if name in self.columns:
+            return self[self.columns.index(name)]
+        raise AttributeError(f"{self.collection} has no column {name!r}, only {self.columns}")
+
+
+def answer_of(collections: Mapping[str, CollectionInfo], output: str, row: Row) -> Answer:
+    """Return the answer in a row as a node has sent it."""
+    answering = collections[output]
+    answer = Answer(answering.received([row])[0][1:])
+    answer.collection, answer.columns = output, answering.names[1:]
+    return answer

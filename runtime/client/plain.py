@@ -1,0 +1,113 @@
+"""Lets the engine pack the plain requests of a client, and read their answers.
+
+A call or a question is *plain* if it has the usual time-out, and arguments only by position.  Most
+are, and succeed at once.  For them, Python only waits for a future.  At anything else, such as a
+refusal, a time-out or a lost connection, the engine *releases* the request.  It then is a `Request`
+like any other.  `service/plain_calls.py` has the part for services.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from functools import partial
+from typing import Any, NamedTuple, Self
+
+from bloomish import _engine
+from bloomish.runtime.client.answer import Answer, answer_of
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.requests import BATCH, BATCH_OF_READS, QUESTION_MAXIMUM, Request
+from bloomish.runtime.client.waking import Waiter, wake
+from bloomish.runtime.network.framing import pack, unpack_value
+
+Released = tuple[Request, Callable[[], Awaitable[Any]]]
+"""A request, and what finishes it."""
+
+
+class Terms(NamedTuple):
+    """What the engine needs for all requests."""
+
+    longest: int
+    """How many bytes a question may have, so that a full batch fits into a message."""
+    most_writes: int
+    most_reads: int
+    future: type[asyncio.Future[Any]]
+    future_options: dict[str, Any]
+    pack: Callable[[object], bytes]
+
+
+class PlainRequests(_engine.Batches):
+    """The plain requests of one session.  It takes only those whose names it has learnt."""
+
+    _waiters: list[Waiter]
+    released: dict[asyncio.Future[Any], Released]
+    """By its future: each released request, until its caller goes on with it."""
+
+    def __new__(cls, asked: object, loop: asyncio.AbstractEventLoop) -> Self:
+        limits = QUESTION_MAXIMUM // (BATCH + 1), BATCH, BATCH_OF_READS
+        self = super().__new__(cls, Terms(*limits, asyncio.Future, {"loop": loop}, pack), asked)
+        self._waiters, self.released = [], {}
+        return self
+
+    def without_successes(self, body: bytes) -> bytes:
+        """Complete the requests whose success a message reports.  Return the rest of it."""
+        waiters, rest = self.take_successes(body)
+        self._waiters += waiters
+        return rest
+
+    def wake(self) -> None:
+        """Let those go on now whose requests are complete, which saves a turn of the event loop."""
+        waiters, self._waiters = self._waiters, []
+        wake(iter(waiters))
+
+    def requests(self, numbers: Sequence[int] | None) -> Iterator[Request]:
+        """Release the sent requests with these numbers, or all."""
+        for number, deadline, answer, details in self.release(numbers):
+            request, _ = self.released[answer] = self._released(answer, *details)
+            request.sent, request.number, request.deadline = True, number, deadline
+            yield request
+
+    def _released(self, answer: asyncio.Future[Any], *details: Any) -> Released:
+        raise NotImplementedError
+
+
+class Program(NamedTuple):
+    """What the engine needs for the questions to a program."""
+
+    new_answer: type[Answer]
+    unpack_answer: Callable[[str, bytes], Answer]
+
+
+class PlainQuestions(PlainRequests):
+    """The plain questions to a program.  `go_on` waits for the answer to a released one."""
+
+    _collections: dict[str, CollectionInfo]
+    _go_on: Callable[[Request], Awaitable[Answer]]
+
+    def __new__(
+        cls, go_on: Callable[[Request], Awaitable[Answer]], loop: asyncio.AbstractEventLoop
+    ) -> Self:
+        known: dict[str, CollectionInfo] = {}
+        self = super().__new__(cls, Program(Answer, partial(_unpack_answer, known)), loop)
+        self._collections, self._go_on = known, go_on
+        return self
+
+    def teach(self, collections: Mapping[str, CollectionInfo]) -> None:
+        """Let the engine ask the inputs of a program, and read its outputs."""
+        self.forget()
+        self._collections |= collections
+        for name, one in collections.items():
+            if one.arguments is not None and not one.may_hold_dicts:
+                self.learn(name, one.arguments)
+            elif one.kind == "output" and not one.forms:
+                self.learn(name, (name, one.names[1:]))
+
+    def _released(self, answer: asyncio.Future[Any], *details: Any) -> Released:
+        name, values, repeatable, read_only = details
+        question = name, ("", *values), False
+        request = Request("ask", question, answer, repeatable or read_only, read_only)
+        return request, partial(self._go_on, request)
+
+
+def _unpack_answer(collections: Mapping[str, CollectionInfo], output: str, row: bytes) -> Answer:
+    return answer_of(collections, output, unpack_value(row))

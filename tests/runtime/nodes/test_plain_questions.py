@@ -1,0 +1,107 @@
+"""Questions that the engine asks behave like all others."""
+
+import asyncio
+import copy
+import re
+from random import Random
+
+import pytest
+
+from benchmarks.embedded import free_ports
+from bloomish import OutcomeUnknown, RequestFailed, connect, ir, join
+from bloomish.runtime.client.session import Session
+from tests.runtime.nodes.support import HERE, async_test
+from tests.runtime.nodes.test_native_arguments import some_value
+
+pytest.importorskip("bloomish._engine")
+ANY, STR, BEST = ir.Plain("Any"), ir.Plain("str"), ir.Lattice("Max", (ir.Plain("int"),))
+TYPES = {
+    "loose": ANY,
+    "tags": ir.Lattice("SetUnion", (ANY,)),
+    "scores": ir.Lattice("MapUnion", (STR, BEST)),
+}
+
+
+def opened(folder):
+    return join(folder / "cluster.toml", name="mirror-0", data=folder)
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    file, (port,) = tmp_path / "cluster.toml", free_ports(1)
+    file.write_text(f'program = "{HERE}/mirror.py"\n[nodes]\nmirror-0 = "127.0.0.1:{port}"\n')
+    return file
+
+
+async def outcome(asking):
+    try:
+        answer = await asking
+    except RequestFailed as fault:
+        return type(fault), re.sub(r"\w+:\d+", "REQUEST", str(fault))
+    assert copy.copy(answer).columns == answer.columns
+    return type(answer), answer.collection, answer.columns, repr(answer)
+
+
+@async_test
+async def test_the_engine_and_python_get_the_same_answers(cluster, monkeypatch, quiet_log):
+    chance, in_python, question = Random(0), [], Session.question
+    monkeypatch.setattr(Session, "question", lambda *all: in_python.append(1) or question(*all))
+    deep = ()
+    for _ in range(12):
+        deep = (deep, 1)
+    names = chance.choices([*TYPES], [3, 1, 1], k=600)
+    asked = [(name, some_value(chance, TYPES[name])) for name in names]
+    asked += [("loose", deep), ("loose", ("long" * 1000,)), ("loose",), ("got_loose", 1), ("no",)]
+    async with opened(cluster.parent), connect(cluster) as node:
+        wanted = await asyncio.gather(*(outcome(node.ask(*one, timeout=30)) for one in asked))
+        in_python.clear()
+        assert await asyncio.gather(*(outcome(node.ask(*one)) for one in asked)) == wanted
+    assert len(in_python) < len(asked) / 2
+    assert {one[1] for one in wanted} > {f"got_{name}" for name in TYPES}
+
+
+@async_test
+async def test_questions_keep_their_order(cluster):
+    chance = Random(0)
+    async with opened(cluster.parent), connect(cluster) as node:
+        await node.ask("name")
+        asking = (node.ask("name", timeout=chance.choice([10, 30])) for _ in range(1500))
+        numbers = [int(re.search(r"\d+$", one.value)[0]) for one in await asyncio.gather(*asking)]
+    assert numbers == sorted(set(numbers))
+
+
+@async_test
+async def test_a_restart_ends_only_the_questions_that_cannot_be_repeated(cluster):
+    options = {}, {"repeatable": True}, {"read_only": True}
+    first = await opened(cluster.parent)
+    async with connect(cluster) as node:
+        await node.ask("name")
+        session = node._session
+        session._connection.transport.pause_reading()
+        once, *again = (asyncio.ensure_future(node.ask("loose", 1, **one)) for one in options)
+        while session.plain.unanswered < len(options):
+            await asyncio.sleep(0)
+        await first.close()
+        session._connection.transport.abort()
+        async with opened(cluster.parent):
+            assert await asyncio.gather(*again) == [(1,), (1,)]
+            with pytest.raises(OutcomeUnknown, match="restarted"):
+                await once
+        assert not session.plain.released
+
+
+@async_test
+async def test_a_plain_question_can_be_cancelled_and_has_a_time_out(cluster):
+    async with opened(cluster.parent), connect(cluster) as node:
+        await node.ask("name")
+        session, loop = node._session, asyncio.get_running_loop()
+        doomed, late = (asyncio.ensure_future(node.ask("ignored")) for _ in range(2))
+        while session.plain.unanswered < 2:
+            await asyncio.sleep(0)
+        doomed.cancel()
+        await node.status()
+        loop.time = lambda time=loop.time: time() + 10.1
+        with pytest.raises(OutcomeUnknown, match="ignored: no answer within 10 s"):
+            await late
+        await node.status()
+        assert not (session._requests or session.plain.released)
