@@ -4,7 +4,7 @@ use crate::execution::turns::{size_of, LARGEST};
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
 use crate::values::wire::Reader;
-use crate::values::word::{bool_word, Value, Word, TRUE};
+use crate::values::word::{bool_word, handle_of, Value, Word, TRUE};
 
 const MARK: &[u8] = b"\0set";
 const PAGE: usize = 4 * LARGEST;
@@ -67,27 +67,25 @@ fn is_marked(interner: &Interner, items: &[Word]) -> bool {
     items.first().is_some_and(|&first| matches!(interner.value(first), Value::Bytes(MARK)))
 }
 
-/// Return the items of a value after a `change`, unless it has no set and no `special` tuple.
+/// Return the items of a value after a `change`, unless it is a tuple that is not `special` and
+/// whose items all stay.
 fn changed_items(
     interner: &mut Interner,
     word: Word,
     special: Special,
-    change: fn(&mut Interner, Word) -> Word,
+    change: impl Fn(&mut Interner, Word) -> Word,
 ) -> Option<Vec<Word>> {
-    let mut items = match interner.value(word) {
-        Value::Tuple(items) | Value::Set(items) if has(interner, word, special) => items.to_vec(),
+    let (mut changed, count) = match interner.value(word) {
+        Value::Tuple(items) if !special(interner, items) => (None, items.len()),
+        Value::Tuple(items) | Value::Set(items) => (Some(items.to_vec()), items.len()),
         _ => return None,
     };
-    items.iter_mut().for_each(|item| *item = change(interner, *item));
-    Some(items)
-}
-
-fn has(interner: &Interner, word: Word, special: Special) -> bool {
-    match interner.value(word) {
-        Value::Set(_) => true,
-        Value::Tuple(items) => {
-            special(interner, items) || items.iter().any(|&item| has(interner, item, special))
+    for place in 0..count {
+        let old = changed.as_deref().unwrap_or(interner.tuple_items(word))[place];
+        let new = if handle_of(old).is_some() { change(interner, old) } else { old };
+        if new != old {
+            changed.get_or_insert_with(|| interner.tuple_items(word).to_vec())[place] = new;
         }
-        _ => false,
     }
+    changed
 }

@@ -9,7 +9,7 @@ use crate::execution::gil::Gil;
 use crate::execution::stopwatch::Stopwatch;
 use crate::maintenance::agenda::{Agenda, Work};
 use crate::maintenance::maintain::Fixpoint;
-use crate::maintenance::state::{recycle, Change, Next, Outcome, Rows, Snapshot};
+use crate::maintenance::state::{recycle, Change, Next, Outcome, Snapshot};
 use crate::maintenance::tick::Mark;
 use crate::plan::program::{origin_name, Plan, TABLE};
 use crate::relations::relation::Relation;
@@ -347,27 +347,22 @@ impl Engine {
         }
     }
 
-    /// Return the rows removed from and added to each durable table since the last call.
-    pub fn take_durable(&mut self) -> Vec<(usize, Rows, Rows)> {
-        let mut found = Vec::new();
+    /// Give `take` the rows removed from and added to each durable table since the last call.
+    pub fn take_durable(
+        &mut self,
+        mut take: impl FnMut(usize, [&Relation; 2], &Interner, &mut LongValues),
+    ) {
         self.unsaved.sort_unstable();
         for place in self.unsaved.drain(..) {
-            let Some(net) = &mut self.nets[place] else {
+            let Some(Net { removed, added }) = &mut self.nets[place] else {
                 continue;
             };
-            let sorted = |relation: &Relation| {
-                let mut rows: Rows = relation.rows().map(<[Word]>::to_vec).collect();
-                rows.sort_unstable_by(|a, b| self.interner.cmp_rows(a, b));
-                rows
-            };
-            let (removed, added) = (sorted(&net.removed), sorted(&net.added));
-            net.removed.clear();
-            net.added.clear();
             if !removed.is_empty() || !added.is_empty() {
-                found.push((place, removed, added));
+                take(place, [removed, added], &self.interner, &mut self.long);
             }
+            removed.clear();
+            added.clear();
         }
-        found
     }
 
     /// Would a tick with these arrivals fail?

@@ -139,8 +139,16 @@ impl Node {
 
     /// Return the changes of durable tables since the last call.
     fn durable<'py>(&mut self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
-        let dict = PyDict::new(py);
-        for (table, removed, added) in self.engine.take_durable() {
+        let (dict, mut found) = (PyDict::new(py), Vec::new());
+        self.engine.take_durable(|table, sides, interner, _| {
+            let sorted = sides.map(|side| {
+                let mut rows: Vec<_> = side.rows().map(<[Word]>::to_vec).collect();
+                rows.sort_unstable_by(|a, b| interner.cmp_rows(a, b));
+                rows
+            });
+            found.push((table, sorted));
+        });
+        for (table, [removed, added]) in found {
             let pair = (self.rows_out(py, &removed)?, self.rows_out(py, &added)?);
             dict.set_item(&self.engine.plan.tables[table].name, pair)?;
         }

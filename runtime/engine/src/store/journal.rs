@@ -14,6 +14,7 @@ use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{FromRawFd, RawFd};
 use std::os::unix::fs::FileExt;
+use std::sync::Arc;
 use std::time::Instant;
 
 const DEFINES: u8 = 0xC1;
@@ -22,6 +23,10 @@ const STEP: u64 = 1 << 16;
 const MAGIC: &[u8] = b"bloomsh1";
 const SECTOR: u64 = 512;
 const CHECKSUM_BYTES: usize = 16;
+/// Most packed rows have fewer bytes.
+const ROW_BYTES: usize = 64;
+/// So have most names of tables, and all that comes before a long value.
+const HEADER_BYTES: usize = 48;
 
 /// The removed and the added rows of one table, packed.
 pub struct Changes {
@@ -33,20 +38,18 @@ pub struct Changes {
 
 /// Return the changes of durable tables since the last call.
 pub fn take_changes(engine: &mut Engine) -> Vec<Changes> {
-    let mut found: Vec<Changes> = Vec::new();
-    for (table, removed, added) in engine.take_durable() {
-        let Engine { plan, interner, long, .. } = engine;
+    let (mut found, plan) = (Vec::new(), Arc::clone(&engine.plan));
+    engine.take_durable(|table, sides, interner, long| {
         let key = plan.relations[plan.tables[table].relation].key;
-        let (mut rows, mut packer) = (Vec::with_capacity(1 << 10), Packer::new(interner, long));
+        let room = ROW_BYTES * sides.iter().map(|side| side.live()).sum::<usize>();
+        let (mut rows, mut packer) = (Vec::with_capacity(room), Packer::new(interner, long));
         put_array(&mut rows, 2);
-        for some in [removed, added] {
-            put_array(&mut rows, some.len());
-            for row in some {
-                packer.row(&mut rows, &row, key);
-            }
+        for side in sides {
+            put_array(&mut rows, side.live());
+            side.rows().for_each(|row| packer.row(&mut rows, row, key));
         }
         found.push(Changes { table, rows, long: packer.referred.into_values().collect() });
-    }
+    });
     found
 }
 
@@ -56,7 +59,10 @@ pub fn join<'c>(
     changes: impl Iterator<Item = &'c Changes> + Clone,
     known: &mut HashSet<u64, Mixer>,
 ) -> Vec<u8> {
-    let mut content = Vec::with_capacity(1 << 12);
+    let is_new = |long: &&Long| !known.contains(&long.0);
+    let long = changes.clone().flat_map(|one| &one.long).filter(is_new).map(|long| long.2.len());
+    let sizes = changes.clone().map(|one| one.rows.len()).chain(long);
+    let mut content = Vec::with_capacity(sizes.map(|size| size + HEADER_BYTES).sum());
     for (serial, form, bytes) in changes.clone().flat_map(|one| &one.long) {
         if known.insert(*serial) {
             content.push(DEFINES);
