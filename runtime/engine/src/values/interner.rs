@@ -4,6 +4,11 @@
 //! hold ([`Interner::mark`]), and frees the rest. It sweeps when as many values have been added as
 //! the last sweep kept. A long value counts as several. So the cost per new value is constant, and
 //! rows cost nothing. Each tick frees a part, because ten million values take a second.
+//!
+//! The table of all values is large, so a search in it waits for memory. Most new tuples wrap a
+//! tuple that is just as new, as an entry of a log wraps a command. So each tuple has a link to the
+//! first one that *wraps* it, which means that has it as its deepest item. That one is not in the
+//! table. A tuple without a link has no wrapper yet, and that takes no search.
 
 use crate::values::scalar::Scalar;
 use crate::values::word::{
@@ -22,8 +27,9 @@ pub enum Obj {
     Float(f64),
     Str(Box<str>),
     Bytes(Box<[u8]>),
-    /// The items, and how deeply tuples and sets are nested in it, counting itself.
-    Tuple(Box<[Word]>, u8),
+    /// The items; how deeply tuples and sets are nested in it, counting itself; and the handle that
+    /// its first wrapper has got. A sweep may have freed that since.
+    Tuple(Box<[Word]>, u8, u32),
     /// The elements in value order, each once, and the depth.
     Set(Box<[Word]>, u8),
     Scalar(Box<Scalar>),
@@ -33,7 +39,7 @@ impl Obj {
     /// Return how many small values take about as much memory as this one.
     fn weight(&self) -> usize {
         1 + match self {
-            Obj::Tuple(items, _) | Obj::Set(items, _) => items.len() / WORDS_PER_VALUE,
+            Obj::Tuple(items, ..) | Obj::Set(items, _) => items.len() / WORDS_PER_VALUE,
             Obj::Str(text) => text.len() / (8 * WORDS_PER_VALUE),
             Obj::Bytes(bytes) => bytes.len() / (8 * WORDS_PER_VALUE),
             _ => 0,
@@ -56,6 +62,8 @@ const SWEEP_FLOOR: usize = 1 << 14;
 const SWEEP_STEP: usize = 1 << 12;
 /// A string or bytes of this length is long. A journal holds such a value only once.
 const LONG: usize = 1 << 11;
+/// Stands for the wrapper of a tuple that has had none.
+const UNWRAPPED: u32 = u32::MAX;
 
 #[derive(Clone, Default)]
 pub struct Interner {
@@ -137,7 +145,7 @@ impl Interner {
     /// Return how deeply tuples and sets are nested in a value.
     pub fn depth(&self, word: Word) -> u8 {
         match handle_of(word).map(|handle| self.object(handle)) {
-            Some(Obj::Tuple(_, depth) | Obj::Set(_, depth)) => *depth,
+            Some(Obj::Tuple(_, depth, _) | Obj::Set(_, depth)) => *depth,
             _ => 0,
         }
     }
@@ -168,22 +176,28 @@ impl Interner {
         if self.table.len() == self.table.capacity() {
             self.grow(self.table.len() + 16);
         }
+        let handle = self.add(hash, make(self));
+        self.table.insert_unique(hash, handle, |&other| self.entries[other as usize].hash);
+        handle_word(handle)
+    }
+
+    /// Give a new value an entry.
+    #[inline(always)]
+    fn add(&mut self, hash: u64, obj: Obj) -> u32 {
         let handle = self.free.pop().unwrap_or_else(|| {
             self.entries.push(Entry { obj: Obj::Free, hash });
             (self.entries.len() - 1) as u32
         });
-        let obj = make(self);
         let entry = &mut self.entries[handle as usize];
         entry.hash = hash;
         // A free entry owns nothing, so skip its drop. That saves a copy of the new value.
         std::mem::forget(std::mem::replace(&mut entry.obj, obj));
         self.fresh += entry.obj.weight();
-        self.table.insert_unique(hash, handle, |&other| self.entries[other as usize].hash);
         // A sweep that is under way must keep it.
         if let Some(marks) = self.marks.get_mut(handle as usize / 64) {
             *marks |= 1 << (handle % 64);
         }
-        handle_word(handle)
+        handle
     }
 
     /// Expect so many more values.
@@ -298,8 +312,10 @@ impl Interner {
     /// Intern many tuples. This first touches their places in the table, so that the waits overlap.
     pub fn tuples<'i>(&mut self, all: impl Iterator<Item = &'i [Word]> + Clone) -> Vec<Word> {
         let mut words: Vec<u64> = all.clone().map(|items| self.hash_tuple(items)).collect();
-        for &hash in &words {
-            black_box(self.table.find(hash, |_| true));
+        for (&hash, items) in words.iter().zip(all.clone()) {
+            if !matches!(self.wrapped(items), Some((_, UNWRAPPED))) {
+                black_box(self.table.find(hash, |_| true));
+            }
         }
         for (word, items) in words.iter_mut().zip(all) {
             *word = self.intern_tuple(*word, items);
@@ -308,11 +324,41 @@ impl Interner {
     }
 
     fn intern_tuple(&mut self, hash: u64, items: &[Word]) -> Word {
-        self.intern(
-            hash,
-            |obj| matches!(obj, Obj::Tuple(known, _) if same_words(known, items)),
-            |all| Obj::Tuple(items.into(), all.depth_around(items)),
-        )
+        let same = |obj: &Obj| matches!(obj, Obj::Tuple(known, ..) if same_words(known, items));
+        let make = |all: &Interner| Obj::Tuple(items.into(), all.depth_around(items), UNWRAPPED);
+        match self.wrapped(items) {
+            Some((inner, UNWRAPPED)) => {
+                let handle = self.add(hash, make(self));
+                if let Obj::Tuple(.., wrapper) = &mut self.entries[inner as usize].obj {
+                    *wrapper = handle;
+                }
+                handle_word(handle)
+            }
+            Some((_, first)) if self.stays(first) && same(&self.entries[first as usize].obj) => {
+                handle_word(first)
+            }
+            _ => self.intern(hash, same, make),
+        }
+    }
+
+    /// Return the handles of the deepest tuple among some items, and of its first wrapper.
+    #[inline(always)]
+    fn wrapped(&self, items: &[Word]) -> Option<(u32, u32)> {
+        let (mut found, mut deepest) = (None, 0);
+        for handle in items.iter().filter_map(|&item| handle_of(item)) {
+            match *self.object(handle) {
+                Obj::Tuple(_, depth, wrapper) if depth > deepest => {
+                    (found, deepest) = (Some((handle, wrapper)), depth);
+                }
+                _ => {}
+            }
+        }
+        found
+    }
+
+    /// Does no sweep that is under way free this entry?
+    fn stays(&self, handle: u32) -> bool {
+        self.marks.get(handle as usize / 64).is_none_or(|marks| marks & (1 << (handle % 64)) != 0)
     }
 
     /// Intern a set. The elements may be in any order, and may repeat.
@@ -394,7 +440,7 @@ impl Interner {
                 }
                 let obj = &self.entries[handle as usize].obj;
                 self.kept += obj.weight();
-                if let Obj::Tuple(items, _) | Obj::Set(items, _) = obj {
+                if let Obj::Tuple(items, ..) | Obj::Set(items, _) = obj {
                     open.extend(items.iter().filter_map(|&item| handle_of(item)));
                 }
             }
@@ -457,7 +503,7 @@ impl Interner {
                 Obj::Float(value) => Value::Float(*value),
                 Obj::Str(text) => Value::Str(Text::Long(text)),
                 Obj::Bytes(bytes) => Value::Bytes(bytes),
-                Obj::Tuple(items, _) => Value::Tuple(items),
+                Obj::Tuple(items, ..) => Value::Tuple(items),
                 Obj::Set(items, _) => Value::Set(items),
                 Obj::Scalar(_) => Value::Scalar(word),
                 Obj::Free => Value::None,
@@ -482,7 +528,7 @@ impl Interner {
     #[inline(always)]
     pub fn tuple_items(&self, word: Word) -> &[Word] {
         match handle_of(word).map(|handle| self.object(handle)) {
-            Some(Obj::Tuple(items, _)) => items,
+            Some(Obj::Tuple(items, ..)) => items,
             _ => &[],
         }
     }
@@ -545,5 +591,58 @@ fn rank(value: &Value<'_>) -> u8 {
         Value::Tuple(_) => 5,
         Value::Set(_) => 6,
         Value::Scalar(_) => 7,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_has_32_bytes() {
+        assert_eq!(size_of::<Entry>(), 32);
+    }
+
+    /// The text of a value is the oracle. Tuples are made, lost and made again, also during sweeps.
+    #[test]
+    fn a_value_has_one_word() {
+        let mut interner = Interner::default();
+        let mut kept: Vec<(Word, String)> = vec![(interner.tuple(&[]), "()".into()); 3000];
+        let (mut seed, mut met_again) = (1, 0);
+        let mut below = |limit: usize| {
+            seed = mix(seed + 1) >> 1;
+            seed as usize % limit
+        };
+        for step in 0..200_000 {
+            let number = below(3);
+            let (mut items, mut text) = (vec![interner.int(number as i64)], format!("({number}"));
+            for _ in 0..below(3) {
+                let (word, inner) = &kept[below(if step % 2 == 0 { 40 } else { 3000 })];
+                if inner.len() < 30 {
+                    items.push(*word);
+                    text += inner;
+                }
+            }
+            let (word, text) = (interner.tuple(&items), text + ")");
+            assert_eq!(interner.tuple_items(word), items);
+            for (other, other_text) in &kept[..40] {
+                assert_eq!(word == *other, text == *other_text);
+                met_again += usize::from(word == *other);
+            }
+            kept[below(if step % 50 == 0 { 40 } else { 3000 })] = (word, text);
+            if step % 500 == 0 && interner.marks.is_empty() {
+                interner.begin_sweep();
+                interner.mark(&kept.iter().map(|one| one.0).collect::<Vec<_>>());
+                interner.forget_unmarked();
+            } else if step % 100 == 0 {
+                interner.sweep();
+                let mut words = HashMap::<&str, Word, Mixer>::default();
+                for (word, text) in &kept {
+                    let items = interner.tuple_items(*word).to_vec();
+                    assert_eq!(*words.entry(text).or_insert(*word), interner.tuple(&items));
+                }
+            }
+        }
+        assert!(met_again > 1000);
     }
 }
