@@ -525,12 +525,13 @@ class ReplicatedPeer(Replicated, Windowed):
     """A replica that also sends commands.
 
     A leader needs no message for its own commands. It takes each in the tick in which it comes, and
-    the older ones when it has become the leader.
+    the older ones when it has become the leader. A new one cannot be known, and `outstanding` keeps
+    it, so it need not be `waiting`.
     """
 
     Windowed.target(replica) <= Replicated.log.detector.leader(replica) & (replica != here)
     Replicated.own(session) <= Submitting.sender(session)
-    Replicated.incoming(session, number, low, command) <= (
+    InRounds.entering(Entry(session, number, low, command), command) <= (
         Submitting.numbered(number, low, command) & Replicated.log.detector.leader(here)
         & Submitting.sender(session)
     )

@@ -309,7 +309,8 @@ def test_who_led_only_in_its_own_eyes_sends_its_commands_to_the_leader() -> None
     run.run(SECOND * 19 // 10)
     run.insert("replica-1", "say", [("w1",)])
     run.run(2 * SECOND)
-    assert run.rows("replica-1", "order.waiting") != []
+    assert run.rows("replica-1", "order.log.detector.leader") == [("replica-1",)]
+    assert run.rows("replica-1", "order.outstanding") != []
     run.run(5 * SECOND)
     assert [run.rows(node, "register") for node in REPLICAS] == [[("r", "w1 ")]] * 3
 
