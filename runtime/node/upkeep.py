@@ -43,7 +43,7 @@ class Upkeep:
     def _move(self) -> None:
         try:
             if self.store is not None and self._life.stopped is None:
-                self.store.move()
+                self.store.move(in_thread=True)
         except StoreError as fault:
             self._life.stop(f"cannot commit: {fault}")
 

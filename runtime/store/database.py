@@ -52,6 +52,8 @@ MANY = 10_000
 """How many rows are read at a time."""
 PARAMETERS = 999
 """Each build of SQLite takes so many in one statement."""
+SOME = 16
+"""So many rows share a statement if there are too few for a full one."""
 HEAVY, GLANCE = 1 << 20, 0.001
 """Another thread commits more bytes than that.  Each step then waits so many seconds for it."""
 NEWS_EVERY = 5.0
@@ -88,16 +90,30 @@ class Content:
     """Whether the file must get the tables of the NEXT program."""
 
 
-def insert_rows(db: sqlite3.Connection, table: str, rows: Sequence[SqlRow]) -> None:
+def insert_rows(
+    db: sqlite3.Connection, table: str, rows: Sequence[SqlRow], verb: str = "INSERT"
+) -> None:
     """Insert rows into the table with this quoted name.  Few statements take less time."""
     width = len(rows[0]) if rows else 1
-    size, one = max(PARAMETERS // width, 1), f"({', '.join('?' * width)})"
-    whole, insert = len(rows) - len(rows) % size, f"INSERT INTO {table} VALUES "
-    if whole:
-        groups = ([*chain.from_iterable(rows[at : at + size])] for at in range(0, whole, size))
-        db.executemany(insert + ", ".join([one] * size), groups)
-    if whole < len(rows):
-        db.executemany(insert + one, rows[whole:])
+    most, one = max(PARAMETERS // width, 1), f"({', '.join('?' * width)})"
+    values = [*chain.from_iterable(rows)]
+    for size in (most, min(SOME, most), 1):  # SQLite must prepare a statement for each size
+        step = size * width
+        if whole := len(values) - len(values) % step:
+            groups = (values[at : at + step] for at in range(0, whole, step))
+            db.executemany(f"{verb} INTO {table} VALUES {', '.join([one] * size)}", groups)
+            values = values[whole:]
+
+
+def outcome_of(work: Callable[[], None]) -> futures.Future[None]:
+    """Do some work now.  The future has what it has raised."""
+    outcome = futures.Future[None]()
+    try:
+        work()
+        outcome.set_result(None)
+    except BaseException as fault:
+        outcome.set_exception(fault)
+    return outcome
 
 
 class Database:
@@ -338,11 +354,7 @@ class Database:
         if self.path.with_name(f"{self.path.name}-wal").stat().st_size <= HEAVY:
             self._db.execute("COMMIT")
             return
-        try:
-            committing = self._thread.submit(self._commit_and_cut_log)
-        except RuntimeError:  # the interpreter is about to exit
-            self._commit_and_cut_log()
-            return
+        committing = self.in_thread(self._commit_and_cut_log)
         while not futures.wait([committing], GLANCE).done:
             yield
         committing.result()
@@ -354,7 +366,11 @@ class Database:
 
     def in_thread(self, work: Callable[[], None]) -> futures.Future[None]:
         """Let another thread work on the file.  Nobody may use the file until that has ended."""
-        return self._thread.submit(work)
+        todo = [work]
+        try:
+            return self._thread.submit(lambda: todo.pop()())
+        except RuntimeError:  # the interpreter is about to exit, or no thread can start now
+            return outcome_of(todo.pop())
 
     def start_rewriting(self) -> futures.Future[None]:
         """Let that thread write the file anew."""
@@ -368,19 +384,20 @@ class Database:
                 raise self._error(fault) from fault
 
     def _write_rows(self, table: StoredTable, old: list[SqlRow], new: list[SqlRow]) -> None:
+        insert = partial(insert_rows, self._db, quoted(table.sql_name))
         if old and new and table.key is not None:
             # Replace a row whose key stays: that is one statement instead of two.
             key = table.key
             old_keys, new_keys = set(map(key, old)), set(map(key, new))
             if old_keys == new_keys:
-                self._db.executemany(table.replace, new)
+                insert(new, "REPLACE")
                 return
-            self._db.executemany(table.replace, [row for row in new if key(row) in old_keys])
+            insert([row for row in new if key(row) in old_keys], "REPLACE")
             old = [row for row in old if key(row) not in new_keys]
             new = [row for row in new if key(row) not in old_keys]
         if old and self._db.executemany(table.delete, old).rowcount != len(old):
             raise self._error("a row that should be deleted is missing", table.name)
-        insert_rows(self._db, quoted(table.sql_name), new)
+        insert(new)
 
     def _proof(self, last: CommitId, digests: Mapping[str, int], omitted: Omitted | None) -> str:
         """Return a checksum of the last commit and all tables' digests.

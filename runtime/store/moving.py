@@ -1,6 +1,8 @@
 """Moves the changes in a full journal to SQLite, a little with each commit.
 
 All at once, they would take 0.1 seconds or more, and the node would do nothing else meanwhile.
+A running node lets the thread of its database take each commit's share.  That thread only reads the
+journals, and nobody else uses the database until the share is done.
 
 Long values are expensive for SQLite, and those of a log are deleted within a second or two.  So a
 journal with long values waits a little.  SQLite then *omits* such rows if the next journal has
@@ -11,6 +13,8 @@ from __future__ import annotations
 
 import time
 from collections.abc import Generator, Iterator
+from concurrent.futures import Future
+from functools import partial
 from itertools import count
 
 from bloomish.runtime.store.changes import TUPLE, turned_removals
@@ -41,6 +45,12 @@ class Moving:
         self._left = AHEAD * len(journal.contents)
         """How many steps are left."""
         self._written = self._commits = self._hurried_at = 0
+        self._owed = 0
+        """The weight of the commits whose share has not begun."""
+        self._share: Future[None] | None = None
+        self._is_written = False
+        """Whether SQLite has all changes, and the journal is not empty yet."""
+        self._omitted: Omitted | None = None
         self._journal, self._database, self._last = journal, database, last
         self._later = later if journal.long else None
         has_only_tuples = all(place.form == TUPLE for place, _ in journal.long.values())
@@ -54,16 +64,13 @@ class Moving:
         for content in journal.contents:
             changes.add(content)
             yield None
-        omitted = None
         if later is not None:
             while not later.is_half_full and time.monotonic() < self._until:
                 yield True
-            omitted = yield from self._omit(changes, later)
+            self._omitted = yield from self._omit(changes, later)
         self._left = len(changes) + min(len(journal.long), journal.size // PART)
-        yield from self._database.write(changes, self._last, omitted)
-        journal.clear()
-        if later is not None and omitted is not None:
-            later.contents.insert(0, omitted.rows)
+        yield from self._database.write(changes, self._last, self._omitted)
+        self._is_written = True
 
     def _find(self, serial: int) -> object:
         if self._later is None or serial in self._journal.long:
@@ -85,31 +92,61 @@ class Moving:
             yield
         return Omitted(self._last.number + len(contents), b"".join(rows)) if any(rows) else None
 
-    def go_on(self, written: int, room: int) -> None:
+    def _settle(self) -> None:
+        """Wait for the thread.  After the last step, empty the journal."""
+        share, self._share = self._share, None
+        if share is not None:
+            share.result()
+        if self._is_written:
+            self._is_written = False
+            self._journal.clear()
+            if self._later is not None and self._omitted is not None:
+                self._later.contents.insert(0, self._omitted.rows)
+
+    @property
+    def _is_busy(self) -> bool:
+        return self._share is not None and not self._share.done()
+
+    def go_on(self, written: int, room: int, in_thread: bool) -> None:
         """Take some steps, so that none is left when so much room for commits has been used.
 
         No commit counts for more than the mean size.  Otherwise a large one would stall the node.
         """
         self._written, self._commits = self._written + written, self._commits + 1
-        share = min(written, self._written // self._commits)
+        self._owed += min(written, self._written // self._commits)
+        if self._is_busy:
+            return
+        self._settle()
+        take, self._owed = partial(self._take_share, self._owed, room), 0
+        if in_thread:
+            self._share = self._database.in_thread(take)
+        else:
+            take()
+            self._settle()
+
+    def _take_share(self, weight: int, room: int) -> None:
         for taken in count(1):
             self._left -= 1
-            if next(self._steps, True) or taken * room > self._left * share:
+            if next(self._steps, True) or taken * room > self._left * weight:
                 return
 
     def hurry(self, seconds: float, unless_moved: bool) -> None:
         """Take steps for about so long, unless a commit has taken some since the last call."""
         before, self._hurried_at = self._hurried_at, self._commits
-        if unless_moved and before != self._commits:
+        if self._is_busy or (unless_moved and before != self._commits):
             return  # the node is busy, and its calls would wait
+        self._settle()
         end = time.monotonic() + seconds
         for waits in self._steps:
             self._left -= 1
             if waits or time.monotonic() > end:
-                return
+                break
+        self._settle()
 
     def finish(self) -> None:
         """Take all steps that are left."""
         self._until = 0.0
+        self._settle()
         for _ in self._steps:
             pass
+        self._settle()

@@ -27,6 +27,7 @@ from bloomish.runtime.store.database import (
     SET_META,
     Database,
     insert_rows,
+    outcome_of,
 )
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.journal import next_commit
@@ -54,12 +55,7 @@ class Postponed:
 
     def finish(self) -> None:
         """Wait for the end of the work.  Each call raises what that has raised."""
-        if self._result is None:
-            self._result = Future()
-            try:
-                self._result.set_result(self._work())
-            except BaseException as fault:
-                self._result.set_exception(fault)
+        self._result = self._result or outcome_of(self._work)
         self._result.result()
 
 

@@ -348,14 +348,15 @@ class Store:
         """Whether `move` has work."""
         return bool(self._unmoved)
 
-    def move(self) -> None:
+    def move(self, in_thread: bool = False) -> None:
         """Move the last commit's share of a full journal to SQLite, or raise StoreError.
 
         Call this when those who wait for the commit have been told.  Otherwise the next one does.
+        A failure `in_thread` is raised by a later call.
         """
         weight, self._unmoved = self._unmoved, 0
         if weight and self._moving is not None:
-            self._moving.go_on(weight, self._journal.early_room)
+            self._moving.go_on(weight, self._journal.early_room, in_thread)
 
     @property
     def _is_rewriting(self) -> bool:

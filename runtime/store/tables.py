@@ -67,8 +67,6 @@ class StoredTable:
     sql_name: str
     schema: str
     select: str
-    replace: str
-    """Replaces the row that has the same key."""
     delete: str
     key: Callable[[SqlRow], Any] | None
     """Returns the key of a row.  None if the table has no primary key."""
@@ -204,7 +202,6 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values | None
         sql_name,
         f"CREATE TABLE {table} ({', '.join(parts)}){tail}",
         f"SELECT {', '.join(names)} FROM {table}",
-        f"REPLACE INTO {table} VALUES ({', '.join('?' * len(names))})",
         f"DELETE FROM {table} WHERE {matches}",
         itemgetter(*keys) if keys else None,
         row_key(collection),

@@ -436,9 +436,9 @@ async def test_a_vote_leaves_before_its_commit_moves_the_full_journal(
     monkeypatch.setattr(Store, "is_slow", False)
     node, events, go_on = started(Voter, tmp_path), list[str](), Moving.go_on
 
-    def noted(moving: Moving, written: int, room: int) -> None:
+    def noted(moving: Moving, written: int, room: int, in_thread: bool) -> None:
         events.append("move")
-        go_on(moving, written, room)
+        go_on(moving, written, room, in_thread)
 
     monkeypatch.setattr(Moving, "go_on", noted)
     let_hear(lambda body: events.append("vote"), node)

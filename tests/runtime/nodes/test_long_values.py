@@ -87,11 +87,13 @@ def test_a_node_that_is_killed_at_any_commit_has_its_long_values(
         writer.put(place, new)
         if draw.random() < 0.7 or step % 10 == 0:
             writer.store.commit()
+            writer.store.move(in_thread=step % 4 > 0)
         if step % 10 == 0:
+            for _work in ("a share", "its commit"):  # a kill stops the thread, too
+                writer.store._database.in_thread(int).result()
             with monkeypatch.context() as patch:
                 for module in (database, journal, net, tables) if step % 20 else ():
                     patch.setattr(module, "ENGINE", False)
-                writer.store._database._thread.submit(int).result()  # a kill stops it, too
                 check(shutil.copytree(live, tmp_path / str(step)))
     writer.store.commit()
     writer.store.close()

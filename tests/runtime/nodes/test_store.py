@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import os
 import shutil
+import sqlite3
+import threading
 from pathlib import Path
 
 import pytest
 
 from bloomish.runtime.evaluator import Row, Tick
-from bloomish.runtime.store import journal
+from bloomish.runtime.store import database, journal
 from bloomish.runtime.store.database import Database
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.nodes.support import commit
@@ -88,6 +90,58 @@ def test_a_small_commit_after_large_ones_moves_little(tmp_path, monkeypatch) -> 
     assert len(moved) < last // 20
     store.close()
     assert rows(tmp_path) == [*range(last + 3)]
+
+
+def fill_until(store, condition, last=0):
+    """Commit as a node does, and return the number of rows."""
+    while not condition():
+        commit(store, added(*range(last, last := last + 20)))
+        store.move(in_thread=True)
+        assert last < 100_000
+    return last
+
+
+def test_commits_go_on_while_a_thread_moves_the_full_journal(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(journal, "ROOM", 50_000)
+    store, stalled = opened(tmp_path / "store"), threading.Event()
+    store._database.in_thread(lambda: stalled.wait(60))
+    last = fill_until(store, lambda: store._moving and store._journal.room < 1_000)
+    assert store.tidy() and store._other.contents
+    assert rows(shutil.copytree(tmp_path / "store", tmp_path / "copy")) == [*range(last)]
+    stalled.set()
+    last = fill_until(store, lambda first=store._moving: store._moving is not first, last)
+    store.close()
+    assert rows(tmp_path / "store") == [*range(last)]
+
+
+def test_a_failure_of_the_thread_stops_the_commits_and_loses_none(tmp_path, monkeypatch) -> None:
+    def fail(*_):
+        raise sqlite3.OperationalError("disk I/O error")
+
+    monkeypatch.setattr(journal, "ROOM", 50_000)
+    store = opened(tmp_path)
+    with monkeypatch.context() as patch, pytest.raises(StoreError, match="disk I/O error"):
+        patch.setattr(Database, "_write_rows", fail)
+        fill_until(store, lambda: False)
+    store.close()
+    assert rows(tmp_path) == [*range(20 * store.number)]
+
+
+def test_a_store_needs_no_thread(tmp_path, monkeypatch) -> None:
+    """A container may limit their number for a while.  No work is then done twice."""
+
+    def refuse(_):
+        raise RuntimeError("can't start new thread")
+
+    monkeypatch.setattr(journal, "ROOM", 20_000)
+    monkeypatch.setattr(database, "HEAVY", 0)
+    store = opened(tmp_path)
+    with monkeypatch.context() as patch:
+        patch.setattr(threading.Thread, "start", refuse)
+        last = fill_until(store, lambda: store.number > 300)
+    last = fill_until(store, lambda: store.number > 600, last)
+    store.close()
+    assert rows(tmp_path) == [*range(last)]
 
 
 def test_what_a_node_has_read_is_synced(tmp_path: Path) -> None:
