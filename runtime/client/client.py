@@ -167,6 +167,8 @@ class RemoteNode(SharedState):
         After a restart, a `repeatable` question is asked again, under the same name.  The same is
         true for one that is `read_only`: it changes nothing, so it has no unknown outcome.
         """
+        if not self._has_taught:
+            self._prepare_plain_questions()
         plain = self._session.plain
         if (
             plain is not None
@@ -189,8 +191,6 @@ class RemoteNode(SharedState):
             return await go_on()
         if REPLY in self.collections:
             return await self.calls.ask(question, values, named, timeout)
-        if not self._has_taught:
-            self._prepare_plain_questions()
         asked = self.collections.get(question, UNKNOWN)
         if len(values) == asked.arguments and not named:
             given: list[object] = ["", *values]
@@ -201,10 +201,10 @@ class RemoteNode(SharedState):
         return answer_of(self.collections, output, answer)
 
     def _prepare_plain_questions(self) -> None:
-        """Let the engine ask the next plain questions of this connection."""
+        """Let the engine ask the plain questions of this connection, if it leads to a program."""
         session = self._session
         self._has_taught = session.takes_batches
-        if self._has_taught and engine_built():
+        if self._has_taught and REPLY not in self.collections and engine_built():
             from bloomish.runtime.client.plain import PlainQuestions  # it needs the engine
 
             if not isinstance(session.plain, PlainQuestions):

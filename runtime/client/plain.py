@@ -55,10 +55,13 @@ class PlainRequests(_engine.Batches):
         self._waiters += waiters
         return rest
 
-    def wake(self) -> None:
-        """Let those go on now whose requests are complete, which saves a turn of the event loop."""
+    def wake(self, at_once: bool) -> None:
+        """Let those go on whose requests are complete.  `at_once` saves a turn of the loop."""
         waiters, self._waiters = self._waiters, []
-        wake(iter(waiters))
+        if at_once:
+            wake(iter(waiters))
+        elif waiters:
+            waiters[0][2].get_loop().call_soon(wake, iter(waiters))
 
     def requests(self, numbers: Sequence[int] | None) -> Iterator[Request]:
         """Release the sent requests with these numbers, or all."""

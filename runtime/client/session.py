@@ -122,6 +122,8 @@ class Session:
         """Whether the last question had no others beside it."""
         self._requests: dict[int, Request] = {}
         self.plain: PlainRequests | None = None
+        self._has_read_more = False
+        """Whether this read had other messages.  All who wait go on in the order of theirs."""
         self._watches: dict[int, Watch[Any]] = {}
         self._contents: dict[int, list[Row]] = {}
         """Rows that have come so far for each `contents` request."""
@@ -550,16 +552,20 @@ class Session:
 
     def without_successes(self, body: bytes) -> bytes:
         """Handle the successes of plain requests in a message.  Return the rest of it, if any."""
-        if self.plain is None or not self.plain.unanswered:
+        if (plain := self.plain) is None:
             return body
-        if not (rest := self.plain.without_successes(body)):
+        if plain.unanswered and not (body := plain.without_successes(body)):
             self._count_answer()
-        return rest
+        else:
+            plain.wake(at_once=False)
+            self._has_read_more = True
+        return body
 
     def read_done(self) -> None:
         """Handle that all messages of one read have been passed on."""
         if self.plain is not None:
-            self.plain.wake()
+            has_read_more, self._has_read_more = self._has_read_more, False
+            self.plain.wake(at_once=not has_read_more)
 
     def _take_over(self, numbers: Sequence[int] | None = None) -> None:
         """Let the engine release the sent requests with these numbers, or all."""
@@ -630,6 +636,7 @@ class Session:
         """Fail everything, now and later."""
         self._stop_sending()
         self._closed, self._problem = True, reason
+        self.plain = None  # the garbage collector does not see what the engine refers to
         if self._watching is not None:
             self._watching.cancel()
         if self._timer is not None:

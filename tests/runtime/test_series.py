@@ -206,9 +206,9 @@ def _seen(tick: Tick) -> object:
 
 
 def _durable(done: Series) -> Changes:
-    """Return the changes of durable tables."""
+    """Return the changes of durable tables.  A commit has their rows in any order."""
     changes = unpack_changes(join_changes(done.packed))
-    return {name: (list(removed), list(added)) for name, (removed, added) in changes}
+    return {name: tuple(sorted(rows, key=order_key) for rows in both) for name, both in changes}
 
 
 def _apply(state: dict[str, set[Any]], changes: Changes) -> None:

@@ -1,9 +1,11 @@
 """Calls that the engine makes behave like all others, whatever happens to them."""
 
 import asyncio
+import gc
 import os
 import random
 import shutil
+import weakref
 
 import pytest
 
@@ -82,6 +84,18 @@ async def test_a_plain_call_has_a_time_out(cluster):
         loop.time = lambda time=loop.time: time() + 10.1
         with pytest.raises(OutcomeUnknown, match="visit: no answer within 10 s"):
             await asking
+
+
+@async_test
+async def test_a_closed_connection_is_freed(cluster):
+    async with connect(cluster) as node:
+        for _ in range(2):
+            await node.ask("visit", 1)
+    session = weakref.ref(node._session)
+    del node
+    await asyncio.sleep(0.01)
+    gc.collect()
+    assert session() is None
 
 
 def test_a_full_page_has_its_cursor(cluster):

@@ -126,6 +126,7 @@ mod python {
     #[cfg(target_os = "linux")]
     pub mod native_loop;
     pub mod node;
+    pub mod plain;
     pub mod plain_calls;
     pub mod plain_questions;
     pub mod plan;

@@ -71,6 +71,21 @@ async def test_questions_keep_their_order(cluster):
 
 
 @async_test
+async def test_a_watcher_has_the_row_before_the_answer_returns(cluster):
+    seen = []
+
+    async def follow(watch):
+        async for row in watch:
+            seen.append(row[1])
+
+    async with opened(cluster.parent), connect(cluster) as node:
+        following = asyncio.ensure_future(follow(await node.watch("got_loose")))
+        for number in range(20):
+            assert (await node.ask("loose", number)).value == seen[-1]
+        following.cancel()
+
+
+@async_test
 async def test_a_restart_ends_only_the_questions_that_cannot_be_repeated(cluster):
     options = {}, {"repeatable": True}, {"read_only": True}
     first = await opened(cluster.parent)

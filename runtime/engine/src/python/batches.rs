@@ -2,65 +2,20 @@
 
 use crate::node::replies::{answers_message, replies};
 use crate::node::requests::REQUEST;
+use crate::python::plain::{unless_unusual, Any, Details, Object, Terms, Tried, Unusual, FALSE};
 use crate::python::plain_calls::{Call, Service};
 use crate::python::plain_questions::Program;
-use crate::store::cells::Cell;
-use crate::values::wire::{put_array, put_int, put_str, require, Odd, Reader};
+use crate::values::wire::{put_array, put_int, put_str, require};
 use crate::values::word::Mixer;
 use hashbrown::HashMap;
-use pyo3::exceptions::PyException;
 use pyo3::intern;
 use pyo3::prelude::*;
-use pyo3::types::{PyBytes, PyDict, PyInt, PyList, PyString, PyTuple};
+use pyo3::types::{PyBytes, PyList, PyTuple};
 
-pub const FALSE: u8 = 0xC2;
-/// Python packs values that nest deeper.
-const DEEPEST: usize = 8;
-
-pub type Object = Py<PyAny>;
-pub type Any<'py> = Bound<'py, PyAny>;
-/// What Python needs to go on with a request: see `_released`.
-pub type Details = [Object; 4];
 /// A context, a callback and its future: see `runtime/client/waking.py`.
 type Waiter<'py> = (Any<'py>, Any<'py>, Any<'py>);
 /// The waiters of the requests that a message has completed, and a message with its other answers.
 type Taken<'py> = (Vec<Waiter<'py>>, Bound<'py, PyBytes>);
-
-/// Python must do this work. It will meet the same error again, if there was one.
-pub struct Unusual(Option<PyErr>);
-
-pub type Tried<T> = Result<T, Unusual>;
-
-impl From<Odd> for Unusual {
-    fn from(_: Odd) -> Unusual {
-        Unusual(None)
-    }
-}
-
-impl From<PyErr> for Unusual {
-    fn from(error: PyErr) -> Unusual {
-        Unusual(Some(error))
-    }
-}
-
-/// Return `None` for unusual work. Raise only what would be lost, such as KeyboardInterrupt.
-pub fn unless_unusual<T>(py: Python, tried: Tried<T>) -> PyResult<Option<T>> {
-    match tried {
-        Err(Unusual(Some(error))) if !error.is_instance_of::<PyException>(py) => Err(error),
-        _ => Ok(tried.ok()),
-    }
-}
-
-/// See `Terms` in Python.
-#[derive(FromPyObject)]
-pub struct Terms {
-    pub longest: usize,
-    most_writes: usize,
-    most_reads: usize,
-    future: Object,
-    future_options: Py<PyDict>,
-    pub pack: Object,
-}
 
 enum Asked {
     Service(Service),
@@ -233,65 +188,6 @@ impl Batches {
         self.is_due = self.batch.len() == 1 || self.batch.len() >= most;
         Ok(answer)
     }
-}
-
-/// Refuse a long value before any work on it, or Python would do the same work again.
-pub fn require_short(value: &Any, terms: &Terms) -> Result<(), Odd> {
-    let is_text = value.is_instance_of::<PyString>() || value.is_instance_of::<PyBytes>();
-    require(!is_text || value.len().is_ok_and(|length| length <= terms.longest))
-}
-
-/// Append the items of a tuple. Python packs them unless all are texts, ints or tuples of these.
-pub fn put_items(out: &mut Vec<u8>, items: &Bound<PyTuple>, terms: &Terms) -> Tried<()> {
-    let start = out.len();
-    if !put_usual(out, items, terms, DEEPEST)? {
-        out.truncate(start);
-        let packed = terms.pack.bind(items.py()).call1((items,))?;
-        let mut reader = Reader::new(packed.extract().map_err(PyErr::from)?);
-        reader.array()?;
-        out.extend_from_slice(reader.rest());
-    }
-    Ok(())
-}
-
-/// Append the items of a tuple, and return whether all were usual.
-fn put_usual(
-    out: &mut Vec<u8>,
-    items: &Bound<PyTuple>,
-    terms: &Terms,
-    depth: usize,
-) -> Tried<bool> {
-    require(items.len() <= terms.longest)?;
-    for item in items.iter_borrowed() {
-        require_short(&item, terms)?;
-        if let Ok(text) = item.cast_exact::<PyString>() {
-            put_str(out, text.to_str()?.as_bytes());
-        } else if item.is_exact_instance_of::<PyInt>() {
-            put_int(out, item.extract()?);
-        } else if let (Ok(inner), true) = (item.cast_exact::<PyTuple>(), depth > 0) {
-            put_array(out, inner.len());
-            if !put_usual(out, &inner, terms, depth - 1)? {
-                return Ok(false);
-            }
-        } else {
-            return Ok(false);
-        }
-    }
-    Ok(true)
-}
-
-/// Read so many values, unless one has parts or needs Python.
-pub fn flat_values<'py>(py: Python<'py>, reader: &mut Reader, count: usize) -> Tried<Any<'py>> {
-    require(count <= reader.rest().len())?;
-    let mut is_flat = true;
-    let values = (0..count).map(|_| {
-        let cell = Cell::read(reader);
-        is_flat &= cell.is_some();
-        cell.unwrap_or(Cell::Null).value(py)
-    });
-    let values = PyTuple::new(py, values)?;
-    require(is_flat)?;
-    Ok(values.into_any())
 }
 
 /// Give a future its result, unless it is done, and take its waiters: as `set_results` does.

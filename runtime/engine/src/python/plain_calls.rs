@@ -2,7 +2,7 @@
 
 use crate::node::replies::next_value;
 use crate::python::arguments::Forms;
-use crate::python::batches::{
+use crate::python::plain::{
     flat_values, put_items, require_short, unless_unusual, Any, Details, Object, Terms, Tried,
     FALSE,
 };

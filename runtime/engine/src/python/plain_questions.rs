@@ -1,6 +1,6 @@
 //! Packs the plain questions to a program, and reads their answers: see `runtime/client/plain.py`.
 
-use crate::python::batches::{flat_values, put_items, unless_unusual, Any, Object, Terms, Tried};
+use crate::python::plain::{flat_values, put_items, unless_unusual, Any, Object, Terms, Tried};
 use crate::values::wire::{put_array, put_str, require, Odd, Reader};
 use crate::values::word::Mixer;
 use pyo3::intern;
