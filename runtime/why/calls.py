@@ -12,13 +12,15 @@ from bloomish import ir
 from bloomish.checks.drops import blind_body
 from bloomish.ir.order import order_key
 from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, Written, part
+from bloomish.ir.text import row_text
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.reference.calls import NOT_DUE, REPEATED, KeyWrites, answer_of
+from bloomish.runtime.reference.relation import Conflict, Relation
 from bloomish.runtime.why.attempts import EFFORT
 from bloomish.runtime.why.matching import Matcher
-from bloomish.runtime.why.patterns import OPEN, Pattern, fits, key_of, only
+from bloomish.runtime.why.patterns import OPEN, Pattern, fits, key_of, only, same
 from bloomish.runtime.why.state import Given, Loss, State, Writer
 from bloomish.runtime.why.ways import Fact, Way
 
@@ -50,6 +52,10 @@ class Call(State):
         self.own = [self.rules.named[rule] for rule in self.operation.rules]
         self.caller = "the call"
         """Where the call comes from."""
+        heads = (one.head for one in self.own if one.rule.op == "<=")
+        self._unchecked = {head.name for head in heads if head.plain_places}
+        """The call's own scratches in which two rows could have one key."""
+        self._unchecked.discard(part(name, ANSWER))
 
     @cached_property
     def writes(self) -> list[Way]:
@@ -103,6 +109,7 @@ class Call(State):
         with self.budget.at_most(EFFORT):  # only to see whether a value cannot be computed
             for one in (one for one in self.own if one.rule.op == "<="):
                 deque(one.derive(self, one.matches(self, one.unbound())), 0)
+                self._check_keys(one.rule.head)
         if failed := self._failed():
             return failed
         if after.conflicts:
@@ -116,6 +123,25 @@ class Call(State):
                 facts = [Fact(after, name, row) for row in rows]
                 return Verdict(f"refused: it would violate the invariant {name}", facts)
         return None
+
+    def _computed(self, name: str, pattern: Pattern) -> Iterable[Row]:
+        self._check_keys(name)
+        return super()._computed(name, pattern)
+
+    def _check_keys(self, name: str) -> None:
+        """Note a key conflict in a scratch of the call.  It counts whichever key is read."""
+        if name not in self._unchecked or self._recursions:
+            return
+        self._unchecked.remove(name)
+        held = Relation(self.rules.schemas[name], (row for row, _ in self.stated(name)))
+        with self.budget.at_most(EFFORT):
+            for one in self.rules.writers(name, "<="):
+                try:
+                    for row, _ in one.derive(self, one.matches(self, one.unbound())):
+                        held.insert(row)
+                except Conflict as conflict:
+                    rows = " and ".join(row_text(name, row) for row in conflict.args)
+                    self.failures.setdefault(one.rule.name, f"{rows} have the same key")
 
     def _failed(self) -> Verdict | None:
         return next(
@@ -206,7 +232,7 @@ class After(State):
             return
         if rows is None:
             self.conflicts[table] = old, writes
-        elif (new := next(iter(self.rules.merged(table, rows).values()), None)) != old:
+        elif not same(new := next(iter(self.rules.merged(table, rows).values()), None), old):
             self._changed.keys.setdefault(table, {})[key] = old, new
 
     def new_rows(self, name: str) -> Iterator[Row]:

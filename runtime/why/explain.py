@@ -164,17 +164,23 @@ class Explainer:
 
         return Step(rules.text(name, loss.row), loss.what, culprits if loss.writers else tuple)
 
-    def attempt(self, matcher: Matcher, states: Sequence[State], pattern: Pattern) -> Step:
-        """Return how far a rule gets, in the state in which it gets furthest."""
+    def attempt(
+        self, matcher: Matcher, states: Sequence[State], pattern: Pattern, is_cause: bool = False
+    ) -> Step:
+        """Return how far a rule gets, in the state in which it gets furthest.
+
+        If the rule `is_cause` of a call's failure, that failure does not explain it in turn.
+        """
         attempts = best_attempts(matcher, states, pattern)
         if not attempts:
             return _rule(states[-1], matcher, "its head does not match", tuple)
         best = attempts[0]
         note = "" if best.whole else "only its first matches were tried"
-        return _rule(best.state, matcher, note, partial(self._attempt, matcher, attempts, pattern))
+        more = partial(self._attempt, matcher, attempts, pattern, is_cause)
+        return _rule(best.state, matcher, note, more)
 
     def _attempt(
-        self, matcher: Matcher, attempts: Sequence[Attempt], pattern: Pattern
+        self, matcher: Matcher, attempts: Sequence[Attempt], pattern: Pattern, is_cause: bool
     ) -> Iterator[Step]:
         best = attempts[0]
         state = best.state
@@ -185,7 +191,8 @@ class Explainer:
             way = Way(state, matcher, *derived)
             note = "derives this" if fits(way.row, pattern) else "FAILS: derives this row instead"
             yield Step(_head_text(way), note, partial(self._matches, way))
-            if fits(way.row, pattern) and isinstance(state, Call) and state.verdict is not None:
+            is_wanted = fits(way.row, pattern) and not is_cause
+            if is_wanted and isinstance(state, Call) and state.verdict is not None:
                 yield self.call(state)
         if best.derived and not (matcher.aggregates or matcher.head.merged):
             return
@@ -267,7 +274,7 @@ class Explainer:
         yield from (self.row(*fact) for fact in call.verdict.facts)
         for one in call.own:
             if one.rule.name in call.failures:
-                yield self.attempt(one, [call], call.rules.anything(one.rule.head))
+                yield self.attempt(one, [call], call.rules.anything(one.rule.head), is_cause=True)
 
     def _effects(self, call: Call) -> Iterator[Step]:
         if (answer := part(call.name, ANSWER)) in call.rules.schemas:

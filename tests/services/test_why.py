@@ -13,11 +13,13 @@ from typing import Any
 
 import pytest
 
+from bloomish import Any as AnyType
 from bloomish import (
     Key,
     Service,
     _,
     count,
+    each,
     invariant,
     ir,
     launch,
@@ -118,6 +120,38 @@ def test_calls_end_as_on_one_machine(service: Any) -> None:
         assert len(lines([Explainer().call(call)])) > 1
         tables = outcome.state
     assert seen["ok"] and seen["refused"] + seen["failed"]
+
+
+# fmt: off
+class Plans(Service):
+    notes = table(room=Key(str), note=AnyType)
+    wanted = scratch(room=Key(str), beds=int)
+    plan = operation(room=str, sizes=list[int])
+    note = operation(room=str, note=AnyType)
+
+    wanted("hall", n) <= plan(_, beds) & each(n, beds)
+    plan.refuse("taken") <= plan(room, _) & wanted(room, _)
+    plan.refuse("late") <= plan("attic", _)
+    notes(room, n) <+- note(room, n)
+# fmt: on
+
+
+@pytest.mark.parametrize("room", ["hall", "attic", "cellar"])
+def test_a_key_conflict_in_its_scratch_fails_a_call(room) -> None:
+    made = compiled(Plans)
+    tables = machine.Machine(made.program, made.externals).first
+    call = Call(state_of(Rules(made.program, made.externals), tables), "plan", (room, (1, 2)))
+    told = lines([Explainer().call(call)])
+    assert 'wanted("hall", 1) and wanted("hall", 2) have the same key' in told[0].step.note
+    assert 1 < len(told) < 10
+
+
+def test_an_equal_value_of_another_type_is_a_change() -> None:
+    made = compiled(Plans)
+    rules = Rules(made.program, made.externals)
+    tables = machine.Machine(made.program, made.externals).state({"notes": [("a", 0)]})
+    after = After(Call(state_of(rules, tables), "note", ("a", 0.0)))
+    assert repr([*after.rows("notes", rules.anything("notes"))]) == "[('a', 0.0)]"
 
 
 def test_an_answer_that_first_cuts_off_says_so() -> None:
