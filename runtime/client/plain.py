@@ -17,7 +17,7 @@ from bloomish import _engine
 from bloomish.runtime.client.answer import Answer, answer_of
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.requests import BATCH, BATCH_OF_READS, QUESTION_MAXIMUM, Request
-from bloomish.runtime.client.waking import Waiter, wake
+from bloomish.runtime.client.waking import Waiter, wake, wake_soon
 from bloomish.runtime.network.framing import pack, unpack_value
 
 Released = tuple[Request, Callable[[], Awaitable[Any]]]
@@ -56,12 +56,12 @@ class PlainRequests(_engine.Batches):
         return rest
 
     def wake(self, at_once: bool) -> None:
-        """Let those go on whose requests are complete.  `at_once` saves a turn of the loop."""
+        """Wake the callers of completed requests: `at_once`, or in the next turn of the loop."""
         waiters, self._waiters = self._waiters, []
         if at_once:
             wake(iter(waiters))
-        elif waiters:
-            waiters[0][2].get_loop().call_soon(wake, iter(waiters))
+        else:
+            wake_soon(waiters)
 
     def requests(self, numbers: Sequence[int] | None) -> Iterator[Request]:
         """Release the sent requests with these numbers, or all."""

@@ -123,7 +123,7 @@ class Session:
         self._requests: dict[int, Request] = {}
         self.plain: PlainRequests | None = None
         self._has_read_more = False
-        """Whether this read had other messages.  All who wait go on in the order of theirs."""
+        """Whether this read had more than plain successes.  Callers then wait for their turn."""
         self._watches: dict[int, Watch[Any]] = {}
         self._contents: dict[int, list[Row]] = {}
         """Rows that have come so far for each `contents` request."""
@@ -425,6 +425,7 @@ class Session:
         return len(self._requests) + (0 if self.plain is None else self.plain.unanswered)
 
     def _take_batch(self) -> list[bytes]:
+        """Return the messages for the questions that Python packs."""
         batch, self._batch = self._batch, []
         first = self._last_number + 1 - len(batch)
         self._is_alone = self._unanswered() == 1

@@ -23,6 +23,11 @@ def set_results(results: Iterable[tuple[asyncio.Future[Any], object]]) -> None:
             future.remove_done_callback(callback)
             waiters.append((context, callback, future))
         future.set_result(result)
+    wake_soon(waiters)
+
+
+def wake_soon(waiters: list[Waiter]) -> None:
+    """Let the waiters go on in the next turn of the event loop."""
     if waiters:
         waiters[0][2].get_loop().call_soon(wake, iter(waiters))
 

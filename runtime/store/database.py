@@ -366,7 +366,7 @@ class Database:
 
     def in_thread(self, work: Callable[[], None]) -> futures.Future[None]:
         """Let another thread work on the file.  Nobody may use the file until that has ended."""
-        todo = [work]
+        todo = [work]  # a failed `submit` may still queue the work, which must not run twice
         try:
             return self._thread.submit(lambda: todo.pop()())
         except RuntimeError:  # the interpreter is about to exit, or no thread can start now

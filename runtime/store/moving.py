@@ -1,8 +1,8 @@
 """Moves the changes in a full journal to SQLite, a little with each commit.
 
 All at once, they would take 0.1 seconds or more, and the node would do nothing else meanwhile.
-A running node lets the thread of its database take each commit's share.  That thread only reads the
-journals, and nobody else uses the database until the share is done.
+So each commit takes a *share* of the steps.  In a running node, the database's thread takes it.
+That thread changes no journal, and nobody else uses the database until the share is done.
 
 Long values are expensive for SQLite, and those of a log are deleted within a second or two.  So a
 journal with long values waits a little.  SQLite then *omits* such rows if the next journal has

@@ -129,7 +129,7 @@ class Call(State):
         return super()._computed(name, pattern)
 
     def _check_keys(self, name: str) -> None:
-        """Note a key conflict in a scratch of the call.  It counts whichever key is read."""
+        """Note a key conflict in a scratch of the call, even among rows that no rule reads."""
         if name not in self._unchecked or self._recursions:
             return
         self._unchecked.remove(name)

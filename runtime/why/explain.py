@@ -169,7 +169,7 @@ class Explainer:
     ) -> Step:
         """Return how far a rule gets, in the state in which it gets furthest.
 
-        If the rule `is_cause` of a call's failure, that failure does not explain it in turn.
+        `is_cause` says that this step explains a failed call.  It then does not repeat that call.
         """
         attempts = best_attempts(matcher, states, pattern)
         if not attempts:
