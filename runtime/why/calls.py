@@ -53,9 +53,9 @@ class Call(State):
         self.caller = "the call"
         """Where the call comes from."""
         heads = (one.head for one in self.own if one.rule.op == "<=")
-        self._unchecked = {head.name for head in heads if head.plain_places}
+        self._keyed = {head.name for head in heads if head.plain_places} - {part(name, ANSWER)}
         """The call's own scratches in which two rows could have one key."""
-        self._unchecked.discard(part(name, ANSWER))
+        self._unchecked = set(self._keyed)
 
     @cached_property
     def writes(self) -> list[Way]:
@@ -108,8 +108,10 @@ class Call(State):
         after = After(self)
         with self.budget.at_most(EFFORT):  # only to see whether a value cannot be computed
             for one in (one for one in self.own if one.rule.op == "<="):
-                deque(one.derive(self, one.matches(self, one.unbound())), 0)
-                self._check_keys(one.rule.head)
+                if one.rule.head in self._keyed:
+                    self._check_keys(one.rule.head)  # this derives all rows, too
+                else:
+                    deque(one.derive(self, one.matches(self, one.unbound())), 0)
         if failed := self._failed():
             return failed
         if after.conflicts:
