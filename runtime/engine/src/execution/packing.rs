@@ -67,8 +67,10 @@ fn is_marked(interner: &Interner, items: &[Word]) -> bool {
     items.first().is_some_and(|&first| matches!(interner.value(first), Value::Bytes(MARK)))
 }
 
-/// Return the items of a value after a `change`, unless it is a tuple that is not `special` and
-/// whose items all stay.
+/// Apply `change` to each item of a tuple or a set, and return the results.
+///
+/// `None` means that the caller can keep the value: it has no items, or no item has changed.  A set
+/// and a `special` tuple always return their items, because the caller builds these anew.
 fn changed_items(
     interner: &mut Interner,
     word: Word,

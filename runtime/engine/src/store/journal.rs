@@ -23,9 +23,9 @@ const STEP: u64 = 1 << 16;
 const MAGIC: &[u8] = b"bloomsh1";
 const SECTOR: u64 = 512;
 const CHECKSUM_BYTES: usize = 16;
-/// Most packed rows have fewer bytes.
+/// The space that is reserved for a packed row.  Most rows need less.
 const ROW_BYTES: usize = 64;
-/// So have most names of tables, and all that comes before a long value.
+/// The space that is reserved for the name of a table, or for the header of a long value.
 const HEADER_BYTES: usize = 48;
 
 /// The removed and the added rows of one table, packed.
