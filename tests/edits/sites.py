@@ -15,15 +15,18 @@ HERE = Path(__file__).parent
 
 
 class Site:
-    def __init__(self, folder: Path, target: str, names: Sequence[str], stack: ExitStack) -> None:
+    def __init__(
+        self, folder: Path, target: str, names: Sequence[str], stack: ExitStack, settings: str = ""
+    ) -> None:
         self.folder, self.file, self._stack = folder, folder / "cluster.toml", stack
+        self._settings = settings
         self._addresses = [f'{name} = "127.0.0.1:{free_port()}"' for name in names]
         self.nodes = {}
         self.install(target)
         self.start(*names)
 
     def install(self, target: str) -> None:
-        lines = [f'program = "{HERE / target}"', "[nodes]", *self._addresses]
+        lines = [f'program = "{HERE / target}"', self._settings, "[nodes]", *self._addresses]
         self.file.write_text("\n".join(lines))
 
     def start(self, *names: str) -> None:
@@ -54,6 +57,6 @@ class Site:
 
 
 @contextmanager
-def site_of(folder: Path, target: str, *names: str) -> Iterator[Site]:
+def site_of(folder: Path, target: str, *names: str, settings: str = "") -> Iterator[Site]:
     with ExitStack() as stack:
-        yield Site(folder, target, names, stack)
+        yield Site(folder, target, names, stack, settings)

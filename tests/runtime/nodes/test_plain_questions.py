@@ -3,14 +3,18 @@
 import asyncio
 import copy
 import re
+import shutil
+import ssl
 from random import Random
 
 import pytest
 
 from benchmarks.embedded import free_ports
-from bloomish import OutcomeUnknown, RequestFailed, connect, ir, join
+from bloomish import NodeUnavailable, OutcomeUnknown, RequestFailed, connect, ir, join
 from bloomish.runtime.client.session import Session
-from tests.runtime.nodes.support import HERE, async_test
+from tests.edits.sites import site_of
+from tests.runtime.nodes.authorities import write_certificates
+from tests.runtime.nodes.support import HERE, async_test, until
 from tests.runtime.nodes.test_native_arguments import some_value
 
 pytest.importorskip("bloomish._engine")
@@ -120,3 +124,48 @@ async def test_a_plain_question_can_be_cancelled_and_has_a_time_out(cluster):
             await late
         await node.status()
         assert not (session._requests or session.plain.released)
+
+
+@pytest.mark.slow
+@async_test
+async def test_questions_and_watches_over_tls_follow_an_upgrade_and_end_at_a_restore(tmp_path):
+    before, after, backup = (tmp_path / name for name in ("before.py", "after.py", "old.backup"))
+    before.write_text((HERE / "../../operations/numbered.py").read_text())
+    changed = before.read_text().replace("str, number=int)", "str, number=int, word=str)")
+    after.write_text(
+        changed.replace("1) <= ask(_, here, request, _)", "1, word) <= ask(_, here, request, word)")
+    )
+    write_certificates(tmp_path, {"replica-0": "usual", "client": "usual"})
+    settings = 'coordinate = true\n[tls]\nfolder = "."'
+
+    async def run(*words):
+        assert (await asyncio.to_thread(site.run, *words))[0] == 0
+
+    async def has_switched():
+        return "word" in node.collections["taken"].names
+
+    with site_of(tmp_path, before, "replica-0", settings=settings) as site:
+        async with connect(site.file) as node:
+            watch = await node.watch("taken")
+            assert [await node.ask("take", word) for word in "ab"] == [(1,), (2,)]
+            site.stop("replica-0")
+            site.install(after)
+            site.start("replica-0")
+            await until(has_switched)
+            assert [(await node.ask("take", word)).word for word in "cd"] == ["c", "d"]
+            assert [row[1:] for row in await watch.take(4)] == [(1,), (2,), (3, "c"), (4, "d")]
+            assert watch.gaps > 0
+            accepted = [*site.nodes["replica-0"]._node.transport.inbound.connections]
+            kinds = {type(one.transport.get_extra_info("ssl_object")) for one in accepted}
+            assert kinds - {ssl.SSLObject, type(None)}, "no connection has the engine's TLS"
+
+            await run("backup", backup)
+            site.stop("replica-0")
+            shutil.rmtree(tmp_path / "replica-0")
+            await run("restore", backup, "--data", tmp_path / "{node}")
+            site.start("replica-0")
+            for stale in (node.ask("take", "stale"), watch.take(1)):
+                with pytest.raises(NodeUnavailable, match="restored from a backup"):
+                    await stale
+        async with connect(site.file) as node:
+            assert await node.ask("take", "e") == (5, "e")
