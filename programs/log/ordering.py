@@ -36,7 +36,7 @@ from typing import NamedTuple
 
 from bloomish import (
     Address, Any, Key, Max, Program, _, as_record, channel, collect, count, each, here,
-    index, min_, notin, protocol, roster, scratch, table, use, variables,
+    index, max_, min_, notin, protocol, roster, scratch, table, use, variables,
 )
 from bloomish.notation.collections import named
 from bloomish.programs.log.functions import node_of, oldest_kept
@@ -50,7 +50,9 @@ command, count_, first, keys, limit, low, number, rank, replica, session, slot =
 block, entries, entry, leader, node, old, parts, row, sequencer, standing = variables(
     "block entries entry leader node old parts row sequencer standing"
 )
-base, least, made, one, reason, sessions, yes = variables("base least made one reason sessions yes")
+base, end, last, least, made, one, reason, sessions, yes = variables(
+    "base end last least made one reason sessions yes"
+)
 
 BLOCK = 1000
 """How many numbers are reserved on disk at once, beyond those in use."""
@@ -122,6 +124,8 @@ class Submitting(Ordering):
     arriving = scratch(standing=bool, command=Any)
     ranked = scratch(rank=int, standing=bool, command=Any)
     counted = scratch(count=int)
+    standing_rank = scratch(rank=int, command=Any)      # among the arriving commands of `keep`
+    standing_count = scratch(count=int)
     blocks = scratch(block=int, number=int)             # the outstanding numbers by block
     unfinished = scratch(block=int)
     oldest = scratch(block=int)
@@ -150,8 +154,13 @@ class Submitting(Ordering):
 
     arriving(False, command) <= submit(command)
     arriving(True, command) <= keep(command) & notin(kept(command, _, _))
-    ranked(index((standing, command)), standing, command) <= arriving(standing, command)
     counted(count()) <= arriving(_, _)
+    ranked(index(command), False, command) <= submit(command)
+    standing_rank(index(command), command) <= arriving(True, command)
+    standing_count(count()) <= arriving(True, _)
+    ranked(count_ - standing + rank, True, command) <= (
+        standing_rank(rank, command) & standing_count(standing) & counted(count_)
+    )
     numbered(number + rank, low, command) <= (
         ranked(rank, _, command) & base(number) & settled(low)
     )
@@ -470,11 +479,38 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
         applying(_, session, number, _, _) & log.detector.leader(here) & notin(own(session))
         & notin(Remembering.expired(session))
     )
-    Remembering.seen(session, number) <+ (
+
+    # --- remember the commands. Most rounds have just the next numbers of a session. Such a round
+    # --- raises the session's row in `lows`, and adds no row to `seen`
+
+    round_span = scratch(session=Address, first=int, last=int, count=int)   # this round's numbers
+    seen_span = scratch(session=Address, last=int, count=int)       # those that `lows` lacks
+    first_unseen = scratch(session=Address, number=int)             # all below are seen
+    gapless_round = scratch(session=Address, end=int)               # and now all below `end`
+
+    round_span(session, min_(number), max_(number), count(number)) <= (
         applying(_, session, number, _, _) & notin(Remembering.expired(session))
     )
+    seen_span(session, max_(number), count()) <= (
+        Remembering.seen(session, number) & Remembering.lows(session, low) & (number >= low)
+    )
+    first_unseen(session, low) <= round_span(session, low, _, _) & Remembering.lows(session, low)
+    first_unseen(session, first) <= (
+        round_span(session, first, _, _) & Remembering.lows(session, low)
+        & seen_span(session, first - 1, first - low)
+    )
+    gapless_round(session, last + 1) <= (
+        round_span(session, first, last, count_) & (count_ == last + 1 - first)
+        & first_unseen(session, first)
+    )
+    Remembering.lows(session, end) <+ gapless_round(session, end)
+    Remembering.seen(session, number) <+ (
+        round_span(session, _, _, _) & notin(gapless_round(session, _))
+        & applying(_, session, number, _, _)
+    )
     Remembering.lows(session, low) <+ (
-        applying(_, session, _, low, _) & notin(Remembering.expired(session))
+        round_span(session, _, _, _) & notin(gapless_round(session, _))
+        & applying(_, session, _, low, _)
     )
 
     # --- a round in which this replica stalls. Its commands get the ranks that they would have had

@@ -204,7 +204,7 @@ def test_a_command_that_was_overtaken_is_delivered(cluster: str) -> None:
 
 
 def test_a_command_that_is_in_the_log_twice_is_delivered_once() -> None:
-    """Below 8, all numbers are settled. So they are not remembered one by one."""
+    """Below 9, all numbers are settled or seen. So they are not remembered one by one."""
     run = started("replicated")
     numbers = [(0, 0), (9, 8), (8, 8), (0, 0), (8, 8)]
     commands = [("s", number, low, ("append", f"{number} ")) for number, low in numbers]
@@ -212,7 +212,7 @@ def test_a_command_that_is_in_the_log_twice_is_delivered_once() -> None:
     run.insert("replica-2", "order.log.entry", [("replica-2", 1, batch)])
     run.run(run.now + SECOND // 10)
     assert run.rows("replica-2", "register") == [("0 9 8 ",)]
-    assert run.rows("replica-2", "order.seen") == [("s", 8), ("s", 9)]
+    assert run.rows("replica-2", "order.seen") == [("s", 9)]
 
 
 def test_a_repetition_takes_no_room_in_the_log() -> None:

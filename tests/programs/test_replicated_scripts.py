@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from random import Random
+
+import pytest
+
 from bloomish import Any, input, output, table, variables
 from bloomish.programs.failure_detector import FIRST_PATIENCE
 from bloomish.programs.log.functions import SESSIONS
@@ -68,6 +72,7 @@ def beat(node: Scripted, *alive: str, times: int = 1) -> Said:
 
 
 X, Y, Z = (S, 0, 0, "x"), (S, 1, 0, "y"), (S, 2, 1, "z")
+AFTER_GAP = (S, 5, 1, "after a gap")
 
 
 def test_a_command_is_proposed_once_and_accepted_when_it_is_decided() -> None:
@@ -101,20 +106,49 @@ def test_who_does_not_lead_passes_a_command_on_and_forgets_it() -> None:
 
 def knows_x_y_and_z(node: Scripted) -> None:
     """Check that slot 2 delivers only the commands that are new."""
-    assert node.rows("seen") == [(S, 1), (S, 2)]
+    assert (node.rows("lows"), node.rows("seen")) == ([(S, 3)], [(S, 5)])
     assert node.hears("passed", X) == {"accepted": [(S, 0)]}
     assert node.hears("passed", Y) == {"accepted": [(S, 1)]}
     assert node.hears("passed", (S, 3, 0, "new")) == {}
-    said = learn(node, 2, X, Y, (S, 3, 0, "new"), (OTHER, 0, 0, "other"))
+    said = learn(node, 2, X, Y, AFTER_GAP, (S, 3, 0, "new"), (OTHER, 0, 0, "other"))
     assert said == {"heard": [("new",), ("other",)]}
 
 
 def test_a_command_that_is_in_the_log_again_is_skipped_even_after_a_crash() -> None:
     follower = peer()
-    assert learn(follower, 1, X, Y, X, Z) == {"heard": [("x",), ("y",), ("z",)]}
+    said = learn(follower, 1, X, Y, X, Z, AFTER_GAP)
+    assert said == {"heard": [("x",), ("y",), ("z",), ("after a gap",)]}
     follower.write()
     follower.restart()
     knows_x_y_and_z(follower)
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_any_rounds_deliver_just_the_commands_that_are_new(seed: int) -> None:
+    """Rounds have runs of numbers, with gaps and repetitions. Two sets are the oracle."""
+    chance, follower = Random(seed), peer()
+    done, following, without_rows = {S: set(), OTHER: set()}, {S: 0, OTHER: 0}, 0
+    for slot in range(1, 41):
+        rounds, wanted = [], []
+        for _ in range(chance.randint(1, 3)):
+            entries = set()
+            for session in chance.sample([S, OTHER], chance.randint(1, 2)):
+                first = max(following[session] + chance.choice([0] * 8 + [-3, -1, 1]), 0)
+                numbers = [first + n for n in range(chance.randint(1, 4)) if chance.random() < 0.95]
+                following[session] = max([following[session], *(n + 1 for n in numbers)])
+                for number in numbers * 2:  # one number may come with two different lows
+                    low = max(number - chance.choice([2, 9]), 0)
+                    entries.add((session, number, low, (session, number)))
+            wanted += {(one[3],) for one in entries if one[1] not in done[one[0]]}
+            for session, number, low, _command in entries:
+                done[session] |= {number, *range(low)}
+            rounds += [(len(rounds), tuple(sorted(entries)))] * bool(entries)
+        said = follower.hears("log.entry", (slot, (len(rounds), tuple(rounds))))
+        assert sorted(said["heard"]) == sorted(wanted)
+        below = {(one, n) for one, low in follower.rows("lows") for n in range(low)}
+        assert below | {*follower.rows("seen")} == {(one, n) for one in done for n in done[one]}
+        without_rows += all(one != S for one, _ in follower.rows("seen"))
+    assert 0 < without_rows < 40
 
 
 def test_the_first_number_that_is_not_settled_may_come_after_later_ones() -> None:
@@ -128,7 +162,7 @@ def test_the_first_number_that_is_not_settled_may_come_after_later_ones() -> Non
 
 def test_an_image_carries_the_state_and_the_commands_that_were_seen() -> None:
     giver, taker = peer(), peer(C)
-    learn(giver, 1, X, Y, Z)
+    learn(giver, 1, X, Y, Z, AFTER_GAP)
     assert giver.keeps("log.part") == []
     ((_, *offer),) = giver.hears("log.fetch", (C, 0))["offer"]
     ((_, *more),) = taker.hears("log.offer", tuple(offer))["more"]
