@@ -53,10 +53,10 @@ def new_ids(count: int) -> list[str]:
     """Return ids for calls without a key: 120 random bits after the last byte of the second.
 
     So the answers of one moment lie together in a store.  Otherwise SQLite would write a page for
-    each one, when it is added and again when it is forgotten.
+    each one, when it is added and again when it is forgotten.  The ids are sorted.
     """
     second = f"{int(wall_clock()) & 0xFF:02x}"
-    return [second + bits for bits in urandom(15 * count).hex(" ", 15).split()]
+    return [second + bits for bits in sorted(urandom(15 * count).hex(" ", 15).split())]
 
 
 class Taught(NamedTuple):

@@ -79,7 +79,8 @@ class Moving:
 
     def _omit(self, changes: NetChanges, later: Journal) -> Generator[None, None, Omitted | None]:
         """Remove the rows with long values that the later journal has removed so far."""
-        ahead, contents = NetChanges(self._database.tables, later.find), later.contents[:]
+        ahead = NetChanges(self._database.tables, later.find, only_long=True)
+        contents = later.contents[:]
         self._left = AHEAD * len(contents)
         for content in contents:
             ahead.add(content)

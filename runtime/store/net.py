@@ -58,11 +58,14 @@ class NetChanges:
     """The changes of many commits together.  The engine translates only the rows that are left.
 
     `add` takes the changes of a commit without its long values.  `find` returns those.
+    With `only_long`, the engine leaves out the rows that have no long value.
     """
 
-    def __init__(self, tables: Mapping[str, StoredTable], find: Find) -> None:
+    def __init__(
+        self, tables: Mapping[str, StoredTable], find: Find, only_long: bool = False
+    ) -> None:
         keys = [(name, table.key_places) for name, table in tables.items()]
-        self._net = _engine.Net(keys) if ENGINE else NetInPython(tables, find)
+        self._net = _engine.Net(keys, only_long) if ENGINE else NetInPython(tables, find)
         self.add, self._find, self._translator = self._net.add, find, Translator(tables)
 
     def __len__(self) -> int:

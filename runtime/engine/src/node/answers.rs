@@ -6,7 +6,7 @@ use crate::node::frames::USUAL;
 use crate::node::links::Links;
 use crate::node::replies::messages;
 use crate::node::system::monotonic;
-use crate::values::wire::put_row;
+use crate::values::wire::{Reader, Writer};
 use crate::values::word::Mixer;
 use pyo3::prelude::*;
 use std::collections::HashMap;
@@ -62,17 +62,14 @@ impl Answers<'_> {
 
     /// Send those rows of an output that answer questions.
     pub fn send(&mut self, engine: &Engine, links: &mut Links, output: usize, rows: &Rows) {
-        let name_of = |row: &[u64]| engine.interner.string(row[0]).unwrap_or_default();
-        let packed = rows.iter().map(|row| {
-            let mut bytes = Vec::with_capacity(128);
-            put_row(&mut bytes, &engine.interner, row);
-            (row, name_of(row), bytes)
-        });
-        let (usual, long): (Vec<_>, Vec<_>) = packed.partition(|one| one.2.len() <= USUAL);
+        let mut writer = Writer::new(&engine.interner);
+        let packed = rows.iter().zip(writer.rows(rows));
+        let (usual, long): (Vec<_>, Vec<_>) = packed.partition(|one| one.1.len() <= USUAL);
         let mut untold: Rows = long.into_iter().map(|one| one.0.clone()).collect();
-        let questions = self.take(links, &usual.iter().map(|one| &one.1[..]).collect::<Vec<_>>());
+        let questions =
+            self.take(links, &usual.iter().map(|one| name_in(one.1)).collect::<Vec<_>>());
         let (mut by_client, now) = (Vec::<(RawFd, Vec<_>)>::new(), monotonic());
-        for ((row, _, bytes), question) in usual.into_iter().zip(questions) {
+        for ((row, bytes), question) in usual.into_iter().zip(questions) {
             let Some((socket, number, since)) = question else { continue };
             if socket < 0 {
                 untold.push(row.clone());
@@ -115,4 +112,10 @@ impl Answers<'_> {
         }
         found
     }
+}
+
+/// Return the name of the question that a packed row answers.
+fn name_in(row: &[u8]) -> &str {
+    let mut reader = Reader::new(row);
+    reader.array().and_then(|_| reader.str()).unwrap_or_default()
 }

@@ -1,7 +1,7 @@
 //! Writes and reads the messages that answer the requests of a client.
 
 use crate::node::frames::USUAL;
-use crate::store::changes::skip;
+use crate::store::changes::next_value;
 use crate::values::wire::{put_array, put_int, put_str, require, Odd, Reader};
 
 /// How these messages begin: `[8, number, nil, [output, row]]` and `[12, output, numbers, rows]`.
@@ -21,14 +21,14 @@ pub fn reply(number: i64, result: &[u8]) -> Vec<u8> {
 }
 
 /// Return the messages for one client: a single one if that is allowed and short.
-pub fn messages(output: &str, answers: &[(i64, Vec<u8>)], in_one: bool) -> Vec<Vec<u8>> {
+pub fn messages(output: &str, answers: &[(i64, &[u8])], in_one: bool) -> Vec<Vec<u8>> {
     if in_one && answers.len() > 1 {
         let body = answers_message(output, answers);
         if body.len() <= USUAL {
             return vec![body];
         }
     }
-    let reply = |(number, row): &(i64, Vec<u8>)| {
+    let reply = |(number, row): &(i64, &[u8])| {
         let mut body = REPLY.to_vec();
         put_int(&mut body, *number);
         body.extend(NO_ERROR);
@@ -39,13 +39,13 @@ pub fn messages(output: &str, answers: &[(i64, Vec<u8>)], in_one: bool) -> Vec<V
     answers.iter().map(reply).collect()
 }
 
-pub fn answers_message(output: &str, answers: &[(i64, impl AsRef<[u8]>)]) -> Vec<u8> {
+pub fn answers_message(output: &str, answers: &[(i64, &[u8])]) -> Vec<u8> {
     let mut body = ANSWERS.to_vec();
     put_str(&mut body, output.as_bytes());
     put_array(&mut body, answers.len());
     answers.iter().for_each(|(number, _)| put_int(&mut body, *number));
     put_array(&mut body, answers.len());
-    answers.iter().for_each(|(_, row)| body.extend_from_slice(row.as_ref()));
+    answers.iter().for_each(|(_, row)| body.extend_from_slice(row));
     body
 }
 
@@ -66,10 +66,4 @@ pub fn replies(body: &[u8]) -> Result<Replies<'_>, Odd> {
     let mut rest = reader.rest();
     let rows = numbers.into_iter().map(|number| Ok((number, next_value(&mut rest)?)));
     Ok((output, rows.collect::<Result<_, Odd>>()?))
-}
-
-pub fn next_value<'b>(rest: &mut &'b [u8]) -> Result<&'b [u8], Odd> {
-    let before = *rest;
-    skip(rest).ok_or(Odd)?;
-    Ok(&before[..before.len() - rest.len()])
 }

@@ -1,11 +1,11 @@
 //! Packs the plain calls of a service, and reads their answers: see `runtime/service/plain_calls.py`.
 
-use crate::node::replies::next_value;
 use crate::python::arguments::Forms;
 use crate::python::plain::{
     flat_values, put_items, require_short, unless_unusual, Any, Details, Object, Terms, Tried,
     FALSE,
 };
+use crate::store::changes::next_value;
 use crate::values::wire::{put_array, put_str, require, Odd, Reader};
 use crate::values::word::Mixer;
 use hashbrown::HashMap;
@@ -62,13 +62,21 @@ pub struct Service {
     operations: HashMap<String, Arc<Operation>, Mixer>,
     /// The token of the last call, and its packed parts.
     token: Option<(Object, Vec<u8>)>,
-    /// Ids for more calls of the batch.
-    ids: Vec<Py<PyString>>,
+    /// Ids for more calls of the batch, in ascending order. That spares the leader its sorting.
+    ids: std::vec::IntoIter<Py<PyString>>,
+    /// How many ids the current batch has taken. The next one will probably need as many.
+    taken: usize,
 }
 
 impl Service {
     pub fn new(given: Given) -> Service {
-        Service { given, operations: HashMap::default(), token: None, ids: Vec::new() }
+        Service {
+            given,
+            operations: HashMap::default(),
+            token: None,
+            ids: Default::default(),
+            taken: 0,
+        }
     }
 
     pub fn learn(&mut self, name: String, operation: &Any) -> PyResult<()> {
@@ -104,17 +112,20 @@ impl Service {
         put_array(out, 3 + arguments.len());
         put_str(out, b"");
         out.extend_from_slice(parts);
+        let wanted = self.taken;
         if place == 0 {
-            self.ids.clear(); // an id says when it was made
+            (self.ids, self.taken) = Default::default(); // an id says when it was made
         }
         let id = if operation.is_query {
             out.push(FALSE); // latest
             intern!(py, "").clone()
         } else {
-            if self.ids.is_empty() {
-                self.ids = self.given.new_ids.call1(py, (place + 1,))?.extract(py)?;
+            if self.ids.len() == 0 {
+                let ids: Vec<_> = self.given.new_ids.call1(py, (wanted.max(1),))?.extract(py)?;
+                self.ids = ids.into_iter();
             }
-            let id = self.ids.pop().ok_or(Odd)?.into_bound(py);
+            self.taken += 1;
+            let id = self.ids.next().ok_or(Odd)?.into_bound(py);
             put_array(out, 3);
             put_str(out, id.to_str()?.as_bytes());
             out.extend([FALSE, FALSE]); // given, retry

@@ -3,8 +3,8 @@
 //! `NetInPython` in `runtime/store/net.py` defines this, and `changes.py` the form of the changes.
 
 use crate::values::interner::hash_bytes;
-use crate::values::references::{REFERENCE, SET};
-use crate::values::wire::{put_array, put_str};
+use crate::values::references::{REFERENCE, REFERENCE_HEADER, SET};
+use crate::values::wire::{put_array, put_str, Odd};
 use hashbrown::hash_table::{Entry, HashTable};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -17,7 +17,7 @@ use std::vec::IntoIter;
 const LONG: usize = 1 << 16;
 
 /// Where a row is: the number of its commit, and its bytes there.
-type Place = (usize, Range<usize>);
+type Place = (u32, Range<u32>);
 
 #[derive(Default)]
 struct Table {
@@ -82,17 +82,19 @@ impl Table {
 pub struct Net {
     commits: Vec<PyBackedBytes>,
     tables: Vec<Table>,
+    only_long: bool,
     /// The table with which the next part begins, and the places of its rows that are left.
     next: (usize, Option<IntoIter<usize>>),
 }
 
 #[pymethods]
 impl Net {
-    /// `keys` has the name of each table, and the places of its key columns.
+    /// `keys` has the name of each table, and the places of its key columns. With `only_long`,
+    /// rows count only if they refer to a long value.
     #[new]
-    fn new(keys: Vec<(String, Vec<usize>)>) -> Net {
+    fn new(keys: Vec<(String, Vec<usize>)>, only_long: bool) -> Net {
         let tables = keys.into_iter().map(|(name, key)| Table { name, key, ..Table::default() });
-        Net { commits: Vec::new(), tables: tables.collect(), next: (0, None) }
+        Net { commits: Vec::new(), tables: tables.collect(), only_long, next: (0, None) }
     }
 
     /// Take the changes of the next commit.
@@ -114,7 +116,9 @@ impl Net {
             let left = self.next.1.get_or_insert_with(|| table.in_order().into_iter());
             while keys < few && size < LONG {
                 let Some(place) = left.next() else { break };
-                let bytes = |(commit, span): Place| &self.commits[commit][span];
+                let bytes = |(commit, span): Place| {
+                    &self.commits[commit as usize][span.start as usize..span.end as usize]
+                };
                 let [before, after] = table.rows[place].rows.clone().map(|row| row.map(bytes));
                 if before != after {
                     found[0].extend(before);
@@ -140,8 +144,8 @@ impl Net {
 
 impl Net {
     fn read_last(&mut self) -> Option<()> {
-        let (commit, all) = (self.commits.len() - 1, &self.commits.last()?[..]);
-        let mut rest = all;
+        let (commit, all) = (self.commits.len() as u32 - 1, &self.commits.last()?[..]);
+        let (mut rest, size) = (all, u32::try_from(all.len()).ok()?);
         while !rest.is_empty() {
             let Item::Text(name) = item(&mut rest)? else {
                 return None;
@@ -150,14 +154,22 @@ impl Net {
             (array(&mut rest)? == 2).then_some(())?;
             for is_added in [false, true] {
                 for _ in 0..array(&mut rest)? {
-                    let (start, key) = (all.len() - rest.len(), table.keys.len());
+                    if self.only_long {
+                        let mut after = rest;
+                        let row = next_value(&mut after).ok()?;
+                        if weight(row) == row.len() {
+                            rest = after;
+                            continue;
+                        }
+                    }
+                    let (start, key) = (size - rest.len() as u32, table.keys.len());
                     for column in 0..array(&mut rest)? {
                         match table.key.contains(&column) {
                             true => canonical(&mut rest, &mut table.keys)?,
                             false => skip(&mut rest)?,
                         }
                     }
-                    table.take(key, (commit, start..all.len() - rest.len()), is_added);
+                    table.take(key, (commit, start..size - rest.len() as u32), is_added);
                 }
             }
         }
@@ -226,7 +238,13 @@ fn array(rest: &mut &[u8]) -> Option<usize> {
     }
 }
 
-/// Go past one value.
+/// Go past one value, and return its bytes.
+pub fn next_value<'b>(rest: &mut &'b [u8]) -> Result<&'b [u8], Odd> {
+    let before = *rest;
+    skip(rest).ok_or(Odd)?;
+    Ok(&before[..before.len() - rest.len()])
+}
+
 pub fn skip(rest: &mut &[u8]) -> Option<()> {
     let mut left = 1;
     while left > 0 {
@@ -241,6 +259,9 @@ pub fn skip(rest: &mut &[u8]) -> Option<()> {
 /// Return about how many bytes a row has, with the values that it refers to.
 fn weight(mut row: &[u8]) -> usize {
     let mut size = row.len();
+    if !row.contains(&REFERENCE_HEADER[0]) {
+        return size;
+    }
     while let Some(found) = item(&mut row) {
         match found {
             Item::Reference(length) => size += length,

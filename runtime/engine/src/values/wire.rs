@@ -159,6 +159,16 @@ impl<'w> Writer<'w> {
         }
         &bytes[start..]
     }
+
+    /// Return the bytes of each row.
+    pub fn rows(&mut self, rows: &[Vec<Word>]) -> Vec<&[u8]> {
+        let mut span = |row: &Vec<Word>| {
+            let size = self.row(row).len();
+            self.bytes.len() - size..self.bytes.len()
+        };
+        let spans: Vec<_> = rows.iter().map(&mut span).collect();
+        spans.into_iter().map(|span| &self.bytes[span]).collect()
+    }
 }
 
 /// Return what a frame of rows has before its map of channels.
