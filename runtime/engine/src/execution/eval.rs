@@ -30,7 +30,7 @@ impl Field {
     }
 
     /// Do the same for a batch. Return the lanes that are no usual case.
-    fn all_at_sight(&self, reg: u16, batch: &mut Batch, interner: &Interner) -> Lanes {
+    pub fn all_at_sight(&self, reg: u16, batch: &mut Batch, interner: &Interner) -> Lanes {
         let mut rest = batch.lanes;
         for lane in batch.lanes {
             if let Some(item) = self.at_sight(batch.lane(lane), interner).filter(|&it| it != NONE) {
@@ -74,13 +74,23 @@ impl Expr {
             Expr::Here => env.here,
             Expr::Now => env.now(),
             Expr::Field(field) => return field.all_at_sight(reg, batch, env.interner),
-            Expr::Tuple(_) if batch.lanes.size() > 1 && self.only_gathers() => {
-                let words = self.gathered(batch, env);
-                if !words.iter().all(|&word| env.is_shallow(word)) {
+            Expr::Tuple(items) if batch.lanes.size() > 1 && self.only_gathers() => {
+                let found = Expr::gathered(items, batch, env);
+                let Some(words) = found.filter(|all| all.iter().all(|&it| env.is_shallow(it)))
+                else {
                     return batch.lanes;
-                }
+                };
                 batch.lanes.zip(words).for_each(|(lane, word)| batch.set(reg, lane, word));
                 return Lanes::default();
+            }
+            Expr::Conform(type_, _, inner) if matches!(**inner, Expr::Tuple(_)) => {
+                let mut rest = inner.at_sight(reg, batch, env);
+                for lane in batch.lanes.without(rest) {
+                    let fitted = env.fitted(batch.lane(lane)[reg], type_).filter(|&it| it != NONE);
+                    rest.add_if(fitted.is_none(), lane);
+                    batch.set(reg, lane, fitted.unwrap_or(NONE));
+                }
+                return rest;
             }
             _ => return batch.lanes,
         };
@@ -88,26 +98,29 @@ impl Expr {
         Lanes::default()
     }
 
-    /// Is it a register, a constant, or a tuple of such expressions?
+    /// Is it a register, a constant, an item of a register, or a tuple of such expressions?
     fn only_gathers(&self) -> bool {
         match self {
             Expr::Tuple(items) => !items.is_empty() && items.iter().all(Expr::only_gathers),
+            Expr::Field(field) => matches!(field.of, Expr::Reg(_)),
             other => matches!(other, Expr::Reg(_) | Expr::Const(_) | Expr::Here),
         }
     }
 
-    /// Return the value of such an expression for each match.
-    fn gathered(&self, batch: &Batch, env: &mut Env) -> Vec<Word> {
-        let Expr::Tuple(items) = self else {
-            let value = |lane| self.eval(batch.lane(lane), env).expect("nothing is computed");
-            return batch.lanes.map(value).collect();
-        };
+    /// Return the tuple of such expressions for each match, unless some match lacks an item.
+    fn gathered(items: &[Expr], batch: &Batch, env: &mut Env) -> Option<Vec<Word>> {
         let mut rows = vec![NONE; batch.lanes.size() * items.len()];
         for (place, item) in items.iter().enumerate() {
             let cells = rows[place..].iter_mut().step_by(items.len());
-            cells.zip(item.gathered(batch, env)).for_each(|(cell, word)| *cell = word);
+            if let Expr::Tuple(inner) = item {
+                cells.zip(Expr::gathered(inner, batch, env)?).for_each(|(cell, word)| *cell = word);
+                continue;
+            }
+            for (cell, lane) in cells.zip(batch.lanes) {
+                *cell = item.eval(batch.lane(lane), env).ok()?;
+            }
         }
-        env.interner.tuples(rows.chunks_exact(items.len()))
+        Some(env.interner.tuples(rows.chunks_exact(items.len())))
     }
 
     #[inline(always)]

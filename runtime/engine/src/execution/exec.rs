@@ -193,6 +193,12 @@ impl Exec<'_, '_> {
                         Ok(shaped(value, type_.as_ref(), regs, env)? == regs[*reg])
                     })?
                 }
+                Step::Let { reg, value: Expr::Field(field), type_, .. }
+                    if type_.as_ref().is_none_or(|type_| *type_ == field.type_)
+                        && field.all_at_sight(*reg, &mut batch, self.env.interner).is_empty() =>
+                {
+                    continue
+                }
                 Step::Let { reg, value, type_, .. } => {
                     self.keep(at, &mut batch, &[*reg], |env, batch, lane| {
                         let word = shaped(value, type_.as_ref(), batch.lane(lane), env)?;

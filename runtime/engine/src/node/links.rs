@@ -162,6 +162,8 @@ impl<'a> Links<'a> {
         let written = if unwritten.is_empty() { send(socket, &bytes) } else { 0 };
         unwritten.extend_from_slice(&bytes[written..]);
         self.need_python |= written < bytes.len() || bytes.is_empty();
+        bytes.clear();
+        self.get(socket)?.gathered = bytes; // its memory is still in the cache
         Some(())
     }
 }

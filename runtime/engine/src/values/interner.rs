@@ -3,7 +3,8 @@
 //! Entries have no reference counts. A sweep frees them: the engine marks the values that its rows
 //! hold ([`Interner::mark`]), and frees the rest. It sweeps when as many values have been added as
 //! the last sweep kept. A long value counts as several. So the cost per new value is constant, and
-//! rows cost nothing. Each tick frees a part, because ten million values take a second.
+//! rows cost nothing. An entry is freed when a new value needs one, so its memory is then in the
+//! cache. If new values will not need them all, each tick frees a part of the others.
 //!
 //! The table of all values is large, so a search in it waits for memory. Most new tuples wrap a
 //! tuple that is just as new, as an entry of a log wraps a command. So each tuple has a link to the
@@ -58,8 +59,10 @@ struct Entry {
 const WORDS_PER_VALUE: usize = 16;
 /// Do not sweep below this many new values.
 const SWEEP_FLOOR: usize = 1 << 14;
-/// Look at no less than this many values in each tick of a sweep.
+/// A tick that frees values looks at no less than this many. Ten million would take a second.
 const SWEEP_STEP: usize = 1 << 12;
+/// A new value that finds no free entry looks at this many.
+const SWEEP_AHEAD: usize = 1 << 6;
 /// A string or bytes of this length is long. A journal holds such a value only once.
 const LONG: usize = 1 << 11;
 /// Stands for the wrapper of a tuple that has had none.
@@ -80,6 +83,8 @@ pub struct Interner {
     fresh: usize,
     /// The weight of the values and rows that the last sweep kept.
     kept: usize,
+    /// The weight of all values and rows when that sweep began, less what it has freed.
+    unswept: usize,
     /// A number for each long value. Unlike a word, it never stands for another one in this process.
     serials: HashMap<Word, u64, Mixer>,
 }
@@ -184,6 +189,9 @@ impl Interner {
     /// Give a new value an entry.
     #[inline(always)]
     fn add(&mut self, hash: u64, obj: Obj) -> u32 {
+        if self.free.is_empty() && !self.marks.is_empty() {
+            self.free_unmarked(SWEEP_AHEAD);
+        }
         let handle = self.free.pop().unwrap_or_else(|| {
             self.entries.push(Entry { obj: Obj::Free, hash });
             (self.entries.len() - 1) as u32
@@ -314,7 +322,8 @@ impl Interner {
         let mut words: Vec<u64> = all.clone().map(|items| self.hash_tuple(items)).collect();
         for (&hash, items) in words.iter().zip(all.clone()) {
             if !matches!(self.wrapped(items), Some((_, UNWRAPPED))) {
-                black_box(self.table.find(hash, |_| true));
+                let found = self.table.find(hash, |_| true);
+                black_box(found.map(|&handle| self.entries[handle as usize].hash));
             }
         }
         for (word, items) in words.iter_mut().zip(all) {
@@ -415,12 +424,18 @@ impl Interner {
     }
 
     pub fn wants_sweep(&self) -> bool {
-        self.marks.is_empty() && self.fresh > self.kept.max(SWEEP_FLOOR)
+        self.marks.is_empty() && self.room() == 0
+    }
+
+    /// Return the weight of the values that may come before the next sweep.
+    fn room(&self) -> usize {
+        self.kept.max(SWEEP_FLOOR).saturating_sub(self.fresh)
     }
 
     /// Begin a sweep. Then call [`Interner::mark`] for everything that is in use.
     pub fn begin_sweep(&mut self) {
         self.marks.resize(self.entries.len().div_ceil(64), 0);
+        self.unswept = self.kept + self.fresh;
         (self.swept, self.fresh, self.kept) = (0, 0, 0);
         let pinned = std::mem::take(&mut self.pinned);
         self.mark(&pinned);
@@ -459,10 +474,18 @@ impl Interner {
         self.serials.retain(|&word, _| handle_of(word).is_some_and(|h| has_bit(marks, h as usize)));
     }
 
-    /// Go on with the sweep, faster if values come faster.
+    /// Free some values, unless new ones will take their places before the next sweep.
     pub fn sweep(&mut self) {
+        if self.unswept.saturating_sub(self.kept) >= self.room() {
+            self.free_unmarked(SWEEP_STEP + self.fresh / 8);
+        }
+    }
+
+    /// Go on with the sweep for so many entries.
+    #[inline(never)]
+    fn free_unmarked(&mut self, count: usize) {
         let end = self.entries.len().min(self.marks.len() * 64);
-        let next = end.min(self.swept + SWEEP_STEP + self.fresh / 8);
+        let next = end.min(self.swept + count);
         for handle in self.swept..next {
             if has_bit(&self.marks, handle) {
                 continue;
@@ -471,6 +494,7 @@ impl Interner {
             if matches!(entry.obj, Obj::Free) {
                 continue;
             }
+            self.unswept = self.unswept.saturating_sub(entry.obj.weight());
             entry.obj = Obj::Free;
             self.free.push(handle as u32);
         }
@@ -635,7 +659,7 @@ mod tests {
                 interner.mark(&kept.iter().map(|one| one.0).collect::<Vec<_>>());
                 interner.forget_unmarked();
             } else if step % 100 == 0 {
-                interner.sweep();
+                interner.free_unmarked(SWEEP_STEP);
                 let mut words = HashMap::<&str, Word, Mixer>::default();
                 for (word, text) in &kept {
                     let items = interner.tuple_items(*word).to_vec();
