@@ -12,7 +12,9 @@ use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::operators::Arith;
 use crate::values::scalar::Scalar;
-use crate::values::word::{alike, handle_of, same_words, Value, Word, NONE};
+use crate::values::word::{alike, handle_of, same_words, Mixer, Value, Word, NONE};
+use hashbrown::HashSet;
+use std::cell::OnceCell;
 use std::cmp::Ordering;
 
 /// Return the matches so that those with the same first `width` columns follow each other.
@@ -114,6 +116,7 @@ impl Fixpoint<'_, '_> {
                 let source = Source::Ids(&ids);
                 let mode = Mode::Between;
                 let found = self.collect(rule, &delta.steps, driver, source, mode, (0, &[]))?;
+                tallies.expect(aggregate, found.len() / width);
                 for found in found.chunks_exact(width) {
                     tallies.take(self.env.interner, aggregate, found, sign);
                 }
@@ -214,8 +217,9 @@ struct Tallies {
     /// tells what was added: `INTS`, or one of the scalars.
     sums: Vec<i128>,
     best: Vec<Word>,
-    /// The values lost, each with its group and column.
-    gone: Relation,
+    /// The values lost, each with its group and column. Few results need them as a set.
+    gone: Vec<[Word; 3]>,
+    gone_set: OnceCell<HashSet<[Word; 3], Mixer>>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -234,8 +238,19 @@ impl Tallies {
             counts: Vec::new(),
             sums: Vec::new(),
             best: Vec::new(),
-            gone: Relation::new(3, 3, false, false, 0),
+            gone: Vec::new(),
+            gone_set: OnceCell::new(),
         }
+    }
+
+    /// Make room for the groups of so many matches, if that is little memory.
+    fn expect(&mut self, aggregate: &AggregatePlan, matches: usize) {
+        let groups = if aggregate.group == 0 { 1 } else { matches.min(1 << 8) };
+        let more = groups.saturating_sub(self.counts.len());
+        self.groups.reserve(more);
+        self.counts.reserve(more);
+        self.sums.reserve(more * aggregate.columns.len());
+        self.best.reserve(more * aggregate.columns.len());
     }
 
     fn take(&mut self, interner: &Interner, aggregate: &AggregatePlan, found: &[Word], sign: i64) {
@@ -265,7 +280,7 @@ impl Tallies {
                     self.best[at] = value;
                 }
                 (AggregateName::Min | AggregateName::Max, _) if sign < 0 => {
-                    let _ = self.gone.insert(&[group as Word, place as Word, value], 0);
+                    self.gone.push([group as Word, place as Word, value]);
                 }
                 (AggregateName::Min | AggregateName::Max, _) => {
                     self.best[at] = better(interner, column.name, self.best[at], value);
@@ -305,7 +320,8 @@ impl Tallies {
         row.extend_from_slice(self.groups.row(group));
         for (place, column) in aggregate.columns.iter().enumerate() {
             let at = group as usize * width + place;
-            let is_gone = |value| self.gone.contains(&[Word::from(group), place as Word, value]);
+            let gone = || self.gone_set.get_or_init(|| self.gone.iter().copied().collect());
+            let is_gone = |value| gone().contains(&[Word::from(group), place as Word, value]);
             let known = old.map_or(NONE, |row| row[plain + place]);
             let value = match (column.name, env.interner.value(known)) {
                 (AggregateName::Count, _) => env.interner.int(count),
