@@ -54,7 +54,7 @@ base, end, last, least, made, one, reason, sessions, yes = variables(
     "base end last least made one reason sessions yes"
 )
 
-BLOCK = 1000
+BLOCK = 10_000
 """How many numbers are reserved on disk at once, beyond those in use."""
 STEP = 8
 """How many numbers are settled together, so that the memory of replicas is cleaned up less often.

@@ -40,7 +40,7 @@ LINGER = 0.1
 """For how many seconds a run goes on after its first read.  Timers may be set so much later."""
 WORK = 0.03
 """A run ends when its ticks have taken so many seconds, so that Python's work comes in parts."""
-COMMIT_DELAY = 0.05
+COMMIT_DELAY = 0.1
 """So many seconds after a run, its last changes are committed.  Each timer ends the next run."""
 LONGEST_REST = 255
 """After runs that have finished no step, the event loop skips at most so many runs."""

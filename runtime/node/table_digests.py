@@ -23,7 +23,7 @@ from bloomish.runtime.store.translating import Translator
 Digests = Mapping[str, str]
 """The digest of each table."""
 
-STEP_BYTES = 1 << 15
+STEP_BYTES = 1 << 16
 """How many bytes of changes one step reads."""
 SLOW_STEPS = 2
 """How many steps a later scan takes in each call of `scan_slowly`."""
