@@ -5,7 +5,7 @@ for what happens, so `--coordinate` puts one log before them. The others never w
 each side of a cut network.
 """
 
-from bloomish import Cluster, Program, use
+from bloomish import Cluster, Program, const, use
 from bloomish.programs.state.counter import Counter
 from bloomish.programs.state.latest import Latest
 from bloomish.programs.state.leaderboard import Leaderboard
@@ -27,4 +27,18 @@ class State(Program):
     leaderboard = use(Leaderboard)
 
 
-cluster = Cluster(replica=State * 3)
+def _unextended(extensible: type[Program]) -> type[Program]:
+    """Return the program with a mark which says that no rule of a user reads `map.change`.
+
+    Only then may a client send a write to `map.put_item` instead.
+    """
+
+    class State(extensible):
+        unextended = const(yes=bool)
+
+        unextended <= [(True,)]
+
+    return State
+
+
+cluster = Cluster(replica=_unextended(State) * 3)

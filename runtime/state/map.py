@@ -25,7 +25,11 @@ class Map(Entries):
 
         With `ttl`, the key is deleted after so many seconds, unless it is changed before.
         """
-        await self._change((), ((checked_key(key), checked_value(value)),), ttl)
+        key, value = checked_key(key), checked_value(value)
+        if ttl is None and "unextended" in self._node.collections:
+            await self._node.ask("map.put_item", self.name, key, value)
+        else:
+            await self._change((), ((key, value),), ttl)
 
     async def delete(self, key: Any) -> None:
         """Delete a key, if it is there."""

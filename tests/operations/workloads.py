@@ -61,6 +61,7 @@ def _version(target: str, coordinate: bool) -> Version:
 def shared_state() -> Workload:
     writes = (
         Write("map.change", lambda word: (word, "m", (), ((word, 1),)), "map.items", 1),
+        Write("map.put_item", lambda word: (word, "m", word, 1), "map.items", 1),
         Write("counter.add", lambda word: (word, word, 1), "counter.total", 0, is_local=True),
         Write("set.add", lambda word: (word, "s", word), "set.member", 1, is_local=True),
     )

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import random
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -23,12 +25,14 @@ from bloomish import (
     timer,
     variables,
 )
+from bloomish.programs.state import State, cluster
 from bloomish.programs.state.lock import Lock, Locks
-from bloomish.programs.state.map import Map, Maps
+from bloomish.programs.state.map import Map, Maps, QuickMaps
 from bloomish.programs.state.queue import Queue, Queues
 from bloomish.programs.state.replication import replicate
 from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.simulation.services.machine import Call
+from bloomish.runtime.state.objects import SharedState
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.state.test_features import until
 from tests.services.random_services import machine_of
@@ -42,10 +46,12 @@ VALUES = {
     **dict.fromkeys(("ttl", "delay"), [1.0, 5.0]),
     **dict.fromkeys(("most", "number"), [0, 1, 2, 3]),
     "keys": [(), ("a",), ("b", "c")],
+    "key": ["a", "b"],
+    "value": [None, 1, 2],
     "wait": [True, False],
 }
 ANSWERS = {
-    "change change_for": lambda ok, _: [("changed" if ok else "refused",)],
+    "change change_for put_item": lambda ok, _: [("changed" if ok else "refused",)],
     "read": lambda _, rows: [("found", frozenset().union(*(row[0] for row in rows)))],
     "attempt": lambda ok, _: [] if ok else [("busy",)],
     "leave": lambda *_: [("left",)],
@@ -55,11 +61,11 @@ ANSWERS = {
     "measure": lambda _, rows: [("measured", *rows[0])],
     "hold take": lambda *_: [],
 }
-"""The events with which release 0.3.0 answers each input."""
+"""The events that answer each input, as in release 0.3.0."""
 EXPECTED = {name: answer for names, answer in ANSWERS.items() for name in names.split()}
 
 
-@pytest.mark.parametrize(("service", "program"), [(Maps, Map), (Locks, Lock), (Queues, Queue)])
+@pytest.mark.parametrize(("service", "program"), [(QuickMaps, Map), (Locks, Lock), (Queues, Queue)])
 def test_a_replica_does_what_one_machine_does(service: Any, program: Any) -> None:
     machine, chance, node = machine_of(service), random.Random(0), "replica-0"
     replica = make_evaluator(compile(program).program, node=node, rosters={"replica": [node]})
@@ -92,6 +98,22 @@ def test_a_replica_does_what_one_machine_does(service: Any, program: Any) -> Non
             assert replica.contents(one) == machine.view(state, one), (name, args)
     assert {(name, "ok") for name in (*names, *timers)} <= seen
     assert {kind for _name, kind in seen} == {"ok", "refused"}
+
+
+def test_a_put_takes_the_short_way_only_if_no_rule_of_a_user_can_miss_it() -> None:
+    class Audited(State):
+        changed_maps = table(map=str)
+
+        changed_maps(x) <= State.map.change(_, x, _, _)
+
+    def question_to(program: Any) -> str:
+        node = AsyncMock(collections={one.name: one for one in program.collections})
+        asyncio.run(SharedState.map(node, "flags").put("dark", "on"))
+        return node.ask.call_args.args[0]
+
+    shipped = cluster.roles["replica"].program.ir
+    assert (shipped.name, question_to(shipped)) == ("State", "map.put_item")
+    assert question_to(Audited.ir) == "map.change"
 
 
 class All(Maps, Locks, Queues):
