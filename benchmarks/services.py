@@ -289,24 +289,30 @@ async def _escrow(calls: int) -> Row:
 
 async def _groups(turns: int, seconds: float, calls: int) -> list[Row]:
     """Compare one group with four, each with as many clients, and a commit with an ordered call."""
-    busiest, total = {}, {}
-    for name, groups in (("one_group", 1), ("four_groups", 4)):
-        log.info(name.replace("_", " "))
-        with TemporaryDirectory() as folder:
-            async with launch(f"{BANKS}:{name}", data=folder) as cluster:
-                bank = await cluster.connect("bank" if groups > 1 else "bank-0")
-                pids = [member.process.pid for member in cluster.members.values() if member.process]
-                costs = [await _costs(bank, pids, seconds, groups) for _ in range(turns + 1)]
-                busiest[groups] = median(map(max, costs[1:]))  # the first turn warms up
-                total[groups] = median(map(sum, costs[1:]))
-                if groups > 1:
-                    commit = await _commit(bank, groups, calls)
-                await bank.close()
+    log.info("one group and four groups")
+    async with _bank("one_group", "bank-0") as one, _bank("four_groups", "bank") as four:
+        both = [
+            {1: await _costs(*one, seconds, 1), 4: await _costs(*four, seconds, 4)}
+            for _ in range(turns + 1)
+        ][1:]  # the first turn warms up
+        commit = await _commit(four[0], 4, calls)
+    busiest, total = (
+        {groups: median(of(turn[groups]) for turn in both) for groups in (1, 4)}
+        for of in (max, sum)
+    )
     name, note = "processor time per call, 4 groups", f"{CLIENTS} clients for each group"
     return [
         beside(f"{name}, {where}", "us", cost[4], "1 group", cost[1], at_most=limit, note=note)
         for where, cost, limit in (("busiest node", busiest, 0.333), ("all nodes", total, 1.3))
     ] + [commit]
+
+
+@asynccontextmanager
+async def _bank(name: str, node: str) -> AsyncIterator[tuple[RemoteNode, list[int]]]:
+    """Run a cluster of `BANKS`.  Yield a connection to it, and the ids of its processes."""
+    with TemporaryDirectory() as folder:
+        async with launch(f"{BANKS}:{name}", data=folder) as cluster, cluster.connect(node) as bank:
+            yield bank, [one.process.pid for one in cluster.members.values() if one.process]
 
 
 async def _costs(bank: RemoteNode, pids: list[int], seconds: float, groups: int) -> list[float]:
