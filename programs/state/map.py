@@ -67,7 +67,7 @@ class Maps(Service):
 
 
 class QuickMaps(Maps):
-    """Takes the most common change without its sets, which is about a sixth faster.
+    """Also takes the change of one key without sets, because these cost time in a log.
 
     `Maps` lacks this operation, because it would get past the refusals that a subclass adds.
     """

@@ -245,6 +245,7 @@ pub fn next_value<'b>(rest: &mut &'b [u8]) -> Result<&'b [u8], Odd> {
     Ok(&before[..before.len() - rest.len()])
 }
 
+/// Go past one value.
 pub fn skip(rest: &mut &[u8]) -> Option<()> {
     let mut left = 1;
     while left > 0 {
