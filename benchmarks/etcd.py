@@ -258,7 +258,8 @@ class Channel(asyncio.Protocol):
             self._transport.write(_frame(kind, _ACK, 0, body if kind == _PING else b""))
         elif kind == _GOAWAY:
             raise ConnectionError(f"the server goes away: {body[8:]!r}")
-        if kind == _RST or (flags & _END_STREAM and kind in (_DATA, _HEADERS)):
+        is_last = kind == _RST or (flags & _END_STREAM and kind in (_DATA, _HEADERS))
+        if is_last and stream in self._calls:  # the server may reset a stream after its answer
             # An answer that failed has trailers but no message.
             message = self._messages.pop(stream, None)
             self._calls.pop(stream)(message[5:] if message is not None else None)
