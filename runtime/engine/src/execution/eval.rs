@@ -98,6 +98,24 @@ impl Expr {
         Lanes::default()
     }
 
+    /// Return the lanes that pass a comparison, if that is easy and no call is charged for its time.
+    #[inline(always)]
+    pub fn compared_at_sight(&self, batch: &Batch, env: &Env) -> Option<Lanes> {
+        let (Expr::Compare(op, left, right), false) = (self, env.timed) else { return None };
+        let mut kept = Lanes::default();
+        for lane in batch.lanes {
+            let value = |expr: &Expr| match expr {
+                Expr::Reg(reg) => Some(batch.lane(lane)[*reg]),
+                Expr::Const(word) => Some(*word),
+                Expr::Here => Some(env.here),
+                Expr::Field(field) => field.at_sight(batch.lane(lane), env.interner),
+                _ => None,
+            };
+            kept.add_if(compare(env.interner, *op, value(left)?, value(right)?), lane);
+        }
+        Some(kept)
+    }
+
     /// Is it a register, a constant, an item of a register, or a tuple of such expressions?
     fn only_gathers(&self) -> bool {
         match self {

@@ -184,9 +184,12 @@ impl Exec<'_, '_> {
                     Some(row) => batch.lanes.without(atom.take_row(row, &mut batch)),
                     None => self.absent(at, atom, &mut batch)?,
                 },
-                Step::Test { test, .. } => self.keep(at, &mut batch, &[], |env, batch, lane| {
-                    test.truth(batch.lane(lane), env)
-                })?,
+                Step::Test { test, .. } => match test.compared_at_sight(&batch, self.env) {
+                    Some(lanes) => lanes,
+                    None => self.keep(at, &mut batch, &[], |env, batch, lane| {
+                        test.truth(batch.lane(lane), env)
+                    })?,
+                },
                 Step::Same { reg, value, type_, .. } => {
                     self.keep(at, &mut batch, &[], |env, batch, lane| {
                         let regs = batch.lane(lane);
