@@ -204,6 +204,11 @@ class Outbound:
         """Number of the newest frame if some frame is not acknowledged, else 0."""
         return self.last_number if self.queue or self.unacknowledged else 0
 
+    @property
+    def measures_round_trip(self) -> bool:
+        """Whether the time of the next acknowledgement matters."""
+        return self._ping is not None
+
     def acknowledged(self, number: int) -> None:
         """Forget all frames up to this number, because the peer has received them."""
         first = self.last_number - len(self.queue) - len(self.unacknowledged) + 1

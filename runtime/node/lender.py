@@ -36,6 +36,8 @@ class Terms(NamedTuple):
     """Its name, and how its frames of rows begin."""
     session: str | None = None
     reads_batches: bool = False
+    defers_acks: bool = False
+    """Whether Python may get the peer's acknowledgements after the run."""
 
 
 class Use(NamedTuple):
@@ -75,8 +77,9 @@ class Lender:
             return None
         self._lent[socket], records = connection, connection.records
         tls = records is not None and (records.engine or True)
-        if not isinstance(connection, InboundConnection):
-            return Terms(tls)
+        if isinstance(connection, OutboundConnection):
+            return Terms(tls, defers_acks=not connection.outbound.measures_round_trip)
+        assert isinstance(connection, InboundConnection)
         if connection.peer:
             return Terms(tls, (connection.peer, connection.rows_prefix))
         if (session := self._clients.session_of(connection)) is None:

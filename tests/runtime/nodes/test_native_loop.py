@@ -24,8 +24,10 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
+from bloomish.runtime.network.outbound import Outbound
 from bloomish.runtime.node.administration import Administration
 from bloomish.runtime.node.clients import ClientRequests
+from bloomish.runtime.node.lender import Lender
 from bloomish.runtime.node.loop import Loop
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.authorities import write_certificates
@@ -49,6 +51,19 @@ async def joined(folder, program, **options):
     cluster.write_text(f'program = "{program}"\n[nodes]\nnode-0 = "127.0.0.1:{port}"\n')
     async with join(cluster, name="node-0", data=folder, **options) as node:
         yield node, port
+
+
+@asynccontextmanager
+async def scoring(folder, **options):
+    """Run three nodes that send each other scores over a durable channel."""
+    places = [f'node-{number} = "127.0.0.1:{free_port()}"\n' for number in range(3)]
+    cluster = folder / "cluster.toml"
+    cluster.write_text(f'program = "{HERE}/scores.py:durable"\n[nodes]\n{"".join(places)}')
+    async with AsyncExitStack() as stack:
+        yield [
+            await stack.enter_async_context(join(cluster, name=f"node-{number}", **options))
+            for number in range(3)
+        ]
 
 
 def cluster_of(folder, source):
@@ -134,15 +149,8 @@ async def test_with_a_slow_disk_python_takes_only_the_steps_that_commit(tmp_path
 async def test_python_takes_few_steps_of_durable_channels(tmp_path, monkeypatch, has_disk):
     steps, step = [], Loop.step
     monkeypatch.setattr(Loop, "step", lambda *given: steps.append(step(*given)))
-    places = [f'node-{number} = "127.0.0.1:{free_port()}"\n' for number in range(3)]
-    cluster = tmp_path / "cluster.toml"
-    cluster.write_text(f'program = "{HERE}/scores.py:durable"\n[nodes]\n{"".join(places)}')
-    async with AsyncExitStack() as stack:
-        options = {"data": tmp_path} if has_disk else {"in_memory": True}
-        nodes = [
-            await stack.enter_async_context(join(cluster, name=f"node-{number}", **options))
-            for number in range(3)
-        ]
+    options = {"data": tmp_path} if has_disk else {"in_memory": True}
+    async with scoring(tmp_path, **options) as nodes:
 
         async def play(players):
             for player in range(players):
@@ -158,6 +166,31 @@ async def test_python_takes_few_steps_of_durable_channels(tmp_path, monkeypatch,
         await play(300)
         assert len(steps) < 450, "without the native loop, each row would need three steps"
         assert [len(await one.contents("best")) for one in nodes] == [300] * 3
+
+
+@pytest.mark.parametrize("is_measuring", [False, True])
+@async_test
+async def test_acknowledgements_end_a_run_only_while_a_round_trip_is_measured(
+    tmp_path, monkeypatch, is_measuring
+):
+    deferred, pass_on, ack = [], Lender.pass_on, pack([Kind.ACK, 0])[:-1]
+
+    def spy(lender, used):
+        deferred.extend(use.unread for use in used if use.unread.startswith(ack, 4))
+        pass_on(lender, used)
+
+    monkeypatch.setattr(Lender, "pass_on", spy)
+    monkeypatch.setattr(Outbound, "measures_round_trip", is_measuring)
+    monkeypatch.setattr("bloomish.runtime.network.inbound.ACK_FRAMES", 1)
+    async with scoring(tmp_path, in_memory=True) as nodes:
+
+        async def is_acknowledged():
+            return not any((await nodes[0].status())["outstanding"].values())
+
+        for player in range(300):
+            await nodes[0].insert("result", [(str(player), 1)])
+        await until(is_acknowledged)
+    assert bool(deferred) != is_measuring
 
 
 @async_test

@@ -27,6 +27,8 @@ pub struct Link {
     /// From a client: what the names of its questions begin with.
     pub session: Option<String>,
     pub reads_batches: bool,
+    /// To a peer: whether its acknowledgements may wait in `unread` until the run ends.
+    pub defers_acks: bool,
     pub is_used: bool,
     pub frames_in: usize,
     pub bytes_in: usize,
@@ -72,12 +74,8 @@ impl<'a> Links<'a> {
     pub fn get(&mut self, socket: RawFd) -> Option<&mut Link> {
         if !self.sockets.contains_key(&socket) {
             let lent = self.ask(|lender| lender.call_method1("lend", (socket,))?.extract());
-            let link = lent.flatten().map(|(tls, peer, session, reads_batches)| Link {
-                tls,
-                peer,
-                session,
-                reads_batches,
-                ..Link::default()
+            let link = lent.flatten().map(|(tls, peer, session, reads_batches, defers_acks)| {
+                Link { tls, peer, session, reads_batches, defers_acks, ..Link::default() }
             });
             self.sockets.insert(socket, link);
         }
@@ -98,7 +96,7 @@ impl<'a> Links<'a> {
     /// Read what has arrived from a peer or a client. If that fails, Python will find out why.
     pub fn read(&mut self, socket: RawFd, room: &mut [u8]) -> Option<&mut Link> {
         let link = self.get(socket)?;
-        if link.peer.is_none() && link.session.is_none() {
+        if link.peer.is_none() && link.session.is_none() && !link.defers_acks {
             return None;
         }
         // SAFETY: the kernel writes at most `room.len()` bytes.

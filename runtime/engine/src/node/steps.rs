@@ -20,6 +20,9 @@ use hashbrown::HashSet;
 use pyo3::prelude::*;
 use std::os::fd::RawFd;
 
+/// How `[6, number]` begins, with which a peer acknowledges frames.
+const ACK: &[u8] = b"\x92\x06";
+
 /// When a run must end, in seconds from its start, and what its rules read as the time.
 #[derive(FromPyObject)]
 pub struct Times {
@@ -176,6 +179,13 @@ impl Steps<'_> {
                 (link.frames_in, link.bytes_in) = (link.frames_in + 1, link.bytes_in + body.len());
                 rest = after;
             }
+        } else {
+            while let Some((_, after)) = first_frame(rest).filter(|one| one.0.starts_with(ACK)) {
+                rest = after;
+            }
+            let has_other_bytes = !rest.is_empty();
+            self.outlet.links.need_python |= has_other_bytes;
+            return Some(());
         }
         let is_long =
             rest.first_chunk().is_some_and(|size| u32::from_be_bytes(*size) > READ as u32);
