@@ -104,16 +104,23 @@ impl Expr {
         let (Expr::Compare(op, left, right), false) = (self, env.timed) else { return None };
         let mut kept = Lanes::default();
         for lane in batch.lanes {
-            let value = |expr: &Expr| match expr {
-                Expr::Reg(reg) => Some(batch.lane(lane)[*reg]),
-                Expr::Const(word) => Some(*word),
-                Expr::Here => Some(env.here),
-                Expr::Field(field) => field.at_sight(batch.lane(lane), env.interner),
-                _ => None,
-            };
-            kept.add_if(compare(env.interner, *op, value(left)?, value(right)?), lane);
+            let regs = batch.lane(lane);
+            let (a, b) = (left.looked_up(regs, env)?, right.looked_up(regs, env)?);
+            kept.add_if(compare(env.interner, *op, a, b), lane);
         }
         Some(kept)
+    }
+
+    /// Return the value, unless it must be computed.
+    #[inline(always)]
+    fn looked_up(&self, regs: Registers, env: &Env) -> Option<Word> {
+        match self {
+            Expr::Reg(reg) => Some(regs[*reg]),
+            Expr::Const(word) => Some(*word),
+            Expr::Here => Some(env.here),
+            Expr::Field(field) => field.at_sight(regs, env.interner),
+            _ => None,
+        }
     }
 
     /// Is it a register, a constant, an item of a register, or a tuple of such expressions?
