@@ -35,7 +35,7 @@ RELEASED := build/release
 
 help:
 	@echo "make demo    a shop on three replicas, in a cut network: under a minute"
-	@echo "make test    test every part of the product: 5 to 7 minutes; IN=tests/programs narrows it"
+	@echo "make test    test every part of the product: under 5 minutes; IN=tests/programs narrows it"
 	@echo "make test-all    also the pages, the site, packaging and all releases: 21 to 26 minutes"
 	@echo "make test-slow   only what test-all adds"
 	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, and in network namespaces"
