@@ -27,13 +27,16 @@ class State(Program):
     leaderboard = use(Leaderboard)
 
 
-def _unextended(extensible: type[Program]) -> type[Program]:
+_Extensible = State
+
+
+def _unextended() -> type[Program]:
     """Return the program with a mark which says that no rule of a user reads `map.change`.
 
     Only then may a client send a write to `map.put_item` instead.
     """
 
-    class State(extensible):
+    class State(_Extensible):       # clients know the program by this name
         unextended = const(yes=bool)
 
         unextended <= [(True,)]
@@ -41,4 +44,4 @@ def _unextended(extensible: type[Program]) -> type[Program]:
     return State
 
 
-cluster = Cluster(replica=_unextended(State) * 3)
+cluster = Cluster(replica=_unextended() * 3)
