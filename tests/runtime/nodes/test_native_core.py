@@ -30,6 +30,7 @@ from bloomish.runtime.node.client_session import ClientSession
 from bloomish.runtime.node.core import Core, Sync
 from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.latencies import Latencies
+from bloomish.runtime.node.lender import Terms
 from bloomish.runtime.node.native_loop import Run, Times
 from bloomish.runtime.node.questions import Questions
 from bloomish.runtime.node.replies import packed_rows, update
@@ -180,7 +181,7 @@ class NativeTwin(Twin):
 
     def lend(self, number):
         name = self.names[number]
-        return (
+        return Terms(
             True,
             None if name == CLIENT else (name, START_OF_ROWS),
             "session" if name == CLIENT else None,
