@@ -35,11 +35,11 @@ RELEASED := build/release
 
 help:
 	@echo "make demo    a shop on three replicas, in a cut network: under a minute"
-	@echo "make test    test every part of the product: under 5 minutes; IN=tests/programs narrows it"
-	@echo "make test-all    also the pages, the site, packaging and all releases: 21 to 26 minutes"
+	@echo "make test    test every part of the product: 4 minutes; IN=tests/programs narrows it"
+	@echo "make test-all    also the pages, the site, packaging and all releases: 14 minutes"
 	@echo "make test-slow   only what test-all adds"
 	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, and in network namespaces"
-	@echo "make campaign MINUTES=30          the long runs, an estimated 2 to 3 hours in all; the next run goes on"
+	@echo "make campaign MINUTES=30          the long runs, under 3 hours in all (estimated); the next run goes on"
 	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"
 	@echo "make newest NEWEST=python3.14     run that selection with another Python"
 	@echo "make bench   measure every figure in docs/reference/benchmarks.md"
