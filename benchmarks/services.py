@@ -291,15 +291,13 @@ async def _groups(turns: int, seconds: float, calls: int) -> list[Row]:
     """Compare one group with four, each with as many clients, and a commit with an ordered call."""
     log.info("one group and four groups")
     async with _bank("one_group", "bank-0") as one, _bank("four_groups", "bank") as four:
-        both = [
-            {1: await _costs(*one, seconds, 1), 4: await _costs(*four, seconds, 4)}
-            for _ in range(turns + 1)
-        ][1:]  # the first turn warms up
+        costs: dict[int, list[list[float]]] = {1: [], 4: []}
+        for _ in range(turns + 1):  # the first turn warms up
+            costs[1].append(await _costs(*one, seconds, 1))
+            costs[4].append(await _costs(*four, seconds, 4))
         commit = await _commit(four[0], 4, calls)
-    busiest, total = (
-        {groups: median(of(turn[groups]) for turn in both) for groups in (1, 4)}
-        for of in (max, sum)
-    )
+    busiest = {groups: median(map(max, each[1:])) for groups, each in costs.items()}
+    total = {groups: median(map(sum, each[1:])) for groups, each in costs.items()}
     name, note = "processor time per call, 4 groups", f"{CLIENTS} clients for each group"
     return [
         beside(f"{name}, {where}", "us", cost[4], "1 group", cost[1], at_most=limit, note=note)

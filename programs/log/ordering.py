@@ -480,13 +480,13 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
         & notin(Remembering.expired(session))
     )
 
-    # --- remember the commands. Most rounds have just the next numbers of a session. Such a round
-    # --- raises the session's row in `lows`, and adds no row to `seen`
+    # --- remember the commands. Usually a round continues the numbers of a session without a gap.
+    # --- It then raises the session's row in `lows`, and adds no row to `seen`
 
     round_span = scratch(session=Address, first=int, last=int, count=int)   # this round's numbers
-    seen_span = scratch(session=Address, last=int, count=int)       # those that `lows` lacks
-    first_unseen = scratch(session=Address, number=int)             # all below are seen
-    gapless_round = scratch(session=Address, end=int)               # and now all below `end`
+    seen_span = scratch(session=Address, last=int, count=int)       # the seen numbers from `low` on
+    first_unseen = scratch(session=Address, number=int)             # if the round begins with it
+    gapless_round = scratch(session=Address, end=int)               # it completes all below `end`
 
     round_span(session, min_(number), max_(number), count(number)) <= (
         applying(_, session, number, _, _) & notin(Remembering.expired(session))

@@ -31,9 +31,9 @@ _Extensible = State
 
 
 def _unextended() -> type[Program]:
-    """Return the program with a mark which says that no rule of a user reads `map.change`.
+    """Return `State` with the mark `unextended`, which the subclasses of users lack.
 
-    Only then may a client send a write to `map.put_item` instead.
+    Their rules may read `map.change`. So clients use `map.put_item` only if they see the mark.
     """
 
     class State(_Extensible):       # clients know the program by this name

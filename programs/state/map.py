@@ -67,9 +67,9 @@ class Maps(Service):
 
 
 class QuickMaps(Maps):
-    """Also takes the change of one key without sets, because these cost time in a log.
+    """Adds an operation that writes one key. It has no sets, which cost time in a log.
 
-    `Maps` lacks this operation, because it would get past the refusals that a subclass adds.
+    It is not in `Maps`, where it would bypass the refusals that a user adds to `change`.
     """
 
     put_item = operation(map=str, key=Any, value=Any)

@@ -98,7 +98,9 @@ impl Expr {
         Lanes::default()
     }
 
-    /// Return the lanes that pass a comparison, if that is easy and no call is charged for its time.
+    /// Return the lanes that pass a comparison.
+    ///
+    /// Return `None` if an operand must be computed, or if the rule runs under a time limit.
     #[inline(always)]
     pub fn compared_at_sight(&self, batch: &Batch, env: &Env) -> Option<Lanes> {
         let (Expr::Compare(op, left, right), false) = (self, env.timed) else { return None };
@@ -132,7 +134,7 @@ impl Expr {
         }
     }
 
-    /// Return the tuple of such expressions for each match, unless some match lacks an item.
+    /// Return the tuple of these items for each match; `None` if some item cannot be read.
     fn gathered(items: &[Expr], batch: &Batch, env: &mut Env) -> Option<Vec<Word>> {
         let mut rows = vec![NONE; batch.lanes.size() * items.len()];
         for (place, item) in items.iter().enumerate() {

@@ -243,7 +243,7 @@ impl Tallies {
         }
     }
 
-    /// Make room for the groups of so many matches, if that is little memory.
+    /// Reserve one group for each match, up to 256, so that the lists need not grow in steps.
     fn expect(&mut self, aggregate: &AggregatePlan, matches: usize) {
         let groups = if aggregate.group == 0 { 1 } else { matches.min(1 << 8) };
         let more = groups.saturating_sub(self.counts.len());

@@ -20,7 +20,7 @@ use hashbrown::HashSet;
 use pyo3::prelude::*;
 use std::os::fd::RawFd;
 
-/// How `[6, number]` begins, with which a peer acknowledges frames.
+/// The first bytes of an acknowledgement, `[6, number]`.
 const ACK: &[u8] = b"\x92\x06";
 
 /// When a run must end, in seconds from its start, and what its rules read as the time.
@@ -180,11 +180,11 @@ impl Steps<'_> {
                 rest = after;
             }
         } else {
+            // A connection to a peer. Its acknowledgements stay in `unread`, for Python.
             while let Some((_, after)) = first_frame(rest).filter(|one| one.0.starts_with(ACK)) {
                 rest = after;
             }
-            let has_other_bytes = !rest.is_empty();
-            self.outlet.links.need_python |= has_other_bytes;
+            self.outlet.links.need_python |= !rest.is_empty();
             return Some(());
         }
         let is_long =

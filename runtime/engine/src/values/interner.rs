@@ -4,7 +4,7 @@
 //! hold ([`Interner::mark`]), and frees the rest. It sweeps when as many values have been added as
 //! the last sweep kept. A long value counts as several. So the cost per new value is constant, and
 //! rows cost nothing. An entry is freed when a new value needs one, so its memory is then in the
-//! cache. If new values will not need them all, each tick frees a part of the others.
+//! cache. If more entries are dead than new values will need, each tick frees some of those.
 //!
 //! The table of all values is large, so a search in it waits for memory. Most new tuples wrap a
 //! tuple that is just as new, as an entry of a log wraps a command. So each tuple has a link to the
