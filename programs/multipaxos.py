@@ -127,10 +127,12 @@ class Replica(Reads, Store):
     known = scratch(client=Address, session=int, number=int)
     executed = scratch(command=Any)
     call = scratch(client=Address, session=int, number=int, op=str, key=str, a=str, b=str)
+    key_to_read = scratch(key=str)
     old = scratch(key=Key(str), value=str)
     new = scratch(key=Key(str), value=str)
     result = scratch(client=Address, session=int, number=int, ok=bool, value=str)
     read = scratch(sender=Address, client=Address, session=int, number=int, key=str)
+    remote_leader = scratch(replica=Address)
 
     # --- into the log, at the leader. Repeat an answer that was lost.
 
@@ -143,13 +145,12 @@ class Replica(Reads, Store):
         Store.request(_, client, session, number, op, key, a, b, _)
         & notin(known(client, session, number)) & (op != "get")
     )
+    remote_leader(leader) <= Log.detector.leader(leader) & (leader != here)
     Store.request(leader, client, session, number, op, key, a, b, here) <~ (
-        Store.request(_, client, session, number, op, key, a, b, client)
-        & Log.detector.leader(leader) & (leader != here)
+        Store.request(_, client, session, number, op, key, a, b, client) & remote_leader(leader)
     )
     Store.reply(client, client, session, number, ok, value) <~ (
-        Store.request(_, client, session, number, _, _, _, _, _)
-        & sessions(client, session, number, ok, value)
+        known(client, session, number) & sessions(client, session, number, ok, value)
     )
 
     # --- reads, at the leader. The answer goes back the way on which the question has come.
@@ -179,8 +180,9 @@ class Replica(Reads, Store):
     call(
         called.client, called.session, called.number, called.op, called.key, called.a, called.b
     ) <= Log.apply(_, command) & notin(executed(command))
-    old(key, value) <= call(_, _, _, op, key, _, _) & (op != "put") & store(key, value)
-    old(key, "") <= call(_, _, _, op, key, _, _) & (op != "put") & notin(store(key, _))
+    key_to_read(key) <= call(_, _, _, op, key, _, _) & (op != "put")
+    old(key, value) <= key_to_read(key) & store(key, value)
+    old(key, "") <= key_to_read(key) & notin(store(key, _))
 
     new(key, a) <= call(_, _, _, "put", key, a, _)
     new(key, value + a) <= call(_, _, _, "append", key, a, _) & old(key, value)
@@ -202,14 +204,16 @@ class Replica(Reads, Store):
 
     sweeping = scratch(yes=bool)
     sessions_of = scratch(client=Address, count=int)
+    crowded_client = scratch(client=Address)    # until it has a row, `sessions` needs no index
     too_many = scratch(client=Address, sessions=Any)
     swept = scratch(client=Address, session=int)
     refused_call = scratch(client=Address, session=int, number=int)
 
-    sweeping(True) <= Log.apply(number, _) & (number % SWEEP == 0)
+    sweeping(True) <= Log.current_round(number, every) & (number % SWEEP == 0) & (every != ())
     sessions_of(client, count()) <= sweeping(_) & sessions(client, _, _, _, _)
+    crowded_client(client) <= sessions_of(client, number) & (number > SESSIONS)
     too_many(client, collect(session)) <= (
-        sessions_of(client, number) & (number > SESSIONS) & sessions(client, session, _, _, _)
+        crowded_client(client) & sessions(client, session, _, _, _)
     )
     swept(client, first_kept(every)) <= too_many(client, every)
     first_session(client, least) <+ swept(client, least)
