@@ -2,12 +2,13 @@
 //!
 //! Such a rule fills a relation of its own. When rows below it change, the engine recomputes only
 //! the groups that gained or lost a match. It finds their matches with queries that are bound to
-//! the group.
+//! the group. If every match uses a new row, it computes all groups from those rows.
 
 use crate::execution::env::Env;
 use crate::execution::exec::{Fail, Mode, Run};
 use crate::maintenance::maintain::{Fixpoint, Source};
 use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan, BoundPlan, RULES};
+use crate::plan::steps::Steps;
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::operators::Arith;
@@ -56,6 +57,12 @@ impl Fixpoint<'_, '_> {
         if !self.has_all(spec, None) {
             self.relations[spec.head].remove_all();
             return Ok(());
+        }
+        if let Some(delta) = self.all_new(spec) {
+            let relation = &self.relations[delta.relation];
+            let source = Source::Range(relation.start(), relation.len());
+            self.relations[spec.head].remove_all();
+            return self.count(rule, &delta.steps, Some(delta.literal), source);
         }
         if aggregate.running {
             return self.carry_on(rule, aggregate, bound).or_else(|_| {
@@ -160,12 +167,23 @@ impl Fixpoint<'_, '_> {
     /// Evaluate the rule in full, and apply the difference.
     pub fn recount(&mut self, rule: usize) -> Run<()> {
         let plan = self.plan;
+        self.count(rule, &plan.rules[rule].full, None, Source::All)
+    }
+
+    /// Do the same with any plan that finds all matches.
+    fn count(
+        &mut self,
+        rule: usize,
+        steps: &Steps,
+        driver: Option<u16>,
+        source: Source<'_>,
+    ) -> Run<()> {
+        let plan = self.plan;
         let spec = &plan.rules[rule];
         let Some(aggregate) = &spec.aggregate else {
             return Ok(());
         };
-        let none = (0, &[][..]);
-        let matches = self.collect(rule, &spec.full, None, Source::All, Mode::Now, none)?;
+        let matches = self.collect(rule, steps, driver, source, Mode::Now, (0, &[]))?;
         let all = matches.chunks_exact(spec.args.len()).collect();
         let (width, is_empty) = (aggregate.group, self.relations[spec.head].is_empty());
         let mut rows = self.work.buffer();

@@ -166,13 +166,7 @@ impl Fixpoint<'_, '_> {
             }
             return Ok(());
         }
-        // If all rows of one literal are new, its changes alone lead to every match.
-        let is_new = |delta: &&DeltaPlan| {
-            !(delta.same || delta.negated)
-                && self.work.has_changed(delta.relation)
-                && self.relations[delta.relation].is_new()
-        };
-        let deltas = spec.deltas.iter().find(is_new).map_or(&spec.deltas[..], std::slice::from_ref);
+        let deltas = self.all_new(spec).map_or(&spec.deltas[..], std::slice::from_ref);
         for delta in deltas.iter().filter(|delta| !delta.same) {
             let relation = &self.relations[delta.relation];
             if !self.work.has_changed(delta.relation) {
@@ -190,6 +184,15 @@ impl Fixpoint<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// Return a literal whose rows are all new. Its changes alone lead to every match.
+    pub fn all_new<'r>(&self, spec: &'r RulePlan) -> Option<&'r DeltaPlan> {
+        spec.deltas.iter().find(|delta| {
+            !(delta.same || delta.negated)
+                && self.work.has_changed(delta.relation)
+                && self.relations[delta.relation].is_new()
+        })
     }
 
     /// Does every positive literal, except `but`, have rows?
