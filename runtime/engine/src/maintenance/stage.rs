@@ -6,7 +6,7 @@ use crate::maintenance::maintain::Fixpoint;
 use crate::maintenance::state::{Change, Outcome, Rows, Shown};
 use crate::plan::program::{Kind, RelationPlan, TablePlan, RULES, TABLE};
 use crate::relations::relation::Relation;
-use crate::values::word::Word;
+use crate::values::word::{same_words, Word};
 
 /// The row that the next tick will hold for a key.
 #[derive(Default)]
@@ -108,16 +108,16 @@ impl Fixpoint<'_, '_> {
                     return false;
                 }
                 match (rows.find(row).map(|id| rows.row(id)), deletes) {
-                    (Some(old), true) if old == row => change.out.extend_from_slice(old),
+                    (Some(old), true) if same_words(old, row) => change.out.extend_from_slice(old),
                     (None, false) => change.new.extend_from_slice(row),
-                    (Some(old), false) if old != row => {
+                    (Some(old), false) if !same_words(old, row) => {
                         let start = change.new.len();
                         change.new.extend_from_slice(row);
                         if !replaces && !merges(&mut self.env, spec, old, &mut change.new[start..])
                         {
                             return false;
                         }
-                        match *old == change.new[start..] {
+                        match same_words(old, &change.new[start..]) {
                             true => change.new.truncate(start),
                             false => change.out.extend_from_slice(old),
                         }

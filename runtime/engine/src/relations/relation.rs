@@ -685,7 +685,8 @@ impl Relation {
         self.first = 0;
         self.rank.truncate(rows);
         self.origin.truncate(rows);
-        self.table.restart(rows);
+        // A small relation will soon have as many gaps again, and its table should not grow then.
+        self.table.restart(if rows < CACHED { 2 * rows } else { rows });
         let rows = rows as u32;
         unrolled!(width = self.key, {
             (0..rows).for_each(|id| self.table.insert(hash_words(&self.row(id)[..width]), id))
