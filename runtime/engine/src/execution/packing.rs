@@ -77,6 +77,9 @@ fn changed_items(
     special: Special,
     change: impl Fn(&mut Interner, Word) -> Word,
 ) -> Option<Vec<Word>> {
+    if interner.is_flat_tuple(word) {
+        return None;
+    }
     let (mut changed, count) = match interner.value(word) {
         Value::Tuple(items) if !special(interner, items) => (None, items.len()),
         Value::Tuple(items) | Value::Set(items) => (Some(items.to_vec()), items.len()),

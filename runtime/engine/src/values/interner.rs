@@ -22,21 +22,53 @@ use std::hint::black_box;
 use std::sync::atomic::{self, AtomicU64};
 
 #[derive(Clone, Debug, PartialEq)]
-pub enum Obj {
+enum Obj {
     Free,
     Int(i64),
     Float(f64),
     Str(Box<str>),
     Bytes(Box<[u8]>),
-    /// The items; how deeply tuples and sets are nested in it, counting itself; and the handle that
-    /// its first wrapper has got. A sweep may have freed that since.
-    Tuple(Box<[Word]>, u8, u32),
-    /// The elements in value order, each once, and the depth.
-    Set(Box<[Word]>, u8),
+    /// The items, and the handle that its first wrapper has got. A sweep may have freed that since.
+    Tuple(Box<[Word]>, Nesting, u32),
+    /// The same with two items. Most tuples are pairs, and these need no memory of their own.
+    Pair([Word; 2], Nesting, u32),
+    /// The elements in value order, each once.
+    Set(Box<[Word]>, Nesting),
     Scalar(Box<Scalar>),
 }
 
+/// What a tuple or a set holds, for those who need not read its items then.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct Nesting {
+    /// How deeply tuples and sets are nested in it, counting itself.
+    depth: u8,
+    has_handles: bool,
+}
+
 impl Obj {
+    /// Return the items of a tuple or a set.
+    #[inline(always)]
+    fn items(&self) -> &[Word] {
+        match self {
+            Obj::Tuple(items, ..) | Obj::Set(items, _) => items,
+            Obj::Pair(items, ..) => items,
+            _ => &[],
+        }
+    }
+
+    #[inline(always)]
+    fn nesting(&self) -> Nesting {
+        match *self {
+            Obj::Tuple(_, nesting, _) | Obj::Pair(_, nesting, _) | Obj::Set(_, nesting) => nesting,
+            _ => Nesting::default(),
+        }
+    }
+
+    #[inline(always)]
+    fn is_tuple(&self, items: &[Word]) -> bool {
+        matches!(self, Obj::Tuple(..) | Obj::Pair(..)) && same_words(self.items(), items)
+    }
+
     /// Return how many small values take about as much memory as this one.
     fn weight(&self) -> usize {
         1 + match self {
@@ -129,7 +161,7 @@ fn hash_long(seed: u64, bytes: &[u8]) -> u64 {
 }
 
 impl Interner {
-    pub fn object(&self, handle: u32) -> &Obj {
+    fn object(&self, handle: u32) -> &Obj {
         let obj = &self.entries[handle as usize].obj;
         debug_assert!(!matches!(obj, Obj::Free), "a sweep has freed a value that is in use");
         obj
@@ -149,14 +181,33 @@ impl Interner {
 
     /// Return how deeply tuples and sets are nested in a value.
     pub fn depth(&self, word: Word) -> u8 {
+        handle_of(word).map_or(0, |handle| self.object(handle).nesting().depth)
+    }
+
+    /// Is it a tuple whose items all fit into their words?
+    pub fn is_flat_tuple(&self, word: Word) -> bool {
         match handle_of(word).map(|handle| self.object(handle)) {
-            Some(Obj::Tuple(_, depth, _) | Obj::Set(_, depth)) => *depth,
-            _ => 0,
+            Some(Obj::Tuple(_, nesting, _) | Obj::Pair(_, nesting, _)) => !nesting.has_handles,
+            _ => false,
         }
     }
 
-    fn depth_around(&self, items: &[Word]) -> u8 {
-        items.iter().map(|&item| self.depth(item)).max().unwrap_or(0).saturating_add(1)
+    /// Return the nesting of a value with these items. Also return the handles of the deepest tuple
+    /// among them, and of its first wrapper.
+    #[inline(always)]
+    fn around(&self, items: &[Word]) -> (Nesting, Option<(u32, u32)>) {
+        let (mut depth, mut has_handles) = (0, false);
+        let (mut wrapped, mut deepest) = (None, 0);
+        for handle in items.iter().filter_map(|&item| handle_of(item)) {
+            let obj = self.object(handle);
+            (depth, has_handles) = (obj.nesting().depth.max(depth), true);
+            if let Obj::Tuple(_, inner, wrapper) | Obj::Pair(_, inner, wrapper) = *obj {
+                if inner.depth > deepest {
+                    (wrapped, deepest) = (Some((handle, wrapper)), inner.depth);
+                }
+            }
+        }
+        (Nesting { depth: depth.saturating_add(1), has_handles }, wrapped)
     }
 
     fn hash_tuple(&self, items: &[Word]) -> u64 {
@@ -165,12 +216,7 @@ impl Interner {
     }
 
     #[inline(never)]
-    fn intern(
-        &mut self,
-        hash: u64,
-        same: impl Fn(&Obj) -> bool,
-        make: impl FnOnce(&Interner) -> Obj,
-    ) -> Word {
+    fn intern(&mut self, hash: u64, same: impl Fn(&Obj) -> bool, make: impl Fn() -> Obj) -> Word {
         let entries = &self.entries;
         if let Some(&handle) = self.table.find(hash, |&handle| {
             let entry = &entries[handle as usize];
@@ -181,14 +227,14 @@ impl Interner {
         if self.table.len() == self.table.capacity() {
             self.grow(self.table.len() + 16);
         }
-        let handle = self.add(hash, make(self));
+        let handle = self.add(hash, make);
         self.table.insert_unique(hash, handle, |&other| self.entries[other as usize].hash);
         handle_word(handle)
     }
 
     /// Give a new value an entry.
     #[inline(always)]
-    fn add(&mut self, hash: u64, obj: Obj) -> u32 {
+    fn add(&mut self, hash: u64, make: impl Fn() -> Obj) -> u32 {
         if self.free.is_empty() && !self.marks.is_empty() {
             self.free_unmarked(SWEEP_AHEAD);
         }
@@ -199,7 +245,7 @@ impl Interner {
         let entry = &mut self.entries[handle as usize];
         entry.hash = hash;
         // A free entry owns nothing, so skip its drop. That saves a copy of the new value.
-        std::mem::forget(std::mem::replace(&mut entry.obj, obj));
+        std::mem::forget(std::mem::replace(&mut entry.obj, make()));
         self.fresh += entry.obj.weight();
         // A sweep that is under way must keep it.
         if let Some(marks) = self.marks.get_mut(handle as usize / 64) {
@@ -231,7 +277,7 @@ impl Interner {
     pub fn int(&mut self, value: i64) -> Word {
         small_int(value).unwrap_or_else(|| {
             let hash = mix(mix(value as u64) ^ 1);
-            self.intern(hash, |obj| *obj == Obj::Int(value), |_| Obj::Int(value))
+            self.intern(hash, |obj| *obj == Obj::Int(value), || Obj::Int(value))
         })
     }
 
@@ -240,7 +286,7 @@ impl Interner {
         let value = value + 0.0;
         small_float(value).unwrap_or_else(|| {
             let hash = mix(mix(value.to_bits()) ^ 2);
-            self.intern(hash, |obj| *obj == Obj::Float(value), |_| Obj::Float(value))
+            self.intern(hash, |obj| *obj == Obj::Float(value), || Obj::Float(value))
         })
     }
 
@@ -250,7 +296,7 @@ impl Interner {
             let word = self.intern(
                 hash,
                 |obj| matches!(obj, Obj::Str(text) if **text == *value),
-                |_| Obj::Str(value.into()),
+                || Obj::Str(value.into()),
             );
             self.numbered(word, value.len())
         })
@@ -259,9 +305,16 @@ impl Interner {
     /// Touch the places of strings that will be interned, so that the waits overlap.
     pub fn expect<'t>(&self, texts: impl Iterator<Item = &'t str>) {
         let wanted = texts.map(str::as_bytes).filter(|t| t.len() < LONG && short_str(t).is_none());
-        for hash in wanted.map(|text| hash_bytes(3, text)).collect::<Vec<_>>() {
-            black_box(self.table.find(hash, |_| true));
-        }
+        self.touch(&wanted.map(|text| hash_bytes(3, text)).collect::<Vec<_>>());
+    }
+
+    /// Touch the places of some hashes in the table. No branch waits for what is there.
+    fn touch(&self, hashes: &[u64]) {
+        let mask = self.table.num_buckets() - 1;
+        let buckets = || hashes.iter().map(|&hash| self.table.get_bucket(hash as usize & mask));
+        // The table has the tags of its buckets in one list, and their contents in another.
+        black_box(buckets().filter(Option::is_some).count());
+        black_box(buckets().fold(0, |seen, handle| seen ^ handle.unwrap_or(&0)));
     }
 
     /// Give a value a serial number if it is long and has none.
@@ -294,7 +347,7 @@ impl Interner {
         let word = self.intern(
             hash,
             |obj| matches!(obj, Obj::Bytes(bytes) if **bytes == *value),
-            |_| Obj::Bytes(value.into()),
+            || Obj::Bytes(value.into()),
         );
         self.numbered(word, value.len())
     }
@@ -308,7 +361,7 @@ impl Interner {
             self.intern(
                 hash_bytes(seed, &value.number.to_le_bytes()),
                 |obj| matches!(obj, Obj::Scalar(known) if **known == value),
-                |_| Obj::Scalar(Box::new(value)),
+                || Obj::Scalar(Box::new(value)),
             )
         })
     }
@@ -320,11 +373,10 @@ impl Interner {
     /// Intern many tuples. This first touches their places in the table, so that the waits overlap.
     pub fn tuples<'i>(&mut self, all: impl Iterator<Item = &'i [Word]> + Clone) -> Vec<Word> {
         let mut words: Vec<u64> = all.clone().map(|items| self.hash_tuple(items)).collect();
-        for (&hash, items) in words.iter().zip(all.clone()) {
-            if !matches!(self.wrapped(items), Some((_, UNWRAPPED))) {
-                let found = self.table.find(hash, |_| true);
-                black_box(found.map(|&handle| self.entries[handle as usize].hash));
-            }
+        // Tuples that are made together are alike. So the first one says if they need the table.
+        let wrapped = all.clone().next().and_then(|items| self.around(items).1);
+        if !matches!(wrapped, Some((_, UNWRAPPED))) {
+            self.touch(&words);
         }
         for (word, items) in words.iter_mut().zip(all) {
             *word = self.intern_tuple(*word, items);
@@ -333,12 +385,17 @@ impl Interner {
     }
 
     fn intern_tuple(&mut self, hash: u64, items: &[Word]) -> Word {
-        let same = |obj: &Obj| matches!(obj, Obj::Tuple(known, ..) if same_words(known, items));
-        let make = |all: &Interner| Obj::Tuple(items.into(), all.depth_around(items), UNWRAPPED);
-        match self.wrapped(items) {
+        let (nesting, wrapped) = self.around(items);
+        let same = |obj: &Obj| obj.is_tuple(items);
+        let make = || match *items {
+            [first, second] => Obj::Pair([first, second], nesting, UNWRAPPED),
+            _ => Obj::Tuple(items.into(), nesting, UNWRAPPED),
+        };
+        match wrapped {
             Some((inner, UNWRAPPED)) => {
-                let handle = self.add(hash, make(self));
-                if let Obj::Tuple(.., wrapper) = &mut self.entries[inner as usize].obj {
+                let handle = self.add(hash, make);
+                let inner = &mut self.entries[inner as usize].obj;
+                if let Obj::Tuple(.., wrapper) | Obj::Pair(.., wrapper) = inner {
                     *wrapper = handle;
                 }
                 handle_word(handle)
@@ -348,21 +405,6 @@ impl Interner {
             }
             _ => self.intern(hash, same, make),
         }
-    }
-
-    /// Return the handles of the deepest tuple among some items, and of its first wrapper.
-    #[inline(always)]
-    fn wrapped(&self, items: &[Word]) -> Option<(u32, u32)> {
-        let (mut found, mut deepest) = (None, 0);
-        for handle in items.iter().filter_map(|&item| handle_of(item)) {
-            match *self.object(handle) {
-                Obj::Tuple(_, depth, wrapper) if depth > deepest => {
-                    (found, deepest) = (Some((handle, wrapper)), depth);
-                }
-                _ => {}
-            }
-        }
-        found
     }
 
     /// Does no sweep that is under way free this entry?
@@ -387,7 +429,7 @@ impl Interner {
         debug_assert!(items.is_sorted_by(|&a, &b| self.cmp(a, b).is_lt()));
         let hash =
             items.iter().fold(mix(6), |hash, &item| hash.wrapping_add(self.hash_element(item)));
-        self.intern_set(hash, items, self.depth_around(items))
+        self.intern_set(hash, items, self.around(items).0)
     }
 
     /// Intern a set with more elements. `places` says where each new element belongs among the old
@@ -405,14 +447,17 @@ impl Interner {
         let hash = more
             .iter()
             .fold(self.content_hash(set), |hash, &item| hash.wrapping_add(self.hash_element(item)));
-        self.intern_set(hash, &grown, self.depth(set).max(self.depth_around(more)))
+        let old = handle_of(set).map(|handle| self.object(handle).nesting()).unwrap_or_default();
+        let Nesting { depth, has_handles } = self.around(more).0;
+        let (depth, has_handles) = (depth.max(old.depth), has_handles || old.has_handles);
+        self.intern_set(hash, &grown, Nesting { depth, has_handles })
     }
 
-    fn intern_set(&mut self, hash: u64, items: &[Word], depth: u8) -> Word {
+    fn intern_set(&mut self, hash: u64, items: &[Word], nesting: Nesting) -> Word {
         self.intern(
             hash,
             |obj| matches!(obj, Obj::Set(known, _) if **known == *items),
-            |_| Obj::Set(items.into(), depth),
+            || Obj::Set(items.into(), nesting),
         )
     }
 
@@ -455,8 +500,8 @@ impl Interner {
                 }
                 let obj = &self.entries[handle as usize].obj;
                 self.kept += obj.weight();
-                if let Obj::Tuple(items, ..) | Obj::Set(items, _) = obj {
-                    open.extend(items.iter().filter_map(|&item| handle_of(item)));
+                if obj.nesting().has_handles {
+                    open.extend(obj.items().iter().filter_map(|&item| handle_of(item)));
                 }
             }
         }
@@ -528,6 +573,7 @@ impl Interner {
                 Obj::Str(text) => Value::Str(Text::Long(text)),
                 Obj::Bytes(bytes) => Value::Bytes(bytes),
                 Obj::Tuple(items, ..) => Value::Tuple(items),
+                Obj::Pair(items, ..) => Value::Tuple(items),
                 Obj::Set(items, _) => Value::Set(items),
                 Obj::Scalar(_) => Value::Scalar(word),
                 Obj::Free => Value::None,
@@ -553,6 +599,7 @@ impl Interner {
     pub fn tuple_items(&self, word: Word) -> &[Word] {
         match handle_of(word).map(|handle| self.object(handle)) {
             Some(Obj::Tuple(items, ..)) => items,
+            Some(Obj::Pair(items, ..)) => items,
             _ => &[],
         }
     }
