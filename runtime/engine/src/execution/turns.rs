@@ -99,16 +99,19 @@ fn read(interner: &Interner, queue: Word) -> Result<(Vec<Command>, Vec<Word>), S
 }
 
 /// Return about how many bytes a value takes in a message, and rather too many.
+#[inline(always)]
 pub fn size_of(interner: &Interner, word: Word) -> usize {
     match interner.value(word) {
-        Value::Tuple(items) | Value::Set(items) => {
-            5 + items.iter().map(|&item| size_of(interner, item)).sum::<usize>()
-        }
-        Value::Str(text) => 5 + text.bytes(&mut [0; 9]).len(),
+        Value::Tuple(items) | Value::Set(items) => 5 + size_of_all(interner, items),
+        Value::Str(text) => 5 + text.len(),
         Value::Bytes(bytes) => 5 + bytes.len(),
         Value::Scalar(_) => 20,
         _ => 9,
     }
+}
+
+fn size_of_all(interner: &Interner, items: &[Word]) -> usize {
+    items.iter().map(|&item| size_of(interner, item)).sum()
 }
 
 /// Return one word for all values that Python takes for equal, such as `1`, `1.0` and `True`.

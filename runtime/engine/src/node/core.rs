@@ -213,8 +213,7 @@ impl<D: Driver> Core<'_, D> {
     }
 
     fn queued(&mut self) -> Frames {
-        let frames = self.post.frames(self.engine, USUAL);
-        frames.into_iter().map(|(to, parts)| (to, parts.concat())).collect()
+        self.post.frames(self.engine, USUAL)
     }
 
     fn has_rows(&self, relations: &[usize]) -> bool {

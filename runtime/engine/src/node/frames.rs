@@ -2,7 +2,7 @@
 
 use crate::maintenance::engine::Engine;
 use crate::maintenance::state::recycle;
-use crate::values::wire::{self, Frames, Odd, Reader, Writer};
+use crate::values::wire::{self, Frames, Odd, Reader};
 use crate::values::word::{same_words, Mixer, Word};
 use hashbrown::HashMap;
 use std::sync::Arc;
@@ -32,8 +32,9 @@ impl Post {
         for &place in self.wires.iter().filter(|&&place| !queue[place].is_empty()) {
             let arity = plan.relations[plan.sends[place].channel].arity;
             let mut by_peer: HashMap<Word, Vec<&[Word]>, Mixer> = HashMap::default();
-            for row in queue[place].chunks_exact(arity) {
-                by_peer.entry(row[0]).or_default().push(row);
+            let rows: Vec<&[Word]> = queue[place].chunks_exact(arity).collect();
+            for some in rows.chunk_by(|a, b| a[0] == b[0]) {
+                by_peer.entry(some[0][0]).or_default().extend_from_slice(some);
             }
             for (to, mut rows) in by_peer {
                 let order = |a: &&[Word], b: &&[Word]| interner.cmp_rows(&a[1..], &b[1..]);
@@ -48,23 +49,18 @@ impl Post {
         runs
     }
 
-    /// Empty the queue. Return its frames, each with its destination and in parts.
-    pub fn frames(&self, engine: &mut Engine, limit: usize) -> Vec<(Word, Vec<Vec<u8>>)> {
+    /// Empty the queue. Return its frames, each with its destination.
+    pub fn frames(&self, engine: &mut Engine, limit: usize) -> Vec<(Word, Vec<u8>)> {
         let mut found = Vec::new();
         if engine.queue.iter().all(|queue| queue.is_empty()) {
             return found;
         }
-        let mut writer = Writer::new(&engine.interner);
+        let mut frames = Frames::new(&engine.interner, &self.address, limit);
         for peer in self.runs(engine).chunk_by(|a, b| a.0 == b.0) {
-            let mut frames = Frames::new(&self.address, limit);
             for (_, place, rows) in peer {
-                let wire = &engine.plan.sends[*place].wire;
-                for (nth, row) in rows.iter().enumerate() {
-                    frames.row(wire, nth == 0, writer.row(row));
-                }
+                frames.add(&engine.plan.sends[*place].wire, rows);
             }
-            frames.flush();
-            found.extend(frames.done.into_iter().map(|parts| (peer[0].0, parts)));
+            found.extend(frames.take().map(|frame| (peer[0].0, frame)));
         }
         engine.queue.iter_mut().for_each(recycle);
         found

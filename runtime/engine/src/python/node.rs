@@ -27,7 +27,6 @@ use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyByteArray, PyBytes, PyDict, PyList, PyTuple};
-use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -498,11 +497,8 @@ impl Node {
         limit: usize,
     ) -> PyResult<Vec<(Bound<'py, PyAny>, Bound<'py, PyBytes>)>> {
         let mut found = Vec::new();
-        for (peer, parts) in self.post.frames(&mut self.engine, limit) {
-            let frame = PyBytes::new_with_writer(py, parts.iter().map(Vec::len).sum(), |out| {
-                Ok(parts.iter().try_for_each(|part| out.write_all(part))?)
-            })?;
-            found.push((to_python(py, &self.engine.interner, peer)?, frame));
+        for (peer, frame) in self.post.frames(&mut self.engine, limit) {
+            found.push((to_python(py, &self.engine.interner, peer)?, PyBytes::new(py, &frame)));
         }
         Ok(found)
     }

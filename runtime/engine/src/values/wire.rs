@@ -7,7 +7,7 @@
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::scalar::Scalar;
-use crate::values::word::{bool_word, is_small_int, Text, Value, Word, NONE};
+use crate::values::word::{bool_word, handle_of, Text, Value, Word, NONE};
 use std::ops::Range;
 
 pub const VERSION: u8 = 1;
@@ -128,8 +128,8 @@ pub fn put_row(out: &mut Vec<u8>, interner: &Interner, row: &[Word]) {
     }
 }
 
-/// Writes rows. Addresses repeat from row to row, and long values from peer to peer. So it copies
-/// the bytes of a value that it has written for the same column before.
+/// Writes rows. Long values repeat from row to row, and from peer to peer. So it copies the bytes
+/// of such a value if it has written that for the same column before.
 pub struct Writer<'w> {
     interner: &'w Interner,
     /// For each column: its last value, and where that is in `bytes`.
@@ -142,14 +142,14 @@ impl<'w> Writer<'w> {
         Writer { interner, last: Vec::new(), bytes: Vec::with_capacity(1 << 13) }
     }
 
-    /// Return the bytes of a row.
-    pub fn row(&mut self, row: &[Word]) -> &[u8] {
+    /// Write a row. Return where its bytes are.
+    fn row(&mut self, row: &[Word]) -> Range<usize> {
         let Writer { interner, last, bytes } = self;
         let start = bytes.len();
         last.resize(last.len().max(row.len()), (0, 0..0));
         put_array(bytes, row.len());
         for (&word, (known, place)) in row.iter().zip(last) {
-            if word == *known && !is_small_int(word) {
+            if handle_of(word).is_some() && word == *known {
                 bytes.extend_from_within(place.clone());
             } else {
                 let from = bytes.len();
@@ -157,16 +157,12 @@ impl<'w> Writer<'w> {
                 (*known, *place) = (word, from..bytes.len());
             }
         }
-        &bytes[start..]
+        start..bytes.len()
     }
 
     /// Return the bytes of each row.
     pub fn rows(&mut self, rows: &[Vec<Word>]) -> Vec<&[u8]> {
-        let mut span = |row: &Vec<Word>| {
-            let size = self.row(row).len();
-            self.bytes.len() - size..self.bytes.len()
-        };
-        let spans: Vec<_> = rows.iter().map(&mut span).collect();
+        let spans: Vec<_> = rows.iter().map(|row| self.row(row)).collect();
         spans.into_iter().map(|span| &self.bytes[span]).collect()
     }
 }
@@ -180,59 +176,70 @@ pub fn start_of_frame(sender: &str) -> Vec<u8> {
     start
 }
 
-/// Writes the frames for one peer, each at most `limit` bytes long.
-pub struct Frames {
+/// Writes frames, each at most `limit` bytes long.
+pub struct Frames<'f> {
+    writer: Writer<'f>,
     limit: usize,
     start: Vec<u8>,
-    channels: Vec<(Vec<u8>, usize, Vec<u8>)>,
+    /// The channels of the open frame: the name, the number of rows, and where the writer has them.
+    channels: Vec<(Vec<u8>, usize, Range<usize>)>,
     size: usize,
-    /// The frames, each in parts. Joining them here would be one more copy.
-    pub done: Vec<Vec<Vec<u8>>>,
+    done: Vec<Vec<u8>>,
 }
 
-impl Frames {
-    pub fn new(sender: &str, limit: usize) -> Frames {
-        Frames {
-            limit,
-            start: start_of_frame(sender),
-            channels: Vec::new(),
-            size: 0,
-            done: Vec::new(),
+impl<'f> Frames<'f> {
+    pub fn new(interner: &'f Interner, sender: &str, limit: usize) -> Frames<'f> {
+        let (writer, start) = (Writer::new(interner), start_of_frame(sender));
+        Frames { writer, limit, start, channels: Vec::new(), size: 0, done: Vec::new() }
+    }
+
+    /// Add the rows of a channel.
+    pub fn add(&mut self, wire: &str, rows: &[&[Word]]) {
+        for (nth, row) in rows.iter().enumerate() {
+            let span = self.writer.row(row);
+            if nth == 0 || self.size + span.len() > self.limit {
+                self.open(wire, span.clone());
+            }
+            let (_, count, rows) = self.channels.last_mut().expect("a channel is open");
+            (*count, rows.end) = (*count + 1, span.end);
+            self.size += span.len();
         }
     }
 
-    /// Add a row. The rows of one channel must follow each other.
-    pub fn row(&mut self, wire: &str, new_channel: bool, row: &[u8]) {
-        if new_channel || self.size + row.len() > self.limit {
-            let mut name = Vec::new();
-            put_str(&mut name, wire.as_bytes());
-            // The headers of the map and of each array take at most 5 bytes.
-            if self.size + name.len() + 5 + row.len() > self.limit {
-                self.flush();
-            }
-            if self.channels.is_empty() {
-                self.size = self.start.len() + 5;
-            }
-            self.size += name.len() + 5;
-            self.channels.push((name, 0, Vec::with_capacity(1 << 12)));
+    /// Begin a channel, in a frame that has room for its first row.
+    fn open(&mut self, wire: &str, first: Range<usize>) {
+        let mut name = Vec::new();
+        put_str(&mut name, wire.as_bytes());
+        // The headers of the map and of each array take at most 5 bytes.
+        if self.size + name.len() + 5 + first.len() > self.limit {
+            self.close();
         }
-        let (_, count, rows) = self.channels.last_mut().expect("a channel is open");
-        *count += 1;
-        rows.extend_from_slice(row);
-        self.size += row.len();
+        if self.channels.is_empty() {
+            self.size = self.start.len() + 5;
+        }
+        self.size += name.len() + 5;
+        self.channels.push((name, 0, first));
     }
 
-    pub fn flush(&mut self) {
+    fn close(&mut self) {
         if self.channels.is_empty() {
             return;
         }
-        let mut parts = vec![self.start.clone()];
-        put_map(&mut parts[0], self.channels.len());
-        for (mut name, count, rows) in self.channels.drain(..) {
-            put_array(&mut name, count);
-            parts.extend([name, rows]);
+        let mut frame = Vec::with_capacity(self.size);
+        frame.extend_from_slice(&self.start);
+        put_map(&mut frame, self.channels.len());
+        for (name, count, rows) in self.channels.drain(..) {
+            frame.extend(name);
+            put_array(&mut frame, count);
+            frame.extend_from_slice(&self.writer.bytes[rows]);
         }
-        self.done.push(parts);
+        self.done.push(frame);
+    }
+
+    /// Return the frames with all rows since the last call.
+    pub fn take(&mut self) -> impl Iterator<Item = Vec<u8>> + '_ {
+        self.close();
+        self.done.drain(..)
     }
 }
 
@@ -374,7 +381,7 @@ impl<'b> Reader<'b> {
         }
     }
 
-    /// Read a value by `read`, unless it has the same bytes as the last one. Addresses often do.
+    /// Read a value by `read`, unless it is interned, and has the same bytes as the last one.
     #[inline(always)]
     pub fn unless_repeated(
         &mut self,
@@ -390,12 +397,13 @@ impl<'b> Reader<'b> {
             }
         }
         let word = read(self)?;
-        *last = Some((&before[..before.len() - self.bytes.len()], word));
+        *last = handle_of(word).map(|_| (&before[..before.len() - self.bytes.len()], word));
         Ok(word)
     }
 
     /// Read a value of a column. A lattice value that is not in normal form is left to the
     /// reference decoder.
+    #[inline(always)]
     pub fn value(&mut self, interner: &mut Interner, type_: &Type) -> Taken<Word> {
         match type_ {
             Type::Int => {
@@ -412,25 +420,26 @@ impl<'b> Reader<'b> {
                 _ => Err(Odd),
             },
             Type::Bytes => self.blob().map(|bytes| interner.bytes(bytes)),
-            Type::Tuple(types) => {
-                if self.array()? != types.len() {
-                    return Err(Odd);
-                }
-                let start = self.items.len();
-                for type_ in types {
-                    let item = self.value(interner, type_)?;
-                    self.items.push(item);
-                }
-                let word = interner.tuple(&self.items[start..]);
-                self.items.truncate(start);
-                Ok(word)
-            }
+            Type::Tuple(types) => self.record(interner, types),
             Type::Any | Type::Lattice(_) => self.any(interner, 0),
             Type::Scalar(_) | Type::Choices(_) | Type::Optional(_) | Type::List(_) => {
                 let word = self.any(interner, 0)?;
                 conform(interner, &mut NoCallbacks, word, type_).map_err(|_| Odd)
             }
         }
+    }
+
+    #[inline(never)]
+    fn record(&mut self, interner: &mut Interner, types: &[Type]) -> Taken<Word> {
+        require(self.array()? == types.len())?;
+        let start = self.items.len();
+        for type_ in types {
+            let item = self.value(interner, type_)?;
+            self.items.push(item);
+        }
+        let word = interner.tuple(&self.items[start..]);
+        self.items.truncate(start);
+        Ok(word)
     }
 
     #[inline(always)]

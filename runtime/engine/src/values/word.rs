@@ -65,11 +65,17 @@ const PLACES: [u8; 256] = {
 #[inline(always)]
 pub fn short_str(bytes: &[u8]) -> Option<Word> {
     let packed = match bytes.len() {
-        length @ 0..=7 => {
-            let packed = bytes.iter().fold(0, |word, &byte| word << 8 | u64::from(byte));
-            packed << (8 * (7 - length))
+        0 => 0,
+        // The parts overlap, so that no length needs a loop.
+        length @ 1..=3 => {
+            let part = |at: usize| u64::from(bytes[at]) << (48 - 8 * at);
+            part(0) | part(length / 2) | part(length - 1)
         }
-        8 if bytes.is_ascii() => bytes.iter().fold(0, |word, &byte| word << 7 | u64::from(byte)),
+        length @ 4..=7 => {
+            let part = |four: &[u8; 4]| u64::from(u32::from_be_bytes(*four));
+            part(bytes.first_chunk()?) << 24 | part(bytes.last_chunk()?) << (8 * (7 - length))
+        }
+        8 => squeezed(u64::from_be_bytes(*bytes.first_chunk()?))?,
         9 => {
             let places = || bytes.iter().map(|&byte| u64::from(PLACES[usize::from(byte)]));
             if places().fold(0, |all, place| all | place) >= 64 {
@@ -80,6 +86,24 @@ pub fn short_str(bytes: &[u8]) -> Option<Word> {
         _ => return None,
     };
     Some(packed << 8 | (bytes.len() as u64) << 3 | SHORT)
+}
+
+/// For each step of `squeezed`: the fields that move, and by how many bits.
+const GAPS: [(u64, u32); 3] =
+    [(0x7F00_7F00_7F00_7F00, 1), (0x3FFF_0000_3FFF_0000, 2), (0x0FFF_FFFF_0000_0000, 4)];
+
+/// Return eight bytes without their highest bits, if those are all zero.
+#[inline(always)]
+fn squeezed(bytes: u64) -> Option<u64> {
+    let close = |word: u64, &(moved, by): &(u64, u32)| word & !moved | (word & moved) >> by;
+    (bytes & 0x8080_8080_8080_8080 == 0).then(|| GAPS.iter().fold(bytes, close))
+}
+
+/// Undo `squeezed`.
+#[inline(always)]
+fn widened(packed: u64) -> u64 {
+    let open = |word: u64, &(moved, by): &(u64, u32)| word & !(moved >> by) | word << by & moved;
+    GAPS.iter().rfold(packed, open)
 }
 
 pub fn handle_word(handle: u32) -> Word {
@@ -122,6 +146,15 @@ impl Text<'_> {
         std::str::from_utf8(self.bytes(room)).unwrap_or("")
     }
 
+    /// Return the number of bytes.
+    #[inline(always)]
+    pub fn len(&self) -> usize {
+        match self {
+            Text::Short(word) => (word >> 3 & 31) as usize,
+            Text::Long(text) => text.len(),
+        }
+    }
+
     /// Return the bytes of the string. Those of a short one are written into `room`.
     #[inline(always)]
     pub fn bytes<'t>(&'t self, room: &'t mut [u8; 9]) -> &'t [u8] {
@@ -129,13 +162,15 @@ impl Text<'_> {
             Text::Short(word) => word,
             Text::Long(text) => return text.as_bytes(),
         };
-        let (length, packed) = ((word >> 3 & 31) as usize, word >> 8);
-        match length {
-            0..=7 => room[..8].copy_from_slice(&word.to_be_bytes()),
-            8 => (0..8).for_each(|at| room[at] = (packed >> (49 - 7 * at)) as u8 & 127),
-            _ => (0..9).for_each(|at| room[at] = NAMES[(packed >> (48 - 6 * at)) as usize & 63]),
-        }
-        &room[..length]
+        let letter = |at: usize| NAMES[(word >> (56 - 6 * at)) as usize & 63];
+        let first = match self.len() {
+            0..=7 => *word,
+            8 => widened(word >> 8),
+            _ => (0..8).fold(0, |first, at| first << 8 | u64::from(letter(at))),
+        };
+        room[..8].copy_from_slice(&first.to_be_bytes());
+        room[8] = letter(8);
+        &room[..self.len()]
     }
 }
 
@@ -257,7 +292,7 @@ mod tests {
         let mut known: HashMap<Word, String> = HashMap::new();
         for part in ["a", "Z", "-", "_", "0", " ", "\0", "\x7f", "é", "€", "🦀"] {
             for length in 0..12 {
-                for start in ["", "replica-", "12345678"] {
+                for start in ["", "xy", "~}|{z", "replica-", "12345678"] {
                     let text = start.to_string() + &part.repeat(length);
                     let Some(word) = short_str(text.as_bytes()) else {
                         assert!(text.len() > 7, "{text:?}");
