@@ -59,6 +59,7 @@ mod relations {
 mod execution {
     pub mod atoms;
     pub mod batch;
+    pub mod columns;
     pub mod env;
     pub mod eval;
     pub mod exec;

@@ -3,18 +3,18 @@
 //! `None` is a bottom: arithmetic with it gives `None`, and every order comparison with it is
 //! false. Errors are plain texts. The caller adds the rule and the rows.
 
-use crate::execution::batch::{Batch, Registers};
+use crate::execution::batch::Registers;
 use crate::execution::env::Env;
 use crate::execution::packing;
 use crate::execution::turns;
 use crate::plan::expr::{Expr, Field, Packing};
-use crate::relations::lanes::Lanes;
 use crate::values::interner::Interner;
 use crate::values::lattice;
 use crate::values::operators::{Arith, Compare};
 use crate::values::scalar::{Scalar, DECIMAL};
 use crate::values::word::{
-    bool_word, cmp_at_sight, cmp_int_float, is_small_int, Value, Word, FALSE, NONE, OBJ, TAG, TRUE,
+    bool_word, cmp_at_sight, cmp_int_float, is_small_int, small_int, Value, Word, FALSE, NONE, OBJ,
+    TAG, TRUE,
 };
 use std::cmp::Ordering;
 
@@ -27,18 +27,6 @@ impl Field {
         };
         let item = *interner.tuple_items(regs[reg]).get(self.place)?;
         lattice::fits_at_sight(interner, item, &self.type_).then_some(item)
-    }
-
-    /// Do the same for a batch. Return the lanes that are no usual case.
-    pub fn all_at_sight(&self, reg: u16, batch: &mut Batch, interner: &Interner) -> Lanes {
-        let mut rest = batch.lanes;
-        for lane in batch.lanes {
-            if let Some(item) = self.at_sight(batch.lane(lane), interner).filter(|&it| it != NONE) {
-                batch.set(reg, lane, item);
-                rest = rest.without(Lanes::only(lane));
-            }
-        }
-        rest
     }
 
     fn eval(&self, regs: Registers, env: &mut Env) -> Eval {
@@ -67,55 +55,9 @@ impl Field {
 pub type Eval = Result<Word, String>;
 
 impl Expr {
-    /// Put the value into a register for the matches where that is easy. Return the other lanes.
-    pub fn at_sight(&self, reg: u16, batch: &mut Batch, env: &mut Env) -> Lanes {
-        let word = match self {
-            Expr::Const(word) if *word != NONE => *word,
-            Expr::Here => env.here,
-            Expr::Now => env.now(),
-            Expr::Field(field) => return field.all_at_sight(reg, batch, env.interner),
-            Expr::Tuple(items) if batch.lanes.size() > 1 && self.only_gathers() => {
-                let found = Expr::gathered(items, batch, env);
-                let Some(words) = found.filter(|all| all.iter().all(|&it| env.is_shallow(it)))
-                else {
-                    return batch.lanes;
-                };
-                batch.lanes.zip(words).for_each(|(lane, word)| batch.set(reg, lane, word));
-                return Lanes::default();
-            }
-            Expr::Conform(type_, _, inner) if matches!(**inner, Expr::Tuple(_)) => {
-                let mut rest = inner.at_sight(reg, batch, env);
-                for lane in batch.lanes.without(rest) {
-                    let fitted = env.fitted(batch.lane(lane)[reg], type_).filter(|&it| it != NONE);
-                    rest.add_if(fitted.is_none(), lane);
-                    batch.set(reg, lane, fitted.unwrap_or(NONE));
-                }
-                return rest;
-            }
-            _ => return batch.lanes,
-        };
-        batch.lanes.for_each(|lane| batch.set(reg, lane, word));
-        Lanes::default()
-    }
-
-    /// Return the lanes that pass a comparison.
-    ///
-    /// Return `None` if an operand must be computed, or if the rule runs under a time limit.
-    #[inline(always)]
-    pub fn compared_at_sight(&self, batch: &Batch, env: &Env) -> Option<Lanes> {
-        let (Expr::Compare(op, left, right), false) = (self, env.timed) else { return None };
-        let mut kept = Lanes::default();
-        for lane in batch.lanes {
-            let regs = batch.lane(lane);
-            let (a, b) = (left.looked_up(regs, env)?, right.looked_up(regs, env)?);
-            kept.add_if(compare(env.interner, *op, a, b), lane);
-        }
-        Some(kept)
-    }
-
     /// Return the value, unless it must be computed.
     #[inline(always)]
-    fn looked_up(&self, regs: Registers, env: &Env) -> Option<Word> {
+    pub fn at_sight(&self, regs: Registers, env: &Env) -> Option<Word> {
         match self {
             Expr::Reg(reg) => Some(regs[*reg]),
             Expr::Const(word) => Some(*word),
@@ -123,31 +65,6 @@ impl Expr {
             Expr::Field(field) => field.at_sight(regs, env.interner),
             _ => None,
         }
-    }
-
-    /// Is it a register, a constant, an item of a register, or a tuple of such expressions?
-    fn only_gathers(&self) -> bool {
-        match self {
-            Expr::Tuple(items) => !items.is_empty() && items.iter().all(Expr::only_gathers),
-            Expr::Field(field) => matches!(field.of, Expr::Reg(_)),
-            other => matches!(other, Expr::Reg(_) | Expr::Const(_) | Expr::Here),
-        }
-    }
-
-    /// Return the tuple of these items for each match; `None` if some item cannot be read.
-    fn gathered(items: &[Expr], batch: &Batch, env: &mut Env) -> Option<Vec<Word>> {
-        let mut rows = vec![NONE; batch.lanes.size() * items.len()];
-        for (place, item) in items.iter().enumerate() {
-            let cells = rows[place..].iter_mut().step_by(items.len());
-            if let Expr::Tuple(inner) = item {
-                cells.zip(Expr::gathered(inner, batch, env)?).for_each(|(cell, word)| *cell = word);
-                continue;
-            }
-            for (cell, lane) in cells.zip(batch.lanes) {
-                *cell = item.eval(batch.lane(lane), env).ok()?;
-            }
-        }
-        Some(env.interner.tuples(rows.chunks_exact(items.len())))
     }
 
     #[inline(always)]
@@ -318,17 +235,27 @@ fn real(interner: &mut Interner, value: f64) -> Eval {
     Ok(interner.float(value))
 }
 
+/// Return the result in the usual case: the operands and the result are small ints.
+#[inline(always)]
+pub fn small_arithmetic(op: Arith, a: Word, b: Word) -> Option<Word> {
+    if !is_small_int(a | b) {
+        return None;
+    }
+    // The sum of two ints of 61 bits cannot overflow 64 bits.
+    let (x, y) = (a as i64 >> 3, b as i64 >> 3);
+    small_int(match op {
+        Arith::Add => x + y,
+        Arith::Sub => x - y,
+        Arith::Mul => x.checked_mul(y)?,
+        Arith::Floor if y > 0 => x.div_euclid(y),
+        Arith::Mod if y > 0 => x.rem_euclid(y),
+        _ => return None,
+    })
+}
+
 fn arithmetic(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
-    if is_small_int(a) && is_small_int(b) {
-        // Two ints of 61 bits cannot overflow 64 bits here.
-        let (x, y) = (a as i64 >> 3, b as i64 >> 3);
-        match op {
-            Arith::Add => return Ok(env.interner.int(x + y)),
-            Arith::Sub => return Ok(env.interner.int(x - y)),
-            Arith::Floor if y > 0 => return Ok(env.interner.int(x.div_euclid(y))),
-            Arith::Mod if y > 0 => return Ok(env.interner.int(x.rem_euclid(y))),
-            _ => {}
-        }
+    if let Some(word) = small_arithmetic(op, a, b) {
+        return Ok(word);
     }
     match (env.interner.value(a), env.interner.value(b)) {
         (Value::Str(x), Value::Str(y)) if op == Arith::Add => {

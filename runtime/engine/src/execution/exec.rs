@@ -184,7 +184,7 @@ impl Exec<'_, '_> {
                     Some(row) => batch.lanes.without(atom.take_row(row, &mut batch)),
                     None => self.absent(at, atom, &mut batch)?,
                 },
-                Step::Test { test, .. } => match test.compared_at_sight(&batch, self.env) {
+                Step::Test { test, .. } => match test.compare_all(&batch, self.env) {
                     Some(lanes) => lanes,
                     None => self.keep(at, &mut batch, &[], |env, batch, lane| {
                         test.truth(batch.lane(lane), env)
@@ -196,13 +196,11 @@ impl Exec<'_, '_> {
                         Ok(shaped(value, type_.as_ref(), regs, env)? == regs[*reg])
                     })?
                 }
-                Step::Let { reg, value: Expr::Field(field), type_, .. }
-                    if type_.as_ref().is_none_or(|type_| *type_ == field.type_)
-                        && field.all_at_sight(*reg, &mut batch, self.env.interner).is_empty() =>
-                {
-                    continue
-                }
                 Step::Let { reg, value, type_, .. } => {
+                    let form = type_.as_ref().unwrap_or(&Type::Any);
+                    if value.bind_all(*reg, form, &mut batch, self.env) {
+                        continue;
+                    }
                     self.keep(at, &mut batch, &[*reg], |env, batch, lane| {
                         let word = shaped(value, type_.as_ref(), batch.lane(lane), env)?;
                         batch.set(*reg, lane, word);
@@ -373,9 +371,12 @@ impl Exec<'_, '_> {
     /// Compute a column of the head. Drop the matches that derive no row.
     fn compute(&mut self, column: &Computed, batch: &mut Batch) -> Run<()> {
         let &Computed { ref arg, reg, source } = column;
+        if arg.value.bind_all(reg, &Type::Any, batch, self.env) {
+            return Ok(());
+        }
         // Rows from one sender follow each other, so the same value is often needed again.
         let mut last = (None, NONE);
-        for lane in arg.value.at_sight(reg, batch, self.env) {
+        for lane in batch.lanes {
             let regs = batch.lane(lane);
             let given = source.map(|source| regs[source]);
             let value = match &arg.value {

@@ -1,0 +1,116 @@
+//! Computes an expression for all matches of a batch at once, in the usual cases.
+//!
+//! Each part of the expression is then one short loop. In any other case, and at any error, this
+//! gives up, and `eval` computes one match after the other.
+
+use crate::execution::batch::{Batch, Column};
+use crate::execution::env::Env;
+use crate::execution::eval::{compare, small_arithmetic};
+use crate::plan::expr::{Expr, Field};
+use crate::relations::lanes::{Lanes, LANES};
+use crate::values::interner::Interner;
+use crate::values::lattice::{fits_at_sight, Type};
+use crate::values::word::{Word, NONE};
+
+impl Expr {
+    /// Put the value of each match into a register, unless one is a bottom or must be converted to
+    /// fit the type. Return whether that is done.
+    #[inline(always)]
+    pub fn bind_all(&self, reg: u16, type_: &Type, batch: &mut Batch, env: &mut Env) -> bool {
+        batch.lanes.size() > 1 && self.bind_several(reg, type_, batch, env)
+    }
+
+    #[inline(never)]
+    fn bind_several(&self, reg: u16, type_: &Type, batch: &mut Batch, env: &mut Env) -> bool {
+        let mut room: Column = [NONE; LANES];
+        let values = &mut room[..batch.lanes.size()];
+        let is_done = self.for_all(batch, env, values).is_some()
+            && !values.contains(&NONE)
+            && all_fit(env.interner, values, type_);
+        if is_done {
+            let column = &mut batch.columns[usize::from(reg)];
+            batch.lanes.zip(values).for_each(|(lane, word)| column[lane] = *word);
+        }
+        is_done
+    }
+
+    /// Write one value for each match, in the order of the lanes.
+    fn for_all(&self, batch: &Batch, env: &mut Env, values: &mut [Word]) -> Option<()> {
+        match self {
+            Expr::Const(word) => values.fill(*word),
+            Expr::Here => values.fill(env.here),
+            Expr::Now => values.fill(env.now()),
+            Expr::Reg(reg) => {
+                let column = &batch.columns[usize::from(*reg)];
+                values.iter_mut().zip(batch.lanes).for_each(|(word, lane)| *word = column[lane]);
+            }
+            Expr::Field(field) => field.for_all(batch, env.interner, values)?,
+            Expr::Arith(op, left, right) => {
+                let mut others: Column = [NONE; LANES];
+                left.for_all(batch, env, values)?;
+                right.for_all(batch, env, &mut others[..values.len()])?;
+                for (word, &other) in values.iter_mut().zip(&others) {
+                    *word = small_arithmetic(*op, *word, other)?;
+                }
+            }
+            Expr::Tuple(items) if !items.is_empty() => {
+                let mut rows = vec![NONE; values.len() * items.len()];
+                for (place, item) in items.iter().enumerate() {
+                    item.for_all(batch, env, values)?;
+                    let cells = rows.chunks_exact_mut(items.len()).map(|row| &mut row[place]);
+                    cells.zip(&*values).for_each(|(cell, &word)| *cell = word);
+                }
+                values.copy_from_slice(&env.interner.tuples(rows.chunks_exact(items.len())));
+                values.iter().all(|&word| env.is_shallow(word)).then_some(())?;
+            }
+            Expr::Conform(type_, _, inner) => {
+                inner.for_all(batch, env, values)?;
+                if !matches!(**inner, Expr::Tuple(_)) {
+                    return all_fit(env.interner, values, type_).then_some(());
+                }
+                for word in values {
+                    *word = env.fitted(*word, type_)?;
+                }
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Return the lanes that pass a comparison.
+    ///
+    /// Return `None` if an operand must be computed, or if the rule runs under a time limit.
+    #[inline(always)]
+    pub fn compare_all(&self, batch: &Batch, env: &Env) -> Option<Lanes> {
+        let (Expr::Compare(op, left, right), false) = (self, env.timed) else { return None };
+        let mut kept = Lanes::default();
+        for lane in batch.lanes {
+            let regs = batch.lane(lane);
+            let (a, b) = (left.at_sight(regs, env)?, right.at_sight(regs, env)?);
+            kept.add_if(compare(env.interner, *op, a, b), lane);
+        }
+        Some(kept)
+    }
+}
+
+impl Field {
+    fn for_all(&self, batch: &Batch, interner: &Interner, values: &mut [Word]) -> Option<()> {
+        let Expr::Reg(reg) = self.of else { return None };
+        let column = &batch.columns[usize::from(reg)];
+        for (word, lane) in values.iter_mut().zip(batch.lanes) {
+            *word = *interner.tuple_items(column[lane]).get(self.place)?;
+        }
+        all_fit(interner, values, &self.type_).then_some(())
+    }
+}
+
+/// Do all values fit a type at sight? The usual types get loops of their own.
+fn all_fit(interner: &Interner, values: &[Word], type_: &Type) -> bool {
+    let mut words = values.iter();
+    match type_ {
+        Type::Any => true,
+        Type::Int => words.all(|&word| fits_at_sight(interner, word, &Type::Int)),
+        Type::Str => words.all(|&word| fits_at_sight(interner, word, &Type::Str)),
+        _ => words.all(|&word| fits_at_sight(interner, word, type_)),
+    }
+}
