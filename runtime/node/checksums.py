@@ -30,8 +30,8 @@ from bloomish.runtime.node.membership import log_prefixes
 from bloomish.runtime.node.snapshots import copied_tables
 from bloomish.runtime.node.table_digests import TableDigests
 
-PERIOD = 2.0
-"""The least number of seconds between two checksums."""
+PERIOD = 1.5
+"""The least number of seconds between two checksums.  Under load, it may be three times as many."""
 SHARE = 0.02
 """Without a disk, each checksum needs a scan.  These take at most this share of the time."""
 AGAIN = 600.0
