@@ -32,16 +32,17 @@ enum Obj {
     Tuple(Box<[Word]>, Nesting, u32),
     /// The same with two items. Most tuples are pairs, and these need no memory of their own.
     Pair([Word; 2], Nesting, u32),
-    /// The elements in value order, each once.
-    Set(Box<[Word]>, Nesting),
+    /// The elements in value order, each once, and the depth.
+    Set(Box<[Word]>, u8),
     Scalar(Box<Scalar>),
 }
 
-/// What a tuple or a set holds, for those who need not read its items then.
+/// What a tuple or a set holds. It spares most readers a look at the items.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Nesting {
     /// How deeply tuples and sets are nested in it, counting itself.
     depth: u8,
+    /// Set unless all items surely fit into their words.
     has_handles: bool,
 }
 
@@ -59,7 +60,8 @@ impl Obj {
     #[inline(always)]
     fn nesting(&self) -> Nesting {
         match *self {
-            Obj::Tuple(_, nesting, _) | Obj::Pair(_, nesting, _) | Obj::Set(_, nesting) => nesting,
+            Obj::Tuple(_, nesting, _) | Obj::Pair(_, nesting, _) => nesting,
+            Obj::Set(_, depth) => Nesting { depth, has_handles: true },
             _ => Nesting::default(),
         }
     }
@@ -429,7 +431,7 @@ impl Interner {
         debug_assert!(items.is_sorted_by(|&a, &b| self.cmp(a, b).is_lt()));
         let hash =
             items.iter().fold(mix(6), |hash, &item| hash.wrapping_add(self.hash_element(item)));
-        self.intern_set(hash, items, self.around(items).0)
+        self.intern_set(hash, items, self.around(items).0.depth)
     }
 
     /// Intern a set with more elements. `places` says where each new element belongs among the old
@@ -447,17 +449,14 @@ impl Interner {
         let hash = more
             .iter()
             .fold(self.content_hash(set), |hash, &item| hash.wrapping_add(self.hash_element(item)));
-        let old = handle_of(set).map(|handle| self.object(handle).nesting()).unwrap_or_default();
-        let Nesting { depth, has_handles } = self.around(more).0;
-        let (depth, has_handles) = (depth.max(old.depth), has_handles || old.has_handles);
-        self.intern_set(hash, &grown, Nesting { depth, has_handles })
+        self.intern_set(hash, &grown, self.depth(set).max(self.around(more).0.depth))
     }
 
-    fn intern_set(&mut self, hash: u64, items: &[Word], nesting: Nesting) -> Word {
+    fn intern_set(&mut self, hash: u64, items: &[Word], depth: u8) -> Word {
         self.intern(
             hash,
             |obj| matches!(obj, Obj::Set(known, _) if **known == *items),
-            || Obj::Set(items.into(), nesting),
+            || Obj::Set(items.into(), depth),
         )
     }
 
