@@ -13,6 +13,7 @@ import signal
 import socket
 import threading
 import time
+import traceback
 from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
@@ -418,8 +419,11 @@ async def _run(
         loop.create_task(_adopt_identity(node)),
     ]
     working.append(loop.create_task(compare_for_ever(node)))
-    with _native_steps(node):
-        await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+    try:
+        with _native_steps(node):
+            await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+    except Exception:  # within another program, nobody might see it
+        node.stop(f"the native loop ended in a bug of bloomish:\n{traceback.format_exc()}")
     for task in (*ends, *working):
         task.cancel()
     await asyncio.gather(*working, return_exceptions=True)

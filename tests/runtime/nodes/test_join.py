@@ -24,6 +24,7 @@ from bloomish.runtime.node.start import NodeOptions, serve
 from bloomish.runtime.trace.trace import EventRecord, read
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import HERE, async_test, until
+from tests.runtime.test_agreement import needs_engine
 
 
 def cluster_file(folder: Path, program: str, *nodes: str) -> Path:
@@ -258,6 +259,23 @@ async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
     (tmp_path / "desk-0.sqlite").write_text("no store")
     with pytest.raises(BloomishError, match=r"desk-0\.sqlite"):
         await join(cluster, name="desk-0", data=tmp_path)
+
+
+@needs_engine
+@async_test
+async def test_a_node_stops_if_its_native_loop_cannot_begin(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr("bloomish.runtime.node.native_loop.NativeLoop", None)
+    cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
+    with pytest.raises(BloomishError):
+        async with join(cluster, name="desk-0", data=tmp_path) as node:
+            while True:  # it may answer before the loop is due
+                await node.status()
+    assert "the native loop ended in a bug" in caplog.text
+    monkeypatch.undo()
+    async with join(cluster, name="desk-0", data=tmp_path) as node:  # the store is free again
+        assert (await node.ask("draw")).number == 1
 
 
 @async_test
