@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import itertools
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 import pytest
 
 from bloomish import ir
 from bloomish.ir.order import order_key
-from bloomish.runtime.evaluator import Arrival, Evaluator, TickFailed
+from bloomish.runtime.evaluator import Arrival, Evaluator, Row, TickFailed
 from bloomish.runtime.evaluators import make_evaluator
 from tests.runtime.test_agreement import needs_engine
 
@@ -22,8 +22,8 @@ pytestmark = needs_engine
 
 x, y, z = ir.Var("x"), ir.Var("y"), ir.Var("z")
 ANY, INT = ir.Plain("Any"), ir.Plain("int")
-INTS = (0, 3, -3, 7, 2**53 + 1, 2**60 + 256, 2**63 - 1, -(2**63))
-"""A float is exact up to 2**53.  The engine interns 2**60 + 256, both as an int and as a float."""
+INTS = (0, 3, -3, 7, 2**53 + 1, 2**60 - 1, 2**60 + 256, 2**63 - 1, -(2**63))
+"""A float is exact up to 2**53.  The engine interns ints from 2**60 on, and the float 2**60 + 256."""
 FLOATS = (0.0, 3.0, -2.5, 0.1, 4.3, 2.0**60 + 256, math.inf)
 OTHERS = (None, True, "a", "a long text", b"b", (1, 2), ((1, 2), (3.0, 3)), frozenset({1}))
 VALUES = (*INTS, *FLOATS, *OTHERS, frozenset({(1, 2, 3)}))
@@ -57,10 +57,17 @@ def computing(value: ir.Expr, *literals: ir.Literal, type_: ir.Type = ANY) -> ir
     return ir.Program("Computing", declared, (rule,))
 
 
+def with_neighbors(pairs: Iterable[Row], *usual: Row) -> Iterator[list[Arrival]]:
+    """Give each pair alone, and beside usual ones: the engine computes several matches at once."""
+    for pair in pairs:
+        yield [("given", pair)]
+        yield from ([("given", pair), ("given", other)] for other in usual)
+
+
 @pytest.mark.parametrize("op", "+ - * / // % div | == != < <= > >=".split())
 def test_an_operator_on_any_two_values(op: Any) -> None:
     pairs = itertools.product(VALUES, repeat=2)
-    agree(computing(ir.Binary(op, x, y)), ([("given", pair)] for pair in pairs))
+    agree(computing(ir.Binary(op, x, y)), with_neighbors(pairs, (11, 2)))
 
 
 THREE = ir.Const(3)
@@ -73,7 +80,12 @@ PROGRAMS = {
     "map": computing(ir.MapExpr(((x, y), (y, x)))),
     "long tuple": computing(ir.TupleExpr((x, y) * 5)),
     "field": computing(ir.Field(x, 1, ANY)),
+    "int field": computing(ir.Field(x, 1, INT)),
+    "named field": computing(z, ir.Condition(ir.Binary("==", z, ir.Field(x, 1, INT)))),
+    "field in a tuple": computing(ir.TupleExpr((ir.Field(x, 0, INT), ir.TupleExpr((y,))))),
     "int column": computing(x, type_=INT),
+    "float column": computing(ir.Binary("+", x, y), type_=ir.Plain("float")),
+    "new tuple in a column": computing(ir.TupleExpr((x,)), type_=ir.TupleOf((ir.Plain("float"),))),
     "tuple column": computing(x, type_=ir.TupleOf((INT,))),
     "flag column": computing(x, type_=ir.Lattice("Bool", ())),
     "each": computing(z, ir.Each((z,), x)),
@@ -86,7 +98,7 @@ PROGRAMS = {
 
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_any_value_in_other_places(name: str) -> None:
-    agree(PROGRAMS[name], ([("given", (value, 3))] for value in VALUES))
+    agree(PROGRAMS[name], with_neighbors(((value, 3) for value in VALUES), (11, 2), ((8, 9), 2)))
 
 
 MEMBERS = (None, 0, 5, -5, 0.5, 2**53 + 1, 2**63 - 1, math.inf, -math.inf, "a")

@@ -14,9 +14,12 @@ from bloomish import (
     Max,
     Program,
     _,
+    collect,
     count,
     field,
+    index,
     input,
+    min_,
     notin,
     output,
     scratch,
@@ -111,6 +114,39 @@ def test_a_large_table_loses_its_oldest_rows() -> None:
 def test_a_large_table_takes_its_first_row_back() -> None:
     rows: list[Arrival] = [("put", (key, 0)) for key in range(600)]
     agree(Large, [rows[:1], rows, [("drop", (1,))], [], rows[:1], []])
+
+
+class Renewed(Program):
+    """Aggregates over tables that often lose all their rows, and get others in the same tick."""
+
+    put = input(how=str, x=int, y=int)
+    clear = input(how=str)
+    cell = table(x=int, y=int)
+    other = table(x=int, y=int)
+    least = output(x=int, y=int, times=int)
+    paths = output(x=int, times=int)
+    alone = output(x=int, y=Any)
+    ranked = output(x=int, y=int, z=int)
+
+    cell(x, y) <+ put("cell", x, y)
+    cell(x, y) <- clear("cell") & cell(x, y)
+    other(x, y) <+ put("other", x, y)
+    other(x, y) <- clear("other") & other(x, y)
+    least(x, min_(y), count()) <= cell(x, y) & other(_, _)
+    paths(x, count()) <= cell(x, y) & cell(y, _)
+    alone(x, collect(y)) <= cell(x, y) & notin(other(x, _))
+    ranked(x, y, index(y)) <= cell(x, y)
+
+
+def test_aggregates_follow_tables_whose_rows_are_all_new() -> None:
+    draw, tables = random.Random(0), ["cell", "other"]
+
+    def tick() -> list[Arrival]:
+        rows = [(draw.choice(tables), *draw.choices(range(4), k=2)) for _ in range(5)]
+        cleared = draw.sample(tables, draw.randrange(3))
+        return [*(("put", row) for row in rows), *(("clear", (how,)) for how in cleared)]
+
+    agree(Renewed, (tick() for _ in range(300)))
 
 
 class Dispatching(Program):
