@@ -8,6 +8,7 @@ use crate::relations::relation::Relation;
 use crate::relations::sorted;
 use crate::values::word::{hash_words, unrolled, Word};
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 /// The most columns that a lookup uses.
 const WIDEST: usize = 16;
@@ -258,6 +259,7 @@ impl<'a> Exec<'a, '_> {
             return Ok(false);
         }
         let takes_all = search.takes_all_alive();
+        let is_plain = takes_all && cap == ALL && !search.single && relation.has_no_gaps();
         let mut room = [0; WIDEST];
         for lane in batch.lanes {
             let key = search.key(batch.lane(lane), &mut room);
@@ -274,6 +276,7 @@ impl<'a> Exec<'a, '_> {
                     step.among(from..to, |regs, id| relation.alive(id) && search.passes(regs, id))
                 }
                 (Access::Delta, Delta::None) => Ok(false),
+                (Access::Scan, _) if is_plain => step.all(relation.span()),
                 (Access::Scan, _) if takes_all => {
                     step.among(relation.span(), |_, id| id < cap && relation.alive(id))
                 }
@@ -330,6 +333,20 @@ struct Gathering<'g, 'a, 'e, 'b> {
 }
 
 impl Gathering<'_, '_, '_, '_> {
+    /// Gather all these rows. Return true if the run is over.
+    fn all(&mut self, mut ids: Range<u32>) -> Run<bool> {
+        let full = self.exec.job.batch_size();
+        while !ids.is_empty() {
+            let end = ids.end.min(ids.start + (full - self.found.count) as u32);
+            self.found.extend(self.lane, ids.start..end);
+            ids.start = end;
+            if self.found.count == full && self.pass_on()? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Gather those of the rows that fit. Return true if the run is over.
     #[inline(always)]
     fn among(
@@ -347,13 +364,18 @@ impl Gathering<'_, '_, '_, '_> {
         let full = self.exec.job.batch_size();
         for id in ids {
             self.found.push_if(fits(self.batch.lane(lane), id), lane, id);
-            if self.found.count == full {
-                if self.exec.take(self.at, search, self.batch, self.found)? {
-                    return Ok(true);
-                }
-                self.found.count = 0;
+            if self.found.count == full && self.pass_on()? {
+                return Ok(true);
             }
         }
         Ok(false)
+    }
+
+    /// Run the next steps for the rows so far, and forget them. Return true if the run is over.
+    #[inline(always)]
+    fn pass_on(&mut self) -> Run<bool> {
+        let over = self.exec.take(self.at, self.search, self.batch, self.found)?;
+        self.found.count = 0;
+        Ok(over)
     }
 }

@@ -8,7 +8,7 @@
 use crate::plan::steps::{Atom, Operand};
 use crate::relations::lanes::{Lanes, LANES};
 use crate::values::word::Word;
-use std::ops::Index;
+use std::ops::{Index, Range};
 
 /// The values of one register.
 pub type Column = [Word; LANES];
@@ -58,6 +58,24 @@ impl Batch<'_> {
         self.columns[usize::from(reg)][lane % LANES] = word;
     }
 
+    /// Copy the values of a register, one for each match.
+    pub fn read(&self, reg: u16, values: &mut [Word]) {
+        let column = &self.columns[usize::from(reg)];
+        match self.lanes.has_no_gaps() {
+            true => values.copy_from_slice(&column[..values.len()]),
+            false => values.iter_mut().zip(self.lanes).for_each(|(to, lane)| *to = column[lane]),
+        }
+    }
+
+    /// Give a register one value for each match.
+    pub fn write(&mut self, reg: u16, values: &[Word]) {
+        let column = &mut self.columns[usize::from(reg)];
+        match self.lanes.has_no_gaps() {
+            true => column[..values.len()].copy_from_slice(values),
+            false => self.lanes.zip(values).for_each(|(lane, &word)| column[lane] = word),
+        }
+    }
+
     /// Return the part of this batch that has these lanes.
     pub fn part(&mut self, lanes: Lanes) -> Batch<'_> {
         Batch { columns: self.columns, lanes, trail: self.trail }
@@ -95,6 +113,14 @@ impl Found {
         self.lanes[self.count % LANES] = lane as u8;
         self.ids[self.count % LANES] = id;
         self.count += usize::from(fits);
+    }
+
+    /// Add results with consecutive ids. There must be room.
+    pub fn extend(&mut self, lane: usize, ids: Range<u32>) {
+        let added = self.count..self.count + ids.len();
+        self.lanes[added.clone()].fill(lane as u8);
+        self.ids[added.clone()].iter_mut().zip(ids).for_each(|(place, id)| *place = id);
+        self.count = added.end;
     }
 
     pub fn lanes(&self) -> &[u8] {

@@ -28,8 +28,7 @@ impl Expr {
             && !values.contains(&NONE)
             && all_fit(env.interner, values, type_);
         if is_done {
-            let column = &mut batch.columns[usize::from(reg)];
-            batch.lanes.zip(values).for_each(|(lane, word)| column[lane] = *word);
+            batch.write(reg, values);
         }
         is_done
     }
@@ -40,10 +39,7 @@ impl Expr {
             Expr::Const(word) => values.fill(*word),
             Expr::Here => values.fill(env.here),
             Expr::Now => values.fill(env.now()),
-            Expr::Reg(reg) => {
-                let column = &batch.columns[usize::from(*reg)];
-                values.iter_mut().zip(batch.lanes).for_each(|(word, lane)| *word = column[lane]);
-            }
+            Expr::Reg(reg) => batch.read(*reg, values),
             Expr::Field(field) => field.for_all(batch, env.interner, values)?,
             Expr::Arith(op, left, right) => {
                 let mut others: Column = [NONE; LANES];
@@ -96,9 +92,9 @@ impl Expr {
 impl Field {
     fn for_all(&self, batch: &Batch, interner: &Interner, values: &mut [Word]) -> Option<()> {
         let Expr::Reg(reg) = self.of else { return None };
-        let column = &batch.columns[usize::from(reg)];
-        for (word, lane) in values.iter_mut().zip(batch.lanes) {
-            *word = *interner.tuple_items(column[lane]).get(self.place)?;
+        batch.read(reg, values);
+        for word in &mut *values {
+            *word = *interner.tuple_items(*word).get(self.place)?;
         }
         all_fit(interner, values, &self.type_).then_some(())
     }

@@ -349,11 +349,11 @@ impl Exec<'_, '_> {
             return Ok(false);
         }
         self.out.resize(end, 0);
-        for (place, &reg) in head.regs.iter().enumerate() {
-            let column = &batch.columns[usize::from(reg)];
-            for (row, lane) in self.out[start..].chunks_exact_mut(width).zip(batch.lanes) {
-                row[place] = column[lane];
-            }
+        let values = &mut [NONE; LANES][..batch.lanes.size()];
+        for (place, &reg) in (0..width).zip(&head.regs) {
+            batch.read(reg, values);
+            let rows = self.out[start..].chunks_exact_mut(width);
+            rows.zip(&*values).for_each(|(row, &word)| row[place] = word);
         }
         Ok(false)
     }

@@ -30,6 +30,11 @@ impl Lanes {
         self.0.count_ones() as usize
     }
 
+    /// Are these the first lanes?
+    pub fn has_no_gaps(self) -> bool {
+        self.0 & self.0.wrapping_add(1) == 0
+    }
+
     pub fn without(self, others: Lanes) -> Lanes {
         Lanes(self.0 & !others.0)
     }

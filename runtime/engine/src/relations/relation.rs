@@ -206,6 +206,11 @@ impl Relation {
         self.first..self.len()
     }
 
+    /// Are all rows of `span` alive?
+    pub fn has_no_gaps(&self) -> bool {
+        self.span().len() == self.live
+    }
+
     pub fn ids(&self) -> impl Iterator<Item = u32> + '_ {
         self.span().filter(|&id| self.alive(id))
     }
