@@ -23,7 +23,7 @@ pytestmark = needs_engine
 x, y, z = ir.Var("x"), ir.Var("y"), ir.Var("z")
 ANY, INT = ir.Plain("Any"), ir.Plain("int")
 INTS = (0, 3, -3, 7, 2**53 + 1, 2**60 - 1, 2**60 + 256, 2**63 - 1, -(2**63))
-"""A float is exact up to 2**53.  The engine interns ints from 2**60 on, and the float 2**60 + 256."""
+"""A float is exact up to 2**53.  The engine interns 2**60 + 256, both as an int and as a float."""
 FLOATS = (0.0, 3.0, -2.5, 0.1, 4.3, 2.0**60 + 256, math.inf)
 OTHERS = (None, True, "a", "a long text", b"b", (1, 2), ((1, 2), (3.0, 3)), frozenset({1}))
 VALUES = (*INTS, *FLOATS, *OTHERS, frozenset({(1, 2, 3)}))
