@@ -16,8 +16,8 @@ BUGS = [
         "torn",
         seed=1,
     ),
-    Bug("volatile promises", PROGRAM, [(PROMISED, PROMISED.replace("True", "False"))], "torn", 77),
-    Bug("volatile votes", PROGRAM, [(VOTE, VOTE.replace("True", "False"))], "torn", seed=2),
+    Bug("volatile promises", PROGRAM, [(PROMISED, PROMISED.replace("True", "False"))], "torn", 82),
+    Bug("volatile votes", PROGRAM, [(VOTE, VOTE.replace("True", "False"))], "torn", seed=23),
     Bug(
         "votes told before they are on disk",
         PROGRAM,
@@ -35,7 +35,7 @@ BUGS = [
         PROGRAM,
         [("ballot[1] + 1, node)", 'ballot[1] + 1, "")')],
         "torn",
-        seed=42,
+        seed=21,
     ),
     Bug(
         "a decision taken for an older vote",
@@ -70,7 +70,7 @@ READING_BUGS = [
         PROGRAM,
         [(BACKING, BACKING.replace("{here}", "{replica}") + " & Epochs.members(replica)")],
         "stale",
-        seed=34,
+        seed=19,
     ),
     Bug(
         "reads confirmed by who has promised another and hides it",
@@ -122,13 +122,13 @@ GOES_ON = Bug(
         )
     ],
     "mixed",
-    seed=1,
+    seed=4,
 )
 AMNESIA = Bug(
     "a vote for a replica without its disk",
     "log.membership",
     [("(member == Member(here, name))", "(as_record(member, Member).replica == here)")],
     "torn",
-    seed=28,
+    seed=21,
 )
 """It forgets what it has voted for, and votes again in the same epoch."""
