@@ -29,7 +29,8 @@ from bloomish.runtime.cluster.cluster import RunningCluster
 TARGET = str(Path(__file__).parent / "programs" / "consensus.py")
 REPLICAS = 3
 CLIENTS = 100
-TURNS = 3
+TURNS = 7
+"""A shared machine changes its speed by half between turns, so a median needs many."""
 MEDIAN_MS = 1.0
 TIMES_OMNIPAXOS = 0.35
 
@@ -60,7 +61,7 @@ class Measured:
 
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
-    seconds = 3.0 if quick else 30.0
+    seconds = 3.0 if quick else 10.0 * TURNS
     omnipaxos.build()
     memory = asyncio.run(multipaxos(seconds, None))
     yield beside(
@@ -71,7 +72,7 @@ def run(quick: bool) -> Iterable[Row]:
     yield from _latency("Multi-Paxos in memory", memory, MEDIAN_MS)
     yield from _messages(memory)
     with TemporaryDirectory() as folder:
-        durable = asyncio.run(multipaxos(seconds / 3, folder))
+        durable = asyncio.run(multipaxos(1.0 if quick else 10.0, folder))
     yield Row(
         "Multi-Paxos durable", "commands/s", durable.rate, "in memory", memory.rate,
         durable.rate / memory.rate, note=f"a sync per commit, {durable.batch:.0f} a batch",
