@@ -204,7 +204,7 @@ class Replica(Reads, Store):
 
     sweeping = scratch(yes=bool)
     sessions_of = scratch(client=Address, count=int)
-    crowded_client = scratch(client=Address)    # until it has a row, `sessions` needs no index
+    crowded_client = scratch(client=Address)    # its sessions are too many
     too_many = scratch(client=Address, sessions=Any)
     swept = scratch(client=Address, session=int)
     refused_call = scratch(client=Address, session=int, number=int)
@@ -212,6 +212,7 @@ class Replica(Reads, Store):
     sweeping(True) <= Log.current_round(number, every) & (number % SWEEP == 0) & (every != ())
     sessions_of(client, count()) <= sweeping(_) & sessions(client, _, _, _, _)
     crowded_client(client) <= sessions_of(client, number) & (number > SESSIONS)
+    # As long as no client is crowded, this rule does not run, and `sessions` needs no index.
     too_many(client, collect(session)) <= (
         crowded_client(client) & sessions(client, session, _, _, _)
     )

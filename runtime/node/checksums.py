@@ -31,7 +31,7 @@ from bloomish.runtime.node.snapshots import copied_tables
 from bloomish.runtime.node.table_digests import TableDigests
 
 PERIOD = 1.5
-"""The least number of seconds between two checksums.  Under load, it may be three times as many."""
+"""The least number of seconds between two checksums.  Under load, three periods may pass."""
 SHARE = 0.02
 """Without a disk, each checksum needs a scan.  These take at most this share of the time."""
 AGAIN = 600.0

@@ -422,7 +422,7 @@ async def _run(
     try:
         with _native_steps(node):
             await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
-    except Exception:  # within another program, nobody might see it
+    except Exception:  # under `join`, the node would go on, and nobody would see the error
         node.stop(f"the native loop ended in a bug of bloomish:\n{traceback.format_exc()}")
     for task in (*ends, *working):
         task.cancel()

@@ -259,7 +259,7 @@ impl<'a> Exec<'a, '_> {
             return Ok(false);
         }
         let takes_all = search.takes_all_alive();
-        let is_plain = takes_all && cap == ALL && !search.single && relation.has_no_gaps();
+        let takes_span = takes_all && cap == ALL && !search.single && relation.has_no_gaps();
         let mut room = [0; WIDEST];
         for lane in batch.lanes {
             let key = search.key(batch.lane(lane), &mut room);
@@ -276,7 +276,7 @@ impl<'a> Exec<'a, '_> {
                     step.among(from..to, |regs, id| relation.alive(id) && search.passes(regs, id))
                 }
                 (Access::Delta, Delta::None) => Ok(false),
-                (Access::Scan, _) if is_plain => step.all(relation.span()),
+                (Access::Scan, _) if takes_span => step.all(relation.span()),
                 (Access::Scan, _) if takes_all => {
                     step.among(relation.span(), |_, id| id < cap && relation.alive(id))
                 }

@@ -13,8 +13,9 @@ use crate::values::lattice::{fits_at_sight, Type};
 use crate::values::word::{Word, NONE};
 
 impl Expr {
-    /// Put the value of each match into a register, unless one is a bottom or must be converted to
-    /// fit the type. Return whether that is done.
+    /// Put the value of each match into a register, and return true.
+    ///
+    /// Return false for a single match, and if some value is a bottom or needs a conversion.
     #[inline(always)]
     pub fn bind_all(&self, reg: u16, type_: &Type, batch: &mut Batch, env: &mut Env) -> bool {
         batch.lanes.size() > 1 && self.bind_several(reg, type_, batch, env)

@@ -69,15 +69,9 @@ impl Expr {
 
     #[inline(always)]
     pub fn eval(&self, regs: Registers, env: &mut Env) -> Eval {
-        match self {
-            Expr::Reg(reg) => Ok(regs[*reg]),
-            Expr::Const(word) => Ok(*word),
-            Expr::Here => Ok(env.here),
-            Expr::Field(field) => match field.at_sight(regs, env.interner) {
-                Some(item) => Ok(item),
-                None => self.compute(regs, env),
-            },
-            _ => self.compute(regs, env),
+        match self.at_sight(regs, env) {
+            Some(word) => Ok(word),
+            None => self.compute(regs, env),
         }
     }
 

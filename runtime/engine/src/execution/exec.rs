@@ -350,7 +350,7 @@ impl Exec<'_, '_> {
         }
         self.out.resize(end, 0);
         let values = &mut [NONE; LANES][..batch.lanes.size()];
-        for (place, &reg) in (0..width).zip(&head.regs) {
+        for (place, &reg) in head.regs.iter().enumerate() {
             batch.read(reg, values);
             let rows = self.out[start..].chunks_exact_mut(width);
             rows.zip(&*values).for_each(|(row, &word)| row[place] = word);

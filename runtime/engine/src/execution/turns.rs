@@ -110,6 +110,7 @@ pub fn size_of(interner: &Interner, word: Word) -> usize {
     }
 }
 
+/// The recursion is here, so that `size_of` can be inlined.
 fn size_of_all(interner: &Interner, items: &[Word]) -> usize {
     items.iter().map(|&item| size_of(interner, item)).sum()
 }

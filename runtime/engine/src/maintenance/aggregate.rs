@@ -170,7 +170,7 @@ impl Fixpoint<'_, '_> {
         self.count(rule, &plan.rules[rule].full, None, Source::All)
     }
 
-    /// Do the same with any plan that finds all matches.
+    /// Compute all groups, and apply the difference. The steps must find every match.
     fn count(
         &mut self,
         rule: usize,

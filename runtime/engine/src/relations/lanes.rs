@@ -30,7 +30,7 @@ impl Lanes {
         self.0.count_ones() as usize
     }
 
-    /// Are these the first lanes?
+    /// Are these exactly the lanes from 0 up to their number?
     pub fn has_no_gaps(self) -> bool {
         self.0 & self.0.wrapping_add(1) == 0
     }

@@ -37,12 +37,12 @@ enum Obj {
     Scalar(Box<Scalar>),
 }
 
-/// What a tuple or a set holds. It spares most readers a look at the items.
+/// Facts about the items of a tuple or a set, so that a sweep need not read them.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Nesting {
     /// How deeply tuples and sets are nested in it, counting itself.
     depth: u8,
-    /// Set unless all items surely fit into their words.
+    /// Whether some item may be interned. A set always says so.
     has_handles: bool,
 }
 
