@@ -58,7 +58,7 @@ def repl(target: str | None, evaluator: str, seed: int, place: Place) -> int:
 
     \b
     Examples:
-        bloomish repl programs/closure.py
+        bloomish repl programs/closure.py:Closure
         printf 'help\\nquit\\n' | bloomish repl programs/kvs.py:Server
         bloomish repl --cluster cluster.toml
 
