@@ -385,6 +385,7 @@ class Collection:
     - `period` is the interval of a periodic, in seconds.  A periodic has one column, the number of
       its firing, from 1.
     - `role` is the role of a roster.  A roster has one column, the Address.
+    - `fifo` asks that a channel keeps the order of each sender.  Such a channel is `durable`, too.
     - `final` asks that an output never takes back a row that it showed.
     - `was` is the name of a table in an older version of the program.
 
@@ -395,6 +396,7 @@ class Collection:
     kind: Kind
     columns: tuple[Column, ...]
     durable: bool = False
+    fifo: bool = field(default=False, repr=False, kw_only=True)
     final: bool = False
     wire: str = ""
     period: float = 0.0

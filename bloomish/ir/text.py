@@ -297,5 +297,5 @@ def collection_text(collection: ir.Collection) -> str:
         f"{c.name}={f'Key({type_text(c.type)})' if c.key else type_text(c.type)}"
         for c in collection.columns
     )
-    durable = ", durable=True" if collection.durable else ""
-    return f"{collection.name} = {collection.kind}({columns}{durable})"
+    option = ", fifo=True" if collection.fifo else ", durable=True" if collection.durable else ""
+    return f"{collection.name} = {collection.kind}({columns}{option})"

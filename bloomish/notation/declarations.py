@@ -29,6 +29,13 @@ def _declare(
                 "make it a table; only tables keep their rows",
             )
         options["durable"] = columns.pop("durable")
+    if isinstance(columns.get("fifo"), bool):
+        if kind != "channel":
+            fail("DEC14", f"a {kind} cannot be FIFO", "leave out `fifo`; it is for a channel")
+        if columns.pop("fifo"):
+            if not options.setdefault("durable", True):
+                fail("DEC14", "a FIFO channel is always durable", "leave out `durable=False`")
+            options["fifo"] = True
     if isinstance(columns.get("final"), bool):
         if kind != "output":
             fail("DEC13", f"a {kind} cannot be final", "leave out `final`; it is for an output")
@@ -60,6 +67,7 @@ def channel(*args: Any, **columns: Any) -> Collection:
     """Declare messages; the first column, an Address, names the node that gets the row.
 
     Messages may get lost.  With `durable=True`, each one arrives exactly once, even after crashes.
+    With `fifo=True`, the messages of each sender also arrive in the order in which it sent them.
     """
     first_name = next(iter(columns), "")
     if columns.get(first_name) is columns_.Address:

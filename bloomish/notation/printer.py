@@ -220,7 +220,7 @@ class _File(Names):
                     else f"{column.name}={written}"
                 )
         if collection.durable:
-            inside.append("durable=True")
+            inside.append("fifo=True" if collection.fifo else "durable=True")
         if collection.was:
             inside.append(f"renamed={value_text(collection.was)}")
         if collection.final:
