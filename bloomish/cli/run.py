@@ -106,7 +106,7 @@ class _Command(click.Command):
     "--api",
     metavar="[[HOST:]PORT]",
     help=f"Serve the console, and each service over HTTP; by default on {API}. "
-    "Outside loopback, this needs --api-cert and --api-authorize.",
+    "Outside loopback, this needs --api-cert, and --api-authorize or --api-caller.",
 )
 @click.option("--api-cert", metavar="FILE", help="Serve the API over TLS, with this certificate.")
 @click.option("--api-cert-key", metavar="FILE", help="The private key, if --api-cert lacks it.")
@@ -119,6 +119,12 @@ class _Command(click.Command):
     "--api-caller",
     metavar="FILE.py:FUNCTION",
     help="This function returns the `caller()` of a request.",
+)
+@click.option(
+    "--web-authorize",
+    metavar="FILE.py:FUNCTION",
+    help="Open the console for the requests for which this function returns True. Without it, "
+    "the console of a service with callers needs the secret that this command prints.",
 )
 @coordinated
 @directory_option
@@ -144,6 +150,7 @@ def run(
     api_cert_key: str | None,
     api_authorize: str | None,
     api_caller: str | None,
+    web_authorize: str | None,
 ) -> int:
     """Run a cluster on this machine, each node as a process.
 
@@ -167,7 +174,7 @@ def run(
     watched = _watched(watches, no_watch, declared)
     _check_files(declared, trace=trace, cluster=cluster_file, data=data, tls=tls)
     launcher = _ray(trace, tls, insecure) if on else LocalProcesses()
-    web = _web_server(api, api_cert, api_cert_key, api_authorize, api_caller)
+    web = _web_server(api, api_cert, api_cert_key, api_authorize, api_caller, web_authorize)
     output = Output(declared, form)
     if evaluator == "auto" and chosen() == "reference":
         output.message(
@@ -196,7 +203,8 @@ def _web_server(address: str | None, *options: str | None) -> WebServer | None:
     if address is None:
         if any(options):
             raise BadOption(
-                "--api-cert, --api-cert-key, --api-authorize and --api-caller need --api"
+                "--api-cert, --api-cert-key, --api-authorize, --api-caller and --web-authorize "
+                "need --api"
             )
         return None
     return web_server("--api", address, *options)

@@ -6,6 +6,7 @@ import asyncio
 import json
 import sys
 from collections.abc import Iterator
+from functools import partial
 from typing import Any
 
 import click
@@ -112,8 +113,7 @@ def _serve(cluster_file: str, writes: bool, address: str, *options: str | None) 
     from bloomish.runtime.console.serving import console_of_file
 
     async def serve() -> int:
-        async with console_of_file(server, cluster_file, writes):
-            click.echo(f"the console: {server.url}/", err=True)
+        async with console_of_file(server, cluster_file, writes, partial(click.echo, err=True)):
             return await until_signalled()
 
     return asyncio.run(serve())

@@ -24,7 +24,7 @@ from bloomish.lattices.values import shortened
 from bloomish.runtime.api.application import Application, Reply, allow, path_below_root
 from bloomish.runtime.api.calls import Call, calls_of, in_order
 from bloomish.runtime.api.events import event
-from bloomish.runtime.api.guard import Authorize, Identify, admit
+from bloomish.runtime.api.guard import Guard
 from bloomish.runtime.api.link import Link
 from bloomish.runtime.api.openapi import openapi
 from bloomish.runtime.api.problems import SESSION, Problem, json_response
@@ -41,27 +41,15 @@ class Api(Application):
     def __init__(
         self,
         link: Link,
-        authorize: Authorize | None,
+        guard: Guard,
         timeout: float = 10.0,
         max_body: int = 1_000_000,
-        caller: Identify | None = None,
         reads_only: bool = False,
     ) -> None:
-        if caller is not None and not callable(caller):
-            raise BloomishError(
-                "`caller` is not a function\n"
-                "  help: pass one that takes a request, and returns the user's name or None"
-            )
-        if authorize is not None and not callable(authorize):
-            raise BloomishError(
-                "`authorize` is not a function\n"
-                "  help: pass one that takes a request, and returns True or False"
-            )
         if not 0 < timeout <= LONGEST:
             raise BloomishError(f"`timeout` is {timeout}; it must be above 0, and at most 60")
         super().__init__()
-        self._link, self._authorize, self._reads_only = link, authorize, reads_only
-        self._identify = caller
+        self._link, self._guard, self._reads_only = link, guard, reads_only
         self._timeout, self._max_body = timeout, max_body
         self._collections: Mapping[str, CollectionInfo] = {}
         self._calls: dict[str, Call] = {}
@@ -85,11 +73,13 @@ class Api(Application):
         root, path = scope.get("root_path", ""), path_below_root(scope)
         name, _, rest = path.partition("/")
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, self._max_body)
-        caller = await admit(request, self._authorize, self._identify)
+        caller = await self._guard.admit(request)
         acting = {} if caller is None else {CALLER: caller}
         node = await self._link.node()
         if node.collections is not self._collections:
             self._collections, self._calls = node.collections, calls_of(node.collections)
+            self._guard.notice(node.collections)
+        self._guard.confirm(request)
         call = self._calls.get(name)
         if call is not None and not rest:
             allow(request, *(("GET", "POST") if call.is_query else ("POST",)))

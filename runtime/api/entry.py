@@ -46,9 +46,10 @@ def asgi(
     """
     require("starlette")
     from bloomish.runtime.api.app import Api
+    from bloomish.runtime.api.guard import Guard
     from bloomish.runtime.api.link import link_to
 
-    return Api(link_to(service, data), authorize, timeout, max_body, caller=caller)
+    return Api(link_to(service, data), Guard(authorize, caller), timeout, max_body)
 
 
 def require(*packages: str) -> None:

@@ -77,7 +77,7 @@ class Streams:
             forwarding.cancel()
             leaving.cancel()
         fault = None if forwarding.cancelled() else forwarding.exception()
-        if begun and isinstance(fault, BloomishError):
+        if begun and isinstance(fault, (Problem, BloomishError)):
             await write(event(Problem.of(fault).body, event="error"))
         elif fault is not None or not begun:
             raise fault or Problem("unavailable", "the web server stops")

@@ -13,14 +13,16 @@ from __future__ import annotations
 
 import inspect
 import re
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from starlette.concurrency import run_in_threadpool
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
 
+from bloomish.ir.errors import BloomishError
 from bloomish.runtime.api.problems import Problem
+from bloomish.runtime.client.collection import CollectionInfo
 
 Authorize = Callable[[Request], bool | Awaitable[bool]]
 Identify = Callable[[Request], str | Awaitable[str | None] | None]
@@ -44,38 +46,67 @@ def _address(host: str) -> IPv4Address | IPv6Address | None:
     return getattr(address, "ipv4_mapped", None) or address
 
 
-async def admit(
-    request: Request, authorize: Authorize | None, identify: Identify | None = None
-) -> str | None:
-    """Return the caller of a request, if it has one.  Raise Problem unless it may pass."""
-    if outside := _why_outside(request):
-        if authorize is None and identify is None:
+class Guard:
+    """Checks the requests of an API.  `bloomish.asgi` explains the two functions."""
+
+    def __init__(self, authorize: Authorize | None = None, caller: Identify | None = None) -> None:
+        if caller is not None and not callable(caller):
+            raise BloomishError(
+                "`caller` is not a function\n"
+                "  help: pass one that takes a request, and returns the user's name or None"
+            )
+        if authorize is not None and not callable(authorize):
+            raise BloomishError(
+                "`authorize` is not a function\n"
+                "  help: pass one that takes a request, and returns True or False"
+            )
+        self._authorize, self._identify = authorize, caller
+
+    async def admit(self, request: Request) -> str | None:
+        """Return the caller of a request, if it has one.  Raise Problem unless it may pass."""
+        authorize, identify = self._authorize, self._identify
+        if authorize is None and identify is None and (outside := _why_outside(request)):
             raise Problem(
                 "forbidden",
                 f"{outside}, and the API does not check its callers\n  help: call it on loopback, "
                 f"or give it TLS and {_AUTHORIZE}",
             )
-        if request.scope.get("scheme") != "https":
-            raise Problem(
-                "forbidden",
-                f"{outside}, and the request has not come over TLS\n  help: use https. A proxy "
-                "that ends TLS must send X-Forwarded-Proto, and the web server must trust it",
-            )
-    if authorize is not None:
-        if await _asked(authorize, request) is not True:
+        check_tls(request)
+        if authorize is None:
+            check_site(request)
+        elif await _asked(authorize, request) is not True:
             raise Problem("forbidden", "`authorize` has not returned True for this request")
-    elif _from_another_site(request):
+        caller = None if identify is None else await _asked(identify, request)
+        if isinstance(caller, str) and caller:
+            return caller
+        if caller is not None or (identify is not None and authorize is None):
+            raise Problem("forbidden", "`caller` has not returned a user's name for this request")
+        return None
+
+    def notice(self, collections: Mapping[str, CollectionInfo]) -> None:
+        """Learn what a node runs.  The guard of an API does not depend on that."""
+
+    def confirm(self, request: Request) -> None:
+        """Raise Problem if an admitted request may not pass after what `notice` has learned."""
+
+
+def check_tls(request: Request) -> None:
+    """Raise Problem if a request may come from another machine, and is not encrypted."""
+    if request.scope.get("scheme") != "https" and (outside := _why_outside(request)):
         raise Problem(
             "forbidden",
-            "the request comes from a page of another site, and the API does not check its "
-            f"callers\n  help: give it {_AUTHORIZE}",
+            f"{outside}, and the request has not come over TLS\n  help: use https. A proxy "
+            "that ends TLS must send X-Forwarded-Proto, and the web server must trust it",
         )
-    caller = None if identify is None else await _asked(identify, request)
-    if isinstance(caller, str) and caller:
-        return caller
-    if caller is not None or (identify is not None and authorize is None):
-        raise Problem("forbidden", "`caller` has not returned a user's name for this request")
-    return None
+
+
+def check_site(request: Request) -> None:
+    """Raise Problem if a page of another site has made a request."""
+    if _from_another_site(request):
+        raise Problem(
+            "forbidden",
+            f"the request comes from a page of another site\n  help: give the API {_AUTHORIZE}",
+        )
 
 
 def _why_outside(request: Request) -> str:
@@ -96,7 +127,7 @@ def _why_outside(request: Request) -> str:
 
 def _from_another_site(request: Request) -> bool:
     headers = request.headers
-    own = f"{request.scope.get('scheme', 'http')}://{headers['host']}".lower()
+    own = f"{request.scope.get('scheme', 'http')}://{headers.get('host')}".lower()
     if headers.get("origin", own).lower() != own:
         return True
     followed_link = request.method == "GET" and headers.get("sec-fetch-dest") == "document"

@@ -35,12 +35,13 @@ class WebServer:
         key: str | None = None,
         authorize: str | None = None,
         caller: str | None = None,
+        console: str | None = None,
     ) -> None:
         found = ADDRESS.fullmatch(address)
         if found is None or int(found[2]) > 65535:
             raise BloomishError(f"{option} {address}: this is not PORT or HOST:PORT")
         host = (found[1] or "").strip("[]") or "127.0.0.1"
-        if not is_loopback(host) and not (certificate and authorize):
+        if not is_loopback(host) and not (certificate and (authorize or caller)):
             raise BloomishError(
                 f"{option} {address}: other machines could call the service and read its tables, "
                 "so it needs TLS and a check of the caller\n"
@@ -51,8 +52,11 @@ class WebServer:
         self._certificate, self._key = certificate, key
         self.authorize = None if authorize is None else _function(f"{option}-authorize", authorize)
         self.caller = None if caller is None else _function(f"{option}-caller", caller)
+        self.console = None if console is None else _function("--web-authorize", console)
+        """The function that admits the users of the console, if the API has another one."""
         self._listener = _listen(host, int(found[2]), option)
-        where = host_port_text((host, self._listener.getsockname()[1]))
+        self.port: int = self._listener.getsockname()[1]
+        where = host_port_text((host, self.port))
         self.url = f"{'https' if certificate else 'http'}://{where}"
 
     @asynccontextmanager

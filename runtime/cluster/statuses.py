@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.client.client import CollectionInfo, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text
 from bloomish.runtime.node.health import HELP, NoAnswer, Status, Statuses
+
+Notice = Callable[[Mapping[str, CollectionInfo]], None]
 
 PATIENCE = 3.0
 """Seconds that a node may take to answer."""
@@ -21,10 +23,13 @@ SLOW = (
 )
 
 
-async def statuses_of(file: ClusterFile, traffic: bool = False) -> dict[str, dict[str, Any] | str]:
+async def statuses_of(
+    file: ClusterFile, traffic: bool = False, notice: Notice = lambda _: None
+) -> dict[str, dict[str, Any] | str]:
     """Return the status of each node, or a `NoAnswer`.
 
     With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
+    `notice` gets the collections of each node that answers.
     """
 
     async def ask(name: str) -> dict[str, Any] | str:
@@ -34,6 +39,7 @@ async def statuses_of(file: ClusterFile, traffic: bool = False) -> dict[str, dic
                 async with connect(name, cluster=file.directory, tls=file.tls, wait=False) as node:
                     why, began = await node.why_not_ready(), time.monotonic()
                     status = await node.status()
+                    notice(node.collections)
                     if "clock" in status:
                         status["clock"]["ahead_of_client"] = status["clock"]["time"] - time.time()
                     if traffic:

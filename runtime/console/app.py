@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from html import escape
 from importlib.resources import files
 from importlib.util import find_spec
@@ -29,13 +29,13 @@ from starlette.types import Receive, Scope
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import shortened
 from bloomish.runtime.api.application import Application, Reply, allow, path_below_root
-from bloomish.runtime.api.guard import Authorize, Identify, admit
 from bloomish.runtime.api.problems import HEADERS, Problem, json_response
 from bloomish.runtime.api.request import StrictRequest
 from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.client.errors import NodeUnavailable
 from bloomish.runtime.console import replicas
 from bloomish.runtime.console.checked import Checker
+from bloomish.runtime.console.guard import ConsoleGuard
 from bloomish.runtime.console.history import traffic_in, versions_in
 from bloomish.runtime.console.monitor import Monitor
 from bloomish.runtime.console.reader import Reader
@@ -71,13 +71,12 @@ class Console(Application):
         file: Callable[[], ClusterFile],
         api_of: Callable[[str], str],
         writes: bool,
-        authorize: Authorize | None = None,
-        caller: Identify | None = None,
+        guard: ConsoleGuard,
     ) -> None:
         super().__init__()
-        self._api_of, self._writes = api_of, writes
-        self._authorize, self._identify = authorize, caller
-        self.monitor, self._reader, self._checker = Monitor(file), Reader(file), Checker()
+        self._api_of, self._writes, self._guard = api_of, writes, guard
+        self.monitor, self._reader = Monitor(file, guard.notice), Reader(file, guard.notice)
+        self._checker = Checker()
 
     async def close(self) -> None:
         """Close all connections, and end all checks."""
@@ -88,23 +87,32 @@ class Console(Application):
         path = path_below_root(scope)
         name, _, route = path.partition("/")
         request = StrictRequest({**scope, "path_params": {"name": name}}, receive, MAX_BODY)
-        await admit(request, self._authorize, self._identify)
-        if self._authorize is None:  # the console shows all rows, so naming a user is not enough
-            await admit(request, None)
+        await self._guard.admit(request)
         allow(request, "GET")
         if not path:
             page = _STATIC["page.html"].read_text(encoding="utf-8")
             root = escape(scope.get("root_path", ""))
-            return Response(page.replace("{root}", root), 200, _PAGE, "text/html")
+            response = Response(page.replace("{root}", root), 200, _PAGE, "text/html")
+            self._guard.remember(request, response)
+            return response
         try:
             reply = await self._part(route, request.texts()) if name == "-" else None
         except NodeUnavailable:
             raise
         except BloomishError as fault:
             raise Problem("failed", str(fault)) from None
+        finally:
+            self._guard.confirm(request)  # this request may be the first that has met callers
         if reply is None:
             raise Problem("not_found", f"there is no {shortened(f'/{path}')}\n  help: try /")
-        return reply
+        return reply if isinstance(reply, Response) else self._confirmed(request, reply)
+
+    async def _confirmed(
+        self, request: StrictRequest, events: AsyncIterator[bytes]
+    ) -> AsyncIterator[bytes]:
+        async for one in events:
+            self._guard.confirm(request)
+            yield one
 
     async def _part(self, route: str, given: dict[str, str]) -> Reply | None:
         node = given.get("node", "")

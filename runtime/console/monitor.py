@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from bloomish.runtime.cluster.statuses import statuses_of
+from bloomish.runtime.cluster.statuses import Notice, statuses_of
 from bloomish.runtime.console.history import History
 from bloomish.runtime.console.overview import overview
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -20,8 +20,8 @@ PAUSE = 1.5
 class Monitor:
     """The statuses of a cluster, and their history."""
 
-    def __init__(self, file: Callable[[], ClusterFile]) -> None:
-        self.file = file
+    def __init__(self, file: Callable[[], ClusterFile], notice: Notice = lambda _: None) -> None:
+        self.file, self._notice = file, notice
         self._history = History()
         self._turn = asyncio.Lock()
         self._looked: tuple[ClusterFile, Statuses] | None = None
@@ -32,7 +32,7 @@ class Monitor:
         async with self._turn:
             if self._looked is None or time.monotonic() - self._ended > PAUSE:
                 file, began = self.file(), time.time()
-                statuses = await statuses_of(file, traffic=True)
+                statuses = await statuses_of(file, traffic=True, notice=self._notice)
                 self._history.add(began, statuses)
                 self._looked, self._ended = (file, statuses), time.monotonic()
             return self._looked

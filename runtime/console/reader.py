@@ -14,6 +14,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.ir.text import value_text
 from bloomish.runtime.client.client import NodeUnavailable, connect
+from bloomish.runtime.cluster.statuses import Notice
 from bloomish.runtime.evaluator import Row
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -37,8 +38,8 @@ EXPLAINING = 30.0
 class Reader:
     """Keeps a connection to each node that somebody has read."""
 
-    def __init__(self, file: Callable[[], ClusterFile]) -> None:
-        self._file = file
+    def __init__(self, file: Callable[[], ClusterFile], notice: Notice) -> None:
+        self._file, self._notice = file, notice
         self._sources: dict[str, Source] = {}
         self._turns: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
         self._loaded_for: dict[str, tuple[object, ...]] = {}
@@ -74,6 +75,7 @@ class Reader:
         except BaseException:
             await node.close()
             raise
+        self._notice(node.collections)
         self._sources[name] = opened
         return opened
 

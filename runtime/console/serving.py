@@ -13,13 +13,16 @@ from starlette.types import Receive, Scope, Send
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.api.app import Api
 from bloomish.runtime.api.application import Application
+from bloomish.runtime.api.guard import Guard
 from bloomish.runtime.api.link import Link, service_roles
 from bloomish.runtime.api.server import WebServer
 from bloomish.runtime.client.client import connect
 from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.cluster.cluster import RunningCluster
 from bloomish.runtime.console.app import Console
+from bloomish.runtime.console.guard import ConsoleGuard
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.targets.roles import Role
 
 PAUSE = 2.0
 """Seconds between two looks of `status --web` at the nodes, also while no page is open."""
@@ -28,8 +31,8 @@ PAUSE = 2.0
 class _Site:
     """Consoles and APIs by path.  If they share one, the console serves `/` and `/-/...`."""
 
-    def __init__(self, server: WebServer) -> None:
-        self._server = server
+    def __init__(self, server: WebServer, guard: ConsoleGuard) -> None:
+        self._server, self._guard = server, guard
         self.consoles: dict[str, Console] = {}
         self.apis: dict[str, Api] = {}
         self._links: list[Link] = []
@@ -37,13 +40,11 @@ class _Site:
     def add_console(
         self, path: str, file: Callable[[], ClusterFile], api_of: Callable[[str], str], writes: bool
     ) -> Console:
-        server = self._server
-        self.consoles[path] = Console(file, api_of, writes, server.authorize, server.caller)
+        self.consoles[path] = Console(file, api_of, writes, self._guard)
         return self.consoles[path]
 
-    def add_api(self, path: str, link: Link, writes: bool) -> None:
-        server = self._server
-        self.apis[path] = Api(link, server.authorize, caller=server.caller, reads_only=not writes)
+    def add_api(self, path: str, link: Link, guard: Guard, writes: bool) -> None:
+        self.apis[path] = Api(link, guard, reads_only=not writes)
         self._links.append(link)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -78,7 +79,10 @@ async def console_and_apis(
 
     Each of several services is below the name of its role, with a console of its own nodes.
     """
-    site, services = _Site(server), service_roles(cluster.roles)
+    guard = ConsoleGuard(server.console, server.authorize, server.port)
+    site, services = _Site(server, guard), service_roles(cluster.roles)
+    if server.caller is not None or any(map(_reads_caller, services)):
+        guard.expect_callers()
 
     def api_of(role: str) -> str:
         return f"/{role}" if services[1:] else ""
@@ -89,21 +93,39 @@ async def console_and_apis(
 
     site.add_console("", lambda: cluster.file, api_of, writes=True)
     for role in services:
-        site.add_api(api_of(role.name), Link(partial(cluster.connect, role.name)), writes=True)
+        link = Link(partial(cluster.connect, role.name))
+        site.add_api(api_of(role.name), link, Guard(server.authorize, server.caller), writes=True)
         if services[1:]:
             site.add_console(api_of(role.name), partial(file_of, role.nodes), api_of, writes=True)
     async with site.serving():
         for path in site.apis:
-            report(f"the API and its page: {server.url}{path}/")
-        if "" not in site.apis:
-            report(f"the console: {server.url}/")
+            report(f"the API{'' if guard.is_locked else ' and its page'}: {server.url}{path}/")
+        if guard.is_locked or "" not in site.apis:
+            report(f"the console: {guard.link(server.url)}")
+        _report_a_later_secret(guard, server, report)
         yield
 
 
+def _reads_caller(role: Role) -> bool:
+    service = role.program.service
+    return service is not None and any(one.has_caller for one in service.operations)
+
+
+def _report_a_later_secret(
+    guard: ConsoleGuard, server: WebServer, report: Callable[[str], None]
+) -> None:
+    guard.when_locked = lambda: report(
+        f"a service has callers, so a secret now protects the console: {guard.link(server.url)}"
+    )
+
+
 @asynccontextmanager
-async def console_of_file(server: WebServer, path: str, writes: bool) -> AsyncIterator[None]:
+async def console_of_file(
+    server: WebServer, path: str, writes: bool, report: Callable[[str], None]
+) -> AsyncIterator[None]:
     """Serve the console of a cluster file, and follow the changes of that file."""
-    site, read = _Site(server), partial(ClusterFile.read, path)
+    guard = ConsoleGuard(server.authorize, None, server.port)
+    site, read = _Site(server, guard), partial(ClusterFile.read, path)
 
     def connection(role: str) -> connect:
         file = read()
@@ -111,7 +133,7 @@ async def console_of_file(server: WebServer, path: str, writes: bool) -> AsyncIt
 
     def api_of(role: str) -> str:
         if (place := f"/-/api/{role}") not in site.apis:
-            site.add_api(place, Link(partial(connection, role)), writes)
+            site.add_api(place, Link(partial(connection, role)), guard, writes)
         return place
 
     async def keep_looking() -> None:
@@ -123,9 +145,12 @@ async def console_of_file(server: WebServer, path: str, writes: bool) -> AsyncIt
     for role in declared_roles(read().nodes):
         api_of(role)
     console = site.add_console("", read, api_of, writes)
+    await console.monitor.look()
     looking = asyncio.create_task(keep_looking())
     try:
         async with site.serving():
+            report(f"the console: {guard.link(server.url)}")
+            _report_a_later_secret(guard, server, report)
             yield
     finally:
         looking.cancel()

@@ -16,7 +16,7 @@ from bloomish import ir
 from bloomish.ir import limits
 from bloomish.ir.meaning import takes_ints
 from bloomish.ir.order import bare, order_key
-from bloomish.ir.service import ANSWER, SERVING, page_input, part
+from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part
 from bloomish.ir.signatures import EARLIER, Change, Parameters
 from bloomish.lattices.values import DEPTH, Misfit, Values, shortened
 from bloomish.programs.serving import records
@@ -78,9 +78,7 @@ class Signature:
         self.is_query = self._input.names[OWN_COLUMNS - 1] == "latest"
         self.parameters: tuple[ir.Column, ...] = self._input.columns[OWN_COLUMNS:]
         self._names = self._input.names[OWN_COLUMNS:]
-        self.has_caller = "caller" in getattr(
-            self._input.columns[OWN_COLUMNS - 1].type, "fields", ()
-        )
+        self.has_caller = _takes_caller(self._input)
         """Whether its rules read `caller()`.  The caller then follows the arguments."""
         self._pages = collections.get(page_input(name))
         self.page_size = self._pages.columns[-2].type.choices[0] if self._pages else 0  # type: ignore[union-attr]
@@ -241,6 +239,16 @@ def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
         for name, one in collections.items()
         if one.kind == "input" and not name.startswith(f"{SERVING}.")
     ]
+
+
+def has_callers(collections: Mapping[str, CollectionInfo]) -> bool:
+    """Return whether a node runs a service whose rules read `caller()`."""
+    names = callable_inputs(collections) if REPLY in collections else ()
+    return any(_takes_caller(collections[name]) for name in names)
+
+
+def _takes_caller(input_: CollectionInfo) -> bool:
+    return "caller" in getattr(input_.columns[OWN_COLUMNS - 1].type, "fields", ())
 
 
 def _plain(value: Any, levels: int = limits.ARGUMENT) -> Any:

@@ -34,10 +34,13 @@ def serving(*arguments):
     with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True) as process:
         try:
             said = ""
-            while not (found := re.search(r"(?:its page|the console): (\S+)/", said)):
+            while not (
+                found := re.search(r"(?:its page|the console): (\S+)/(?:\?token=(\w+))?", said)
+            ):
                 said += (line := process.stderr.readline())
                 assert line, said
             with Client(found[1], process) as client:
+                client.secret = found[2]
                 yield client
         finally:
             process.send_signal(signal.SIGINT)

@@ -17,6 +17,9 @@ const KEPT = 600; // seconds that the charts show
 const VIEWS = { overview, operations, tasks, tables, program };
 const part = (id) => document.getElementById(id);
 
+// The secret is in a cookie by now. Keep it out of the address bar and of bookmarks.
+if (location.search) history.replaceState(null, "", location.origin + location.pathname + location.hash);
+
 let state, view;
 let [described, describedFor] = [{ roles: [], writes: false }, null];
 
