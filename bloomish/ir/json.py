@@ -4,6 +4,9 @@ A node becomes an object of its fields, with its class under "is".  Fields with 
 are left out.  Values of the language keep their kind: a tuple is {"tuple": [...]}, a set
 {"set": [...]} in the order of values, bytes {"bytes": hex}, an infinite float {"float": "inf"}, a
 date {"$date": "2030-01-31"}; 1 is an int and 1.0 a float.
+
+The `StopAfter` of a rule is written into the `order` of its atom, as "first" and "start".  Stores
+have that form, and the text of a stored program must not change, because it names the version.
 """
 
 from __future__ import annotations
@@ -20,6 +23,7 @@ from bloomish.ir.once import once_per_program
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import from_tagged, to_tagged
 from bloomish.ir.sets import set_of
+from bloomish.ir.stops import stopping_place
 
 FORMAT = 1
 
@@ -93,6 +97,9 @@ def _encode(value: Any, spans: bool) -> Any:
             encoded[name] = [[encode_value(cell) for cell in row] for row in part]
         elif name == "default" and kind is ir.Column:
             encoded[name] = [encode_value(cell) for cell in part]
+        elif name == "stop_after":
+            order = encoded["body"][stopping_place(value)]["order"]
+            order |= {"first": part.rows} | ({"start": part.start} if part.start else {})
         else:
             encoded[name] = _encode(part, spans)
     return encoded
@@ -147,6 +154,8 @@ def _decode(data: Any) -> Any:
         raise BloomishError(f"not an IR: no class {name!r}")
     fields = _FIELDS[cls.__name__]
     decoded: dict[str, Any] = {}
+    if cls is ir.Rule:
+        decoded["stop_after"] = _take_stop(data)
     for key, part in data.items():
         if key == "is":
             continue
@@ -164,6 +173,16 @@ def _decode(data: Any) -> Any:
         return cls(**decoded)
     except TypeError as error:
         raise BloomishError(f"not an IR: {name}: {error}") from None
+
+
+def _take_stop(rule: dict[str, Any]) -> ir.StopAfter | None:
+    """Remove "first" and "start" from the ordered atom of a rule, and return what they say."""
+    body = rule.get("body")
+    for literal in body if isinstance(body, list) else ():
+        order = literal.get("order") if isinstance(literal, dict) else None
+        if isinstance(order, dict) and "first" in order:
+            return ir.StopAfter(rule.get("head", ""), order.pop("first"), order.pop("start", ""))
+    return None
 
 
 def _rows(part: Any) -> tuple[tuple[object, ...], ...]:

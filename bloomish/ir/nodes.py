@@ -251,19 +251,13 @@ HeadArg = Expr | Aggregate
 class InOrder:
     """Advice to read an atom's rows in the order of a column, once the variables `after` are bound.
 
-    An evaluator then skips the rows that a comparison of this column excludes.  With `first`, it
-    may also stop when the rows so far have derived that many head rows.  So whatever reads the head
-    must need only its first rows in this order, for each value of `after`.
-
-    `start` may name one of these variables.  Unless its value is None, whatever reads the head must
-    need no row before that value.  Rows at that value do not count among the first ones.
+    An evaluator then skips the rows that a comparison of this column excludes.  That changes no
+    result, so the atom may be copied into any rule.
     """
 
     column: int
     after: tuple[str, ...]
     descending: bool = False
-    first: int = 0
-    start: str = ""
 
 
 @frozen
@@ -312,6 +306,23 @@ Operator = OneOf["<=", "<+", "<-", "<+-", "<~"]
 
 
 @frozen
+class StopAfter:
+    """Lets a rule stop reading its ordered atom when it has derived so many `rows` of `head`.
+
+    That changes the rule's result.  So whatever reads `head` must need only its first rows in that
+    order, for each value of the atom's variables `after`.  It is an error in a rule with another
+    head: see `stops.py`.
+
+    `start` may name one of these variables.  Unless its value is None, whatever reads the head must
+    need no row before that value.  Rows at that value do not count among the first ones.
+    """
+
+    head: str
+    rows: int
+    start: str = ""
+
+
+@frozen
 class Rule:
     """`head op body`.
 
@@ -331,6 +342,7 @@ class Rule:
     origin: str = ""
     span: Span = field(default=Span(), compare=False)
     sets: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
+    stop_after: StopAfter | None = field(default=None, repr=False, kw_only=True)
 
 
 @frozen

@@ -46,6 +46,8 @@ def rule(old: ir.Rule, name: Rename) -> ir.Rule:
         args = tuple(transform.head_arg(arg, _sizes(name)) for arg in old.args)
         body = tuple(transform.literal(literal, _sizes(name)) for literal in old.body)
         old = replace(old, args=args, body=body)
+    if old.stop_after is not None:
+        old = replace(old, stop_after=replace(old.stop_after, head=name(old.stop_after.head)))
     return replace(
         old,
         name=name(old.name) if old.name else "",

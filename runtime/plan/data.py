@@ -30,7 +30,7 @@ NO_RELATION = -1
 
 
 class Order(NamedTuple):
-    """Read an index in the order of a column: see `ir.InOrder`."""
+    """Read an index in the order of a column: see `ir.InOrder` and `ir.StopAfter`."""
 
     column: int
     descending: bool

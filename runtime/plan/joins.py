@@ -275,13 +275,13 @@ class _Steps:
         by_key = known.keys() >= set(range(spec.key))
         if by_key or advice.column in known or len(known) > WIDEST:
             return None
-        first = advice.first if self._bound >= set(advice.after) else 0
+        stop = planned.stop_after if self._bound >= set(advice.after) else None
         found = bounds(planned, atom.args[advice.column], self._bound)
         least, most = (
             self._operand(found[side], ANY) if side in found else None for side in ("least", "most")
         )
-        start = self._operand(ir.Var(advice.start), ANY) if first and advice.start else None
-        return Order(advice.column, advice.descending, first, least, most, start)
+        start = self._operand(ir.Var(stop.start), ANY) if stop and stop.start else None
+        return Order(advice.column, advice.descending, stop.rows if stop else 0, least, most, start)
 
     def _absent(self, place: int, atom: ir.Atom, relation: int) -> None:
         planned = self._planned

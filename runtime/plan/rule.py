@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive, ranged
+from bloomish.ir.stops import stopping_place
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.plan.callbacks import CallbackTable
@@ -37,6 +38,8 @@ class PlannedRule:
         """Variables that take their values from rows or elements."""
         self.needs_all_values = rule.source is not None and mentions(rule.source, ir.Random)
         """`random()` depends on every value of the body's rows."""
+        stops = rule.source is not None and stopping_place(rule.source) is not None
+        self.stop_after = rule.source.stop_after if rule.source and stops else None
         self.registers = 0
         self.forms = {
             (arg, type_)

@@ -23,7 +23,6 @@ class Site:
         self._addresses = [f'{name} = "127.0.0.1:{free_port()}"' for name in names]
         self.nodes = {}
         self.install(target)
-        self.start(*names)
 
     def install(self, target: str) -> None:
         lines = [f'program = "{HERE / target}"', self._settings, "[nodes]", *self._addresses]
@@ -57,6 +56,11 @@ class Site:
 
 
 @contextmanager
-def site_of(folder: Path, target: str, *names: str, settings: str = "") -> Iterator[Site]:
+def site_of(
+    folder: Path, target: str, *names: str, settings: str = "", begins: bool = True
+) -> Iterator[Site]:
     with ExitStack() as stack:
-        yield Site(folder, target, names, stack, settings)
+        site = Site(folder, target, names, stack, settings)
+        if begins:
+            site.start(*names)
+        yield site

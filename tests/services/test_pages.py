@@ -57,8 +57,12 @@ def test_an_extreme_or_a_range_uses_an_index(service, call, table, column, first
     program = compile_service(compile(service), frozenset()).program
     place = [one.name for one in Written(service.ir).collections[table].columns].index(column)
     own = (rule for rule in program.rules if rule.head.startswith(f"serving.{call}."))
-    orders = [one.order for rule in own for one in atoms_of(rule) if one.collection == table]
-    assert (place, first) in {(one.column, one.first) for one in orders if one}
+    assert (place, first) in {
+        (one.order.column, rule.stop_after.rows if rule.stop_after else 0)
+        for rule in own
+        for one in atoms_of(rule)
+        if one.collection == table and one.order
+    }
 
 
 def notes_of(cls):

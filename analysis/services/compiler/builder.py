@@ -13,6 +13,7 @@ from bloomish.checks.types import RuleChecker
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.schema import Schema
 from bloomish.ir.service import SERVING
+from bloomish.ir.stops import ordered_places, with_head
 from bloomish.lattices.values import Values
 
 ANY, INT, STR = ir.Plain("Any"), ir.Plain("int"), ir.Plain("str")
@@ -122,6 +123,13 @@ class Builder:
         name = f"{head.collection}_{self._ordinals[head.collection]}"
         span = ir.Span() if source is None else source.span
         self.rules.append(ir.Rule(name, head.collection, head.args, op, body, "service", span))
+
+    def rewritten(self, source: ir.Rule, head: ir.Atom, body: Sequence[ir.Literal]) -> None:
+        """Add the one rule that derives the rows of `source`.  No helper of it may stop early."""
+        self.rule(head, *body, source=source)
+        if ordered_places(body):  # a table that the call has changed is read from a scratch
+            stop_after = with_head(source, head.collection).stop_after
+            self.rules[-1] = replace(self.rules[-1], stop_after=stop_after)
 
     def fits(self, value: ir.Expr, column: ir.Column, body: Sequence[ir.Literal]) -> bool:
         """Return whether a rule with this body could put a value into a column."""

@@ -92,7 +92,7 @@ class Calls:
             self._scratches[name] = rows
             for rule in self._rules:
                 if rule.head == name:
-                    self._out.rule(rows(CALL, *head_of(rule)), *self._body(rule), source=rule)
+                    self._out.rewritten(rule, rows(CALL, *head_of(rule)), self._body(rule))
         return self._scratches[name]
 
     # --- refusals
@@ -113,7 +113,7 @@ class Calls:
                     self._its("refusal", CALL, _RANK, _REASON), refused(CALL, _RANK, _REASON)
                 )
             head_ = refused(CALL, ir.Const(rank), *head_of(rule))
-            self._out.rule(head_, *self._body(rule), source=rule)
+            self._out.rewritten(rule, head_, self._body(rule))
         if refused is not None:
             self._next_stage(refused)
 
@@ -156,7 +156,7 @@ class Calls:
         rows = out.per_call(f"{path}.answer", unkeyed(declared.columns))
         for rule in self._rules:
             if rule.head == declared.name:
-                out.rule(rows(CALL, *head_of(rule)), *self._body(rule), source=rule)
+                out.rewritten(rule, rows(CALL, *head_of(rule)), self._body(rule))
         row = fresh("v", len(declared.columns))
         whole, found = ir.TupleExpr(row), rows(CALL, *row)
         if not operation.first:

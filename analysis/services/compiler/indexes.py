@@ -19,17 +19,24 @@ from bloomish.lattices.structure import is_optional
 _SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
 
 
-def _advised(service: Written, rule: ir.Rule, by: ir.HeadArg, advice: ir.InOrder) -> ir.Rule | None:
+def _advised(
+    service: Written,
+    rule: ir.Rule,
+    by: ir.HeadArg,
+    advice: ir.InOrder,
+    stop_after: ir.StopAfter | None = None,
+) -> ir.Rule | None:
     """Return a rule that reads a table in the order of a variable, if a table has it."""
     for place, literal in enumerate(rule.body):
         if is_positive(literal) and literal.collection in service.tables and by in literal.args:
             column = literal.args.index(by)
             type_ = service.collections[literal.collection].columns[column].type
-            if not advice.first and isinstance(type_, ir.Plain) and is_optional(type_):
+            if not stop_after and isinstance(type_, ir.Plain) and is_optional(type_):
                 type_ = type_.of or type_  # None is never due, and the index has it last
             if type_ in _SORTABLE:
                 ordered = replace(literal, order=replace(advice, column=column))
-                return replace(rule, body=(*rule.body[:place], ordered, *rule.body[place + 1 :]))
+                body = (*rule.body[:place], ordered, *rule.body[place + 1 :])
+                return replace(rule, body=body, stop_after=stop_after)
     return None
 
 
@@ -41,8 +48,9 @@ def for_first(
     `start` may name the variable with the value at which a page begins.
     """
     after = _after(rule, filter(None, [start]))
-    advice = ir.InOrder(0, after, operation.descending, operation.first, start)
-    return _advised(service, rule, by, advice) or rule
+    advice = ir.InOrder(0, after, operation.descending)
+    stop_after = ir.StopAfter(rule.head, operation.first, start)
+    return _advised(service, rule, by, advice, stop_after) or rule
 
 
 def _after(rule: ir.Rule, names: Iterable[str]) -> tuple[str, ...]:
@@ -70,8 +78,8 @@ def _for_extreme(service: Written, views: Views, rule: ir.Rule, given: Set[str])
     match [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]:
         case [ir.Aggregate("min" | "max" as name, ir.Var() as value)] if group <= given:
             if not views.can_fail(rule) and not service.merges(rule.head):
-                advice = ir.InOrder(0, _after(rule, group), name == "max", 1)
-                return _advised(service, rule, value, advice)
+                advice = ir.InOrder(0, _after(rule, group), name == "max")
+                return _advised(service, rule, value, advice, ir.StopAfter(rule.head, 1))
     return None
 
 

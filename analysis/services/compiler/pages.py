@@ -16,6 +16,7 @@ from bloomish.analysis.services.compiler.indexes import for_call, for_first, is_
 from bloomish.analysis.services.compiler.views import Views, aggregates_of
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import ANSWER, Written, part
+from bloomish.ir.stops import with_head
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.functions import page_row_follows
 
@@ -141,7 +142,7 @@ def _with_pages(
             for one in rule.body
         )
         head = found.name if rule.head == answer.name else rule.head
-        return replace(rule, head=head, body=tuple(body))
+        return replace(with_head(rule, head), body=tuple(body))
 
     row, place = fresh("v", len(answer.columns)), [c.name for c in answer.columns].index(query.by)
     rows = (ir.TupleExpr(row), ir.TupleExpr(unpacked(LAST, answer.columns)))

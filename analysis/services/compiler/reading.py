@@ -27,6 +27,7 @@ from bloomish.analysis.services.compiler.views import Views, computes
 from bloomish.ir import transform
 from bloomish.ir.binding import bindings, is_positive
 from bloomish.ir.service import DUE, Written
+from bloomish.ir.stops import ordered_places
 from bloomish.ir.walk import mentions, variables_of
 
 Own = Callable[[ir.Atom], Sequence[ir.Literal] | None]
@@ -171,7 +172,9 @@ class Reader:
     ) -> ir.Atom:
         name, views = literal.collection, self.views
         if self.keeps and not self.is_changed(name) and views.is_safe(name):
-            if not places or views.is_worth_keeping(name):
+            # To compute the rows that this rule reads, a call would go through the ordered table.
+            is_scan = rule.stop_after is not None and bool(ordered_places(before))
+            if not places or views.is_worth_keeping(name) or (is_scan and views.is_small(name)):
                 return replace(literal, collection=self.state.name(name))
         columns = self.service.collections[name].columns
         wanted = self.out.per_call(
@@ -198,7 +201,7 @@ class Reader:
                 demand = wanted(CALL, *(rule.args[place] for place in places))
                 rule = for_call(self.service, self.views, rule, variables_of(demand) - {CALL.name})
                 body = self.body(rule, demand, own=own)
-                self.out.rule(rows(CALL, *head_of(rule)), *body, source=rule)
+                self.out.rewritten(rule, rows(CALL, *head_of(rule)), body)
         return copies[view]
 
     def _table(self, table: str, wanted: Scratch, places: list[int]) -> Scratch:

@@ -26,7 +26,7 @@ def scans(service: Written, operation: ir.Operation) -> Iterator[str]:
             rule.span.line,
             any(a.collection not in service.collections for a in atoms_of(rule)),
         )
-        stops = has_window or any(one.order and one.order.first for one in atoms_of(rule))
+        stops = has_window or rule.stop_after is not None
         if operation.first and rule.head == answer and not stops:
             warnings[line] = (
                 f"no index fits `first`, so each call sorts all matches of line {line}; an index "

@@ -94,6 +94,18 @@ class Views:
         names = {one for rule in self.rules(name) for one in aggregates_of(rule)}
         return bool(self.cycle(name)) or (bool(names) and names <= _INCREMENTAL)
 
+    def is_small(self, name: str) -> bool:
+        """Return whether each row of a view comes from one stored row, without a join."""
+
+        def selects(rule: ir.Rule) -> bool:
+            sources = [one for one in rule.body if is_positive(one) or isinstance(one, ir.Each)]
+            match sources:
+                case [ir.Atom(read)] if not aggregates_of(rule):
+                    return not self.is_view(read) or self.is_small(read)
+            return False
+
+        return not self.cycle(name) and all(map(selects, self.rules(name)))
+
     def identity(self, name: str) -> list[int]:
         """Return the columns by which the rows of a view can be computed apart from each other."""
         columns = self._columns(name)

@@ -122,7 +122,7 @@ class Writes:
         if not aggregates_of(rule):
             return head_of(rule), self._body_of(rule)  # type: ignore[return-value]
         rows = self._out.per_call(f"{self._reader.path}.{self.table}.total", self._columns)
-        self._out.rule(rows(CALL, *head_of(rule)), *self._body_of(rule), source=rule)
+        self._out.rewritten(rule, rows(CALL, *head_of(rule)), self._body_of(rule))
         return self._row, [rows(CALL, *self._row)]
 
     def _drop(self, rule: ir.Rule) -> None:
@@ -143,7 +143,7 @@ class Writes:
             amount = ir.Aggregate("sum", amount)  # type: ignore[arg-type]
         terms = self._scratch("terms", ir.Column("rule", INT))
         head = terms(CALL, *key, amount, ir.Const(number))
-        self._out.rule(head, *self._body_of(rule), source=rule)
+        self._out.rewritten(rule, head, self._body_of(rule))
 
     def _set(self, rule: ir.Rule) -> None:
         out, path = self._out, f"{self._reader.path}.{self.table}"

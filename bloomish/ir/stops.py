@@ -1,0 +1,37 @@
+"""Ties a `StopAfter` to its rule.  In any other rule, it would lose rows."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+
+
+def ordered_places(body: Sequence[ir.Literal]) -> list[int]:
+    """Return the places of the atoms that are read in order."""
+    return [n for n, one in enumerate(body) if isinstance(one, ir.Atom) and one.order is not None]
+
+
+def stopping_place(rule: ir.Rule) -> int | None:
+    """Return the place of the atom whose rows a rule may stop reading, if it has one.
+
+    Raise BloomishError if the rule has the `StopAfter` of another rule.
+    """
+    if rule.stop_after is None:
+        return None
+    places = ordered_places(rule.body)
+    if rule.stop_after.head != rule.head or len(places) != 1:
+        raise BloomishError(
+            f"the rule {rule.name} would stop after the first rows of `{rule.stop_after.head}`, "
+            "but does not derive these from one ordered table\n  help: report this as a bug"
+        )
+    return places[0]
+
+
+def with_head(rule: ir.Rule, head: str) -> ir.Rule:
+    """Return a rule whose head has a new name, and the same readers."""
+    stopping_place(rule)
+    stop_after = rule.stop_after and replace(rule.stop_after, head=head)
+    return replace(rule, head=head, stop_after=stop_after)

@@ -1,0 +1,66 @@
+"""Data that release 0.6.0 wrote gets the corrections of later releases."""
+
+import subprocess
+import sys
+from contextlib import contextmanager
+
+import pytest
+
+from bloomish import connect
+from bloomish.ir.json import from_json, stored_text
+from bloomish.runtime.store.database import PROGRAM
+from bloomish.runtime.store.upgrade import saved_note, saved_program
+from tests.edits.sites import site_of
+from tests.releases.record import check_out
+from tests.services.programs import box_office
+from tests.services.test_calls import until
+
+COMMIT = "0e9b53a9"
+
+
+@pytest.fixture(scope="module")
+def released(tmp_path_factory):
+    try:
+        return check_out(COMMIT, tmp_path_factory.mktemp("released"))
+    except (OSError, subprocess.CalledProcessError):
+        pytest.skip("this copy has no git history, from which the release is taken")
+
+
+@contextmanager
+def old_node(site, name, environment):
+    """Run a node of a site with the old release, and yield a connection to it."""
+    words = ["node", name, f"--cluster={site.file}", f"--data={site.folder / name}"]
+    command = [sys.executable, "-B", "-m", "bloomish", *words]
+    with subprocess.Popen(command, cwd=site.folder, env=environment) as process:
+        try:
+            with connect(site.file, timeout=120) as node:
+                yield node
+        finally:
+            process.terminate()
+
+
+def has_switched(node):
+    (log,) = node.status()["logs"]
+    return log["version"] == log["newest"]
+
+
+def stopping_helpers(store):
+    rules = saved_program(store).rules
+    return [rule.name for rule in rules if rule.stop_after and ".wanted" in rule.head]
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_a_store_whose_helpers_stop_early_gets_the_right_rules(tmp_path, released):
+    store = tmp_path / "office-0" / "office-0.sqlite"
+    with site_of(tmp_path, box_office.__file__, "office-0", begins=False) as site:
+        with old_node(site, "office-0", released) as node:
+            node.ask("buy", "x", "ada", timeout=60)
+        # Until the log switches, the replicas must agree.  So the old rules stay as they were.
+        text = saved_note(store, PROGRAM)
+        assert stopping_helpers(store) and stored_text(from_json(text)) == text
+        site.start("office-0")
+        node = site.nodes["office-0"]
+        until(lambda: has_switched(node))
+        assert [node.ask("buy", "x", "bob").rows for _ in range(3)] == [[(1,)], [(2,)], [(3,)]]
+    assert not stopping_helpers(store)
