@@ -88,7 +88,7 @@ def is_telling(release, name, end):
     return name == "tables" or (end == "killed" and is_chosen)
 
 
-@pytest.mark.slow(quick=["0.5.0-tables-killed", "0.5.0-kiosk-killed"])
+@pytest.mark.slow(quick=["0.6.0-tables-killed", "0.6.0-kiosk-killed"])
 @pytest.mark.parametrize(
     ("release", "name", "end"),
     [
@@ -112,7 +112,7 @@ def test_a_data_folder_opens_and_takes_writes(release, name, end, tmp_path):
     asyncio.run(open_and_write(SCENARIOS[name], folder, **writes))
 
 
-@pytest.mark.slow(quick=["0.5.0-one_desk"])
+@pytest.mark.slow(quick=["0.6.0-one_desk"])
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
 @pytest.mark.parametrize("name", ["seats", "one_desk", "transfers"])
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.name)
