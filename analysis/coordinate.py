@@ -20,6 +20,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.analysis.checking import Checkable, loaded
 from bloomish.analysis.coordination.choose import FORCED
+from bloomish.analysis.coordination.log.order import with_unproved_tables
 from bloomish.analysis.coordination.plan import LogKind, Plan, Unproved
 from bloomish.analysis.coordination.search import (
     Request,
@@ -97,7 +98,8 @@ def coordinate(
         tuple(best.proposals),
         tuple(Unproved(one.collection, one.proof) for one in gaps),
     )
-    return Coordinated(plan, best.result.deployed, start.report, after)
+    deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
+    return Coordinated(plan, deployed, start.report, after)
 
 
 def _is_racy(report: Report) -> bool:

@@ -7,6 +7,7 @@ the command to its own disk, and what follows from it.  After a crash, it applie
 from __future__ import annotations
 
 from bloomish import ir
+from bloomish.checks.behind_logs import behind_logs
 from bloomish.checks.ephemeral import SOURCES, is_volatile
 from bloomish.ir.once import once_per_program
 
@@ -31,4 +32,8 @@ def regained_tables(program: ir.Program) -> frozenset[str]:
                 for literal in rule.body
             )
         }
+    # Others delete the commands that a replica has reported as applied.  No snapshot may have to
+    # bring them back after a crash, if the replica needs each one.
+    logs = behind_logs(program)
+    regained -= {f"{path}.log.current" for path in logs if logs[path].needs_every_command}
     return frozenset(c.name for c in program.collections if c.durable and c.name in regained)

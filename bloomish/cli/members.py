@@ -246,6 +246,12 @@ async def _add(file: ClusterFile, log: _Log, name: str, replaces: bool) -> None:
             return "" if has_state else f"{name} to take the state from the others"
 
         await _wait(waits_for)
+        if before.get(name, disk) != disk and (own := (await log.state()).get("own_tables")):
+            click.echo(
+                f"{name} has not got back its rows in {', '.join(own)}: each node has its own\n"
+                "  help: insert them again from your records",
+                err=True,
+            )
 
 
 async def _may_spend_old_rights(node: RemoteNode) -> bool:

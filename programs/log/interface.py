@@ -55,7 +55,17 @@ GIVE_UP = "give_up"
 REPAIR_FROM = "repair_from"
 """Gets the member whose state shall replace that of this replica."""
 INPUTS = (
-    NEW_DISK, ADD, REMOVE, RUNS, OFFERS, FOUNDED, SUGGESTED, STARTED, STALL, GIVE_UP, REPAIR_FROM,
+    NEW_DISK,
+    ADD,
+    REMOVE,
+    RUNS,
+    OFFERS,
+    FOUNDED,
+    SUGGESTED,
+    STARTED,
+    STALL,
+    GIVE_UP,
+    REPAIR_FROM,
 )
 
 # --- the cluster
@@ -106,6 +116,8 @@ CURRENT, APPLIED = "current", "applied"
 """Begin with the slot, and with the round, that this replica applies next."""
 ROUND, STEP = "current_round", "step"
 """Have the round that this tick applies, and a row in each tick that may apply one."""
+LINE = "line"
+"""Has the rounds of the current slot, each with its commands."""
 HEARD = "heard"
 """Has each member with the slot that it has reported."""
 TRUNCATING = ("bound", "silent")
@@ -125,6 +137,10 @@ COPYING, REACHES, PART = "imaged", "reaches", "part"
 """While a snapshot is made: the replica that wants it, how far it goes, and its rows."""
 GIVING, KEPT_PARTS = "giving", "kept"
 """Have the snapshot that this replica offers, with the number of its rows, and these rows."""
+OFFER, SHUNNED = "offer", "shunned_giver"
+"""Have the offers of snapshots that arrive, and the givers whose offers this replica ignores."""
+LACKS_STATE = "lacks_state"
+"""Has a row while a new replica waits for its first snapshot."""
 TAKING = "taking"
 """Has a row while this replica takes a snapshot."""
 MORE, PIECE = "more", "piece"

@@ -22,6 +22,7 @@ from functools import cached_property, partial, reduce
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.behind_logs import behind_logs
 from bloomish.checks.ephemeral import SOURCES, is_volatile
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.programs.log.interface import APPLIED, BUSY, INSTALLED, ROUND, RUNNING, STEP
@@ -123,7 +124,8 @@ class Checksums:
         self.differences: dict[str, list[str]] = {}
         """For each member that holds other rows than this replica: the tables."""
         self.is_outvoted = False
-        """Whether a majority agrees on other rows."""
+        """Whether a majority agrees on other rows, and this replica may take these."""
+        self._may_repair = all(one.may_repair for one in behind_logs(program).values())
         self._is_summing = False
         self._is_corrected = False
         """Whether a scan has ended since the last checksum."""
@@ -291,4 +293,4 @@ class Checksums:
         }
         has_majority = 2 * max(votes.values(), default=0) > len(members)
         still_differs = 2 * len(self.differences) > len(members)
-        self.is_outvoted = still_differs and (self.is_outvoted or has_majority)
+        self.is_outvoted = self._may_repair and still_differs and (self.is_outvoted or has_majority)

@@ -23,6 +23,7 @@ from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.checksums import differences_text
 from bloomish.runtime.node.clocks import CORRECT_CLOCK, times_ahead, wrong_clocks
+from bloomish.runtime.node.kept_commands import lost_rows_warning
 from bloomish.runtime.node.logs import STUCK
 
 BEHIND = 100
@@ -181,8 +182,9 @@ def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
         if name not in outvoted and one.get("differences", {}).keys() - outvoted:
             yield Finding(
                 differences_text(one["differences"]),
-                "look for a function that is not deterministic. If no majority agrees, "
-                "choose a replica: `bloomish repair --from NAME`",
+                "look for a function that is not deterministic, or for a rule that treats the "
+                "replicas differently. Unless one takes the rows of a majority by itself, choose "
+                "a replica: `bloomish repair --from NAME`",
                 name,
             )
 
@@ -332,6 +334,15 @@ def _warnings_of(status: Status, running: Collection[str]) -> Iterator[tuple[str
     """Yield each warning about one node, with its cure."""
     if warning := expiry_warning(status.get("certificate_days")):
         yield warning, RENEW
+    if copied := sorted({one for log in status["logs"] for one in log.get("copied_tables", ())}):
+        yield lost_rows_warning(copied)
+    for log in status["logs"]:
+        if log.get("kept_commands") and log["leads"] and (silent := ", ".join(log["silent"])):
+            yield (
+                f"keeps {counted(log['kept_commands'], 'command')} in its log until {silent} is "
+                f"back, because no snapshot can bring {', '.join(log['kept_for'])}",
+                f"bring {silent} back, or `bloomish members remove` what is gone for good",
+            )
     if not (service := status.get("service")):
         return
     for operation, (rows, tries) in service["still_due"].items():

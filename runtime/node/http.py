@@ -103,6 +103,7 @@ class HttpServer:
         for name, text in {
             "slot": "The slot of the log that is applied next",
             "behind": "How many slots other replicas are ahead",
+            "kept_commands": "How many commands the log keeps until all members have applied them",
             "leads": "1: this replica leads the log",
             "votes": "1: this replica has a vote",
         }.items():

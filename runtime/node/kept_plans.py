@@ -75,10 +75,14 @@ def _commands(program: ir.Program) -> set[str]:
 def _was_made_of(coordinated: ir.Program, source: ir.Program) -> bool:
     """Return whether two programs differ only in how their messages travel."""
     own = {c.name for c in source.collections if c.kind not in ("channel", "roster")}
+    durable = {c.name for c in source.collections if c.durable}
 
     def declared(program: ir.Program) -> set[object]:
+        # A log makes the tables behind it durable.
         found = {
-            (c.name, c.kind, c.columns, c.durable) for c in program.collections if c.name in own
+            (c.name, c.kind, c.columns, c.durable and c.name in durable)
+            for c in program.collections
+            if c.name in own
         }
         return {*found, *((f.collection, f.rows) for f in program.facts if f.collection in own)}
 

@@ -12,6 +12,7 @@ from math import inf, isfinite
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.behind_logs import BehindLog, behind_logs
 from bloomish.programs.log.interface import (
     ABLE,
     BASE,
@@ -41,6 +42,7 @@ from bloomish.programs.log.interface import (
     VOTING,
 )
 from bloomish.runtime.evaluator import Evaluator, Row, Tick
+from bloomish.runtime.node.kept_commands import KEPT
 from bloomish.runtime.node.membership import log_prefixes
 from bloomish.runtime.node.sessions import senders
 
@@ -107,6 +109,14 @@ class LogState:
     stalls: tuple[Stall, ...] = ()
     repair_from: str = ""
     """The member whose state is about to replace that of this replica."""
+    kept_for: tuple[str, ...] = ()
+    """The collections for which the log keeps its commands until every member has applied them."""
+    kept_commands: int = 0
+    """How many commands such a log has."""
+    own_tables: tuple[str, ...] = ()
+    """The tables behind the log that no other replica can give back."""
+    copied_tables: tuple[str, ...] = ()
+    """Those that an earlier release may have replaced by the tables of another replica."""
 
 
 class Logs:
@@ -114,7 +124,8 @@ class Logs:
 
     def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
         self._evaluator = evaluator
-        self._names = {collection.name for collection in program.collections}
+        self._names = {collection.name for collection in evaluator.program.collections}
+        self._behind = behind_logs(program)
         self.prefixes = log_prefixes(program)
         self._senders = senders(program)
         last = (x.removesuffix(DECLARED[-1]) for x in self._names if x.endswith(DECLARED[-1]))
@@ -160,6 +171,7 @@ class Logs:
             leading = self._rows(log, READY)
             members = set(self._column(log, MEMBERS))
             silent = members.intersection(self._column(log, SUSPECT))
+            behind = self._behind.get(log.removesuffix(".log."), BehindLog())
             yield LogState(
                 log.rstrip("."),
                 slot,
@@ -180,6 +192,10 @@ class Logs:
                 tuple(self._rows(log, VOTED_STALE)),
                 tuple(self._stalls(log)),
                 min(self._column(log, REPAIR, 1), default=""),
+                behind.needs_every_command,
+                sum(self._column(log, KEPT)),
+                behind.own,
+                behind.copied,
             )
 
     def _stalls(self, log: str) -> Iterator[Stall]:

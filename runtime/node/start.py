@@ -47,6 +47,11 @@ from bloomish.runtime.node.checksums import with_pauses
 from bloomish.runtime.node.clock_watch import ClockWatch, timekeepers
 from bloomish.runtime.node.comparing import compare_for_ever
 from bloomish.runtime.node.founding import RETRY, Founding
+from bloomish.runtime.node.kept_commands import (
+    copied_own_tables,
+    keeping_commands,
+    lost_rows_warning,
+)
 from bloomish.runtime.node.kept_plans import with_kept_plan
 from bloomish.runtime.node.membership import log_prefixes, membership_inputs, present_in_logs
 from bloomish.runtime.node.node import Node
@@ -166,6 +171,8 @@ def make_node(
             "this replica goes on with the old rules until all replicas have the new version (%s)",
             newest.name,
         )
+    if (copied := copied_own_tables(program)) and not is_empty:
+        context.log.warning("%s\n  help: %s", *lost_rows_warning(copied))
     for input, offered in ((RUNS, version), (OFFERS, newest)):
         for collection in membership_inputs(program, input):
             evaluator.insert(collection, [(offered.name,)])
@@ -200,7 +207,8 @@ def _take_store(handover: Handover, newest: Version) -> Store:
 
 def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
     """Return a program with the rules that the runtime adds, and the views that it may suspend."""
-    program = giving_in_steps(following_members(with_doubts(with_sessions(program))))
+    program = with_doubts(with_sessions(keeping_commands(program)))
+    program = giving_in_steps(following_members(program))
     return suspendable(with_absences(with_pauses(program)))
 
 

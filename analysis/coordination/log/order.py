@@ -12,13 +12,14 @@ which messages arrive one by one.
 
 A table that is made of delivered rows alone is equal at all replicas (Schneider, "Implementing
 Fault-Tolerant Services Using the State Machine Approach", 1990).  It becomes durable like the log,
-and is part of the images that a replica gets when it was away.
+and is part of the snapshots that a replica gets when it was away.  A table that depends on its node
+is in no snapshot: see `checks/behind_logs.py`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import networkx as nx
 
@@ -59,6 +60,7 @@ from bloomish.analysis.coordination.splice import (
     tables_of_the_log,
     with_durable,
     with_function,
+    with_role,
 )
 from bloomish.analysis.coordination.template import (
     columns_of,
@@ -73,7 +75,10 @@ from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import PART
 from bloomish.analysis.result import Point, Report
+from bloomish.analysis.verdicts.evidence import FLAGGED
 from bloomish.analysis.verdicts.verdict import judged
+from bloomish.checks.behind_logs import UNPROVED, behind_logs, without_own_snapshots
+from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
@@ -518,4 +523,30 @@ def _keep_state(
                         key_values = [part.args[place] for place in places]
                         rule = in_shard(rule, key_values, number, len(paths))
                 rules.append(rule)
-    return insert(deployed, role, (), rules, ORIGIN)
+    deployed = insert(deployed, role, (), rules, ORIGIN)
+    program = without_own_snapshots(role_of(deployed, role).program)
+    return with_role(deployed, role, program, deployed.externals[role])
+
+
+def with_unproved_tables(
+    deployed: CompiledCluster, system: System, report: Report
+) -> CompiledCluster:
+    """Tell each log which tables in its snapshots are not proved to be equal at all replicas."""
+    doubted = {one.collection for one in report.verdicts if one.own or one.word == FLAGGED}
+    for role in deployed.deployment.roles:
+        for path in behind_logs(role.program):
+            program = role_of(deployed, role.name).program
+            saved = (a for r in program.rules if r.head == f"{path}.part" for a in atoms_of(r))
+            names = {atom.collection for atom in saved if atom.collection != f"{path}.imaged"}
+            tables = sorted(name for name in names if system.id(role.name, name) in doubted)
+            if tables:
+                column = ir.Column("table", ir.Plain("str"))
+                listing = ir.Collection(f"{path}.{UNPROVED}", "const", (column,))
+                facts = ir.Facts(listing.name, tuple((table,) for table in tables))
+                program = replace(
+                    program,
+                    collections=(*program.collections, listing),
+                    facts=(*program.facts, facts),
+                )
+                deployed = with_role(deployed, role.name, program, deployed.externals[role.name])
+    return deployed

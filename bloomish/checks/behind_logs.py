@@ -1,0 +1,250 @@
+"""What an inserted log feeds that a snapshot of another replica cannot bring.
+
+A snapshot takes the place of commands.  That is right for a table that is equal at all replicas.
+It is wrong for a table that *depends on its node*: on a command that is addressed to some nodes, on
+a row that arrives without the log, or on `here`.  A snapshot also leaves out what the commands
+would have sent and answered.
+
+The rules are recognised by their form.  So this also holds for a program in the store of an earlier
+release, and for a file of `coordinate -o`.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
+from bloomish.ir.once import once_per_program
+from bloomish.ir.walk import atoms_of, walk
+
+ORDERED, SEEN = ".ordered_", ".at_"
+"""After the path of a log: the views with its commands for this node, and with those for any."""
+UNPROVED = "unproved"
+"""A const of a log: the tables in its snapshots that are not proved to be equal at all replicas."""
+BOXES = ("submit", "keep")
+"""The collections through which rules hand commands to a log."""
+CALLS = ".calls."
+"""Stands in the label of each command that `replicate` makes."""
+
+
+@dataclass(frozen=True)
+class BehindLog:
+    """The collections behind one inserted log for which a replica must apply every command."""
+
+    own: tuple[str, ...] = ()
+    """The tables that are in no snapshot, because they depend on their node."""
+    unproved: tuple[str, ...] = ()
+    """The tables that are in snapshots, although replicas are not proved to be equal in them."""
+    sends: tuple[str, ...] = ()
+    """The durable channels on which commands make a replica send."""
+    answers: tuple[str, ...] = ()
+    """The events with which a replica answers commands that it has submitted, or that name it."""
+    copied: tuple[str, ...] = ()
+    """Those of `own` that the program puts into snapshots, as releases up to 0.6.0 did."""
+
+    @property
+    def needs_every_command(self) -> tuple[str, ...]:
+        """All these collections.  If there is one, the log keeps commands for absent members."""
+        return (*self.own, *self.unproved, *self.sends, *self.answers)
+
+    @property
+    def may_repair(self) -> bool:
+        """Whether a replica that is outvoted can take a snapshot without losing a row."""
+        return not (self.own or self.unproved or self.sends)
+
+
+@once_per_program
+def behind_logs(program: ir.Program) -> Mapping[str, BehindLog]:
+    """Return what is behind each inserted log that has snapshots, by its path."""
+    names = {one.name for one in program.collections}
+    delivering = (
+        atom.collection.removesuffix(".deliver")
+        for rule in program.rules
+        if ORDERED in rule.head
+        for atom in atoms_of(rule)
+    )
+    paths = sorted({path for path in delivering if f"{path}.installed" in names})
+    if not paths:
+        return {}
+    flow = _Flow(program, paths)
+    return {path: flow.behind(path) for path in paths}
+
+
+def without_own_snapshots(program: ir.Program) -> ir.Program:
+    """Return a program whose snapshots neither carry nor replace the tables of single nodes."""
+    copied = {(path, one) for path, log in behind_logs(program).items() for one in log.copied}
+
+    def copies(rule: ir.Rule) -> bool:
+        read = {atom.collection for atom in atoms_of(rule)}
+        return any(
+            (rule.head == table and f"{path}.installed" in read)
+            or (rule.head == f"{path}.part" and table in read)
+            for path, table in copied
+        )
+
+    if not copied:
+        return program
+    return replace(program, rules=tuple(rule for rule in program.rules if not copies(rule)))
+
+
+class _Flow:
+    """How rows get from the logs at `paths` to the other collections of a program."""
+
+    def __init__(self, program: ir.Program, paths: Iterable[str]) -> None:
+        self._program = program
+        self._declared = {one.name: one for one in program.collections}
+        self._protocols = tuple({f"{guard.scope}." for guard in program.guards if guard.scope})
+        self._logs = tuple(f"{path}." for path in paths)
+        self._rules = [
+            rule
+            for rule in program.rules
+            if not rule.head.startswith(self._logs) or ORDERED in rule.head or SEEN in rule.head
+        ]
+        self._readers: dict[str, list[ir.Rule]] = defaultdict(list)
+        for rule in self._rules:
+            for atom in atoms_of(rule):
+                self._readers[atom.collection].append(rule)
+        self._causes = self._why_own()
+
+    def behind(self, path: str) -> BehindLog:
+        """Return what is behind one log."""
+        program, declared = self._program, self._declared
+        fed = self._reached([f"{path}.deliver"])
+        views = [rule for rule in self._readers[f"{path}.deliver"] if ORDERED in rule.head]
+        # The shared state expects snapshots.  Its clients learn that an answer may be lost, and
+        # its tables in memory only wait for answers and for the time.
+        expects_gaps = any(CALLS in text for rule in views for text in _texts(rule))
+        tables = [
+            name
+            for name in sorted(fed)
+            if declared[name].kind == "table" and not self._is_outbox(name)
+            if declared[name].durable or not expects_gaps
+        ]
+        restored = {rule.head for rule in self._readers[f"{path}.installed"]}
+        forwarded = {name for name in tables if self._is_forwarded(name)}
+        own = [t for t in tables if t not in restored or (self._causes[t] and t not in forwarded)]
+        listed = (
+            row for f in program.facts if f.collection == f"{path}.{UNPROVED}" for row in f.rows
+        )
+        unproved = {*forwarded, *(name for (name,) in listed)}
+        return BehindLog(
+            tuple(own),
+            tuple(name for name in tables if name in unproved and name not in own),
+            tuple(sorted({*self._durable_sends(fed)})),
+            () if expects_gaps else tuple(sorted({*self._answers(path, views)})),
+            tuple(name for name in own if name in restored),
+        )
+
+    def _reached(self, starts: Iterable[str]) -> set[str]:
+        """Return these collections, and all that they feed at the same node."""
+        found = [*dict.fromkeys(starts)]
+        seen = set(found)
+        for name in found:
+            heads = {rule.head for rule in self._readers[name] if rule.op != "<~"} - seen
+            seen |= heads
+            found += heads
+        return seen
+
+    def _reading(self, names: set[str], wanted: Callable[[ir.Rule], bool]) -> Iterator[str]:
+        """Yield the head of each wanted rule that reads one of some collections."""
+        for rule in filter(wanted, self._program.rules):
+            if any(atom.collection in names for atom in atoms_of(rule)):
+                yield rule.head
+
+    def _is_outbox(self, name: str) -> bool:
+        """Return whether a collection belongs to the sender of commands for another role."""
+        paths = (path for path in self._protocols if name.startswith(path))
+        return any(
+            f"{path}outstanding" in self._declared and f"{path}deliver" not in self._declared
+            for path in paths
+        )
+
+    def _durable_sends(self, fed: set[str]) -> Iterator[str]:
+        def is_durable(rule: ir.Rule) -> bool:
+            path, _, name = rule.head.rpartition(".")
+            outbox = self._declared.get(f"{path}.outstanding") if name in BOXES else None
+            if outbox is not None:
+                return outbox.durable
+            return rule.op == "<~" and self._declared[rule.head].durable
+
+        handed = {*self._reading(fed, lambda rule: rule.head.startswith(self._logs))}
+        return self._reading(fed | {name for name in handed if ".sent_" in name}, is_durable)
+
+    def _answers(self, path: str, views: Iterable[ir.Rule]) -> Iterator[str]:
+        """Yield the events that follow from a replica's own commands.  `views` read the log."""
+        boxes = [f"{path}.{name}" for name in BOXES]
+        submitted = {text for r in self._program.rules if r.head in boxes for text in _texts(r)}
+        own = (r.head for r in views if self._causes[r.head] or submitted.intersection(_texts(r)))
+        events = self._reached(own) & ephemeral_collections(self._program)
+        yield from (name for name in events if self._declared[name].kind == "output")
+        sends = self._reading(events, lambda rule: rule.op == "<~")
+        yield from (name for name in sends if not name.startswith(self._protocols))
+
+    # -- what depends on its node
+
+    def _why_own(self) -> defaultdict[str, set[str]]:
+        """Return for each collection those at which its dependence on the node begins."""
+        addresses = self._address_columns()
+        starts = {
+            name
+            for name, one in self._declared.items()
+            if not name.startswith(self._logs)
+            and (one.kind in SOURCES or (one.kind == "table" and addresses[name]))
+        }
+        starts.update(
+            rule.head
+            for rule in self._rules
+            if rule.op != "<~" and (is_volatile(rule) or _asks_the_address(rule, addresses))
+        )
+        causes = defaultdict[str, set[str]](set)
+        for start in starts:
+            for name in self._reached([start]):
+                causes[name].add(start)
+        return causes
+
+    def _address_columns(self) -> defaultdict[str, set[int]]:
+        """Return the columns into which rules copy the address of their node."""
+        addresses = defaultdict[str, set[int]](set)
+        work = [rule for rule in self._rules if ir.Here() in rule.args]
+        for rule in work:
+            names = [ir.Here(), *_read_addresses(rule, addresses)]
+            copies = {place for place, arg in enumerate(rule.args) if arg in names}
+            if rule.op != "<~" and not copies <= addresses[rule.head]:
+                addresses[rule.head] |= copies
+                work += self._readers[rule.head]
+        return addresses
+
+    def _is_forwarded(self, table: str) -> bool:
+        """Return whether each addressed command that feeds a table also does so at the others.
+
+        The receiver of such a command forwards its row.  Replicas then usually end equal.
+        """
+        paired: set[str] = set()
+        for view in (name for name in self._declared if name.startswith(self._logs)):
+            for rule in self._readers[view] if SEEN in view else ():
+                pair = {view.replace(SEEN, ORDERED, 1), rule.head}
+                paired |= pair if pair <= self._causes[table] else set()
+        return bool(paired) and paired == self._causes[table]
+
+
+def _texts(rule: ir.Rule) -> set[str]:
+    """Return the texts in a rule.  One of them is the label of the command that it is about."""
+    return {x.value for x in walk(rule) if isinstance(x, ir.Const) and isinstance(x.value, str)}
+
+
+def _read_addresses(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> list[ir.Expr]:
+    """Return the arguments of a body that stand for the node's address."""
+    read = (atom.args[place] for atom in atoms_of(rule) for place in addresses[atom.collection])
+    return [arg for arg in read if not isinstance(arg, ir.Wild)]
+
+
+def _asks_the_address(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> bool:
+    """Return whether a rule does more with the address of its node than to copy it."""
+    read, parts = _read_addresses(rule, addresses), [*walk(rule)]
+    if not all(isinstance(arg, ir.Var | ir.Here) for arg in read):
+        return True
+    copied = [*read, *rule.args]
+    return any(parts.count(name) > copied.count(name) for name in (ir.Here(), *read))

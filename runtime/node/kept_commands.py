@@ -1,0 +1,126 @@
+"""Lets a log keep its commands until every member has applied them.
+
+A replica that catches up by snapshot never applies the commands in between.  Some programs lose
+rows by that: see `checks/behind_logs.py`.  So their logs differ from others in three ways:
+
+- The log waits for a member that is down, however long that takes.
+- A replica reports its position only when its disk has it: see `checks/regained.py`.
+- A member that has a state takes no snapshot, unless it gets nothing else from anybody.  An offer
+  may be an old one, or come from a new member that never had the commands.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.checks.behind_logs import behind_logs, without_own_snapshots
+from bloomish.ir.walk import atoms_of
+from bloomish.programs.log.interface import (
+    APPLIED,
+    CURRENT,
+    LACKS_STATE,
+    LINE,
+    MEMBERS,
+    OFFER,
+    REPAIR,
+    SHUNNED,
+    SUSPECT,
+    TRUNCATING,
+)
+
+KEPT = "-kept"
+"""A view with the number of commands that the log has, unless there are none."""
+OFFERS, WAITED, AWAY = "-offers", "-waited", "-away"
+"""How many offers have come at this position; they are enough; a member is down."""
+PATIENCE = 20
+"""After so many offers at one position, a replica concludes that nobody has its next command."""
+
+INT, WILD = ir.Plain("int"), ir.Wild()
+
+
+def keeping_commands(program: ir.Program) -> ir.Program:
+    """Return the program with which a replica loses nothing of its own to a snapshot."""
+    logs = behind_logs(program)
+    program = without_own_snapshots(program)
+    names = {one.name for one in program.collections}
+    for log in (f"{path}.log." for path, behind in logs.items() if behind.needs_every_command):
+        program = _counting(_waiting_for_all(program, log), log)
+        if names >= {log + SHUNNED, log + LACKS_STATE, log + REPAIR}:  # earlier releases lack them
+            program = _shunning_offers(program, log)
+    return program
+
+
+def copied_own_tables(program: ir.Program) -> list[str]:
+    """Return the tables of single nodes that releases up to 0.6.0 replaced by those of others."""
+    return sorted({table for behind in behind_logs(program).values() for table in behind.copied})
+
+
+def lost_rows_warning(tables: Sequence[str]) -> tuple[str, str]:
+    """Return the warning about `copied_own_tables`, and its cure."""
+    return (
+        f"{', '.join(tables)} may have lost rows, or have rows of other nodes: releases up to "
+        "0.6.0 copied these tables between nodes, although each node has its own",
+        "compare them with your records, and look for files NODE.repair-*.diff in the data "
+        "folders. Then move the rows to a new cluster, with `bloomish data export` and `import`",
+    )
+
+
+def _waiting_for_all(program: ir.Program, log: str) -> ir.Program:
+    def patient(rule: ir.Rule) -> ir.Rule:
+        suspected = [atom for atom in atoms_of(rule) if atom.collection == log + SUSPECT]
+        return replace(rule, body=tuple(one for one in rule.body if one not in suspected))
+
+    truncating = [log + name for name in TRUNCATING]
+    rules = (patient(rule) if rule.head in truncating else rule for rule in program.rules)
+    return replace(program, rules=tuple(rules))
+
+
+def _counting(program: ir.Program, log: str) -> ir.Program:
+    """Add the view `KEPT`.  It takes apart all batches, as the log does with the current one."""
+    line = next((rule for rule in program.rules if rule.head == log + LINE), None)
+    if line is None or isinstance(commands := line.args[-1], ir.Aggregate):
+        return program
+    body = (one for one in line.body if getattr(one, "collection", "") != log + CURRENT)
+    each = ir.Each((ir.Var("-command"),), commands)
+    rule = ir.Rule(log + KEPT, log + KEPT, (ir.Aggregate("count"),), "<=", (*body, each))
+    view = ir.Collection(log + KEPT, "scratch", (ir.Column("commands", INT),))
+    return replace(program, collections=(*program.collections, view), rules=(*program.rules, rule))
+
+
+def _shunning_offers(program: ir.Program, log: str) -> ir.Program:
+    rules: list[ir.Rule] = []
+
+    def has(name: str, *args: ir.Expr) -> ir.Atom:
+        return ir.Atom(log + name, args)
+
+    def lacks(name: str, *args: ir.Expr) -> ir.Atom:
+        return ir.Atom(log + name, args, negated=True)
+
+    def rule(head: ir.Atom, op: ir.Operator, *body: ir.Literal) -> None:
+        rules.append(ir.Rule(f"{log}-keeping_{len(rules)}", head.collection, head.args, op, body))
+
+    giver, member, position, count = map(ir.Var, ("giver", "member", "position", "count"))
+    yes, one = ir.Const(True), ir.Const(1)
+    offered, offers = has(OFFER, WILD, giver, WILD, WILD), has(OFFERS, position, count)
+    counts = (offered, has(APPLIED, position), lacks(AWAY, WILD))
+    rule(has(AWAY, yes), "<=", has(MEMBERS, member), has(SUSPECT, member))
+    rule(has(OFFERS, position, one), "<+", *counts, lacks(OFFERS, position, WILD))
+    rule(has(OFFERS, position, ir.Binary("+", count, one)), "<+-", *counts, offers)
+    rule(offers, "<-", offers, lacks(APPLIED, position))
+    rule(offers, "<-", offers, has(AWAY, WILD))
+    enough = ir.Condition(ir.Binary(">=", count, ir.Const(PATIENCE)))
+    rule(has(WAITED, yes), "<=", offers, has(APPLIED, position), enough)
+    may_take = (lacks(WAITED, WILD), lacks(LACKS_STATE, WILD), lacks(REPAIR, WILD, WILD, WILD))
+    rule(has(SHUNNED, giver), "<=", offered, *may_take)
+    flag = (ir.Column("yes", ir.Plain("bool")),)
+    counted = (ir.Column("position", INT, key=True), ir.Column("count", INT))
+    added = (
+        ir.Collection(log + OFFERS, "table", counted),
+        ir.Collection(log + WAITED, "scratch", flag),
+        ir.Collection(log + AWAY, "scratch", flag),
+    )
+    return replace(
+        program, collections=(*program.collections, *added), rules=(*program.rules, *rules)
+    )
