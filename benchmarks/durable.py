@@ -120,7 +120,7 @@ async def _delivery(turns: int, seconds: float) -> list[Row]:
         with TemporaryDirectory() as folder:
             async with launch(f"{DELIVERY}:{channel}", data=folder) as cluster:
                 sender, receiver = [await cluster.connect(n) for n in ("sender-0", "receiver-0")]
-                told = _Told(sender, receiver.watch("rows"))
+                told = Told(sender, receiver.watch("rows"))
                 seen: dict[str, list[float]] = {load: [] for load in loads}
                 for turn, (load, size) in itertools.product(range(turns), loads.items()):
                     log.info("%s: %s, turn %d of %d", channel, load, turn + 1, turns)
@@ -136,7 +136,7 @@ async def _delivery(turns: int, seconds: float) -> list[Row]:
     ]  # fmt: skip
 
 
-class _Told:
+class Told:
     """A node that tells another one about each row."""
 
     def __init__(self, sender: RemoteNode, rows: Watch[tuple[object, ...]]) -> None:

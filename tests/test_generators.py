@@ -46,6 +46,7 @@ OF_PROGRAMS = {
     "Random",
     "<~",
     "durable",
+    "fifo",
     *{*typing.get_args(ir.Kind)} - SHARED,
 }
 OF_SERVICES = {
@@ -84,8 +85,8 @@ def _own(node):
             return {"notin": negated}
         case ir.Facts():
             return {"facts": True}
-        case ir.Collection(kind=kind, durable=durable, was=was):
-            return {kind: True, "durable": durable, "Renamed": was}
+        case ir.Collection(kind=kind, durable=durable, fifo=fifo, was=was):
+            return {kind: True, "durable": durable, "fifo": fifo, "Renamed": was}
         case ir.Column(default=default, was=was):
             return {"Default": default, "Renamed": was}
         case ir.Plain(name, choices=choices, members=members):

@@ -1,4 +1,4 @@
-"""One node tells another about each row: by a plain channel, a durable one, or a written outbox."""
+"""One node tells another about each row: by a plain, durable or FIFO channel, or by an outbox."""
 
 from bloomish import (
     Address,
@@ -34,7 +34,7 @@ class Receiver(Wire):
     kept(text) <= Wire.plain(_, text)
     kept(text) <= Wire.durable(_, text)
     kept(text) <= Wire.repeated(_, _, text)
-    Wire.done(node, here, text) <~ Wire.repeated(_, node, text)
+    Wire.done(node, here, text) < ~Wire.repeated(_, node, text)
     rows(count()) <= kept(_)
 
 
@@ -42,14 +42,14 @@ class Plain(Wire):
     receivers = roster("receiver")
     write = input(text=str)
 
-    Wire.plain(node, text) <~ write(text) & receivers(node)
+    Wire.plain(node, text) < ~write(text) & receivers(node)
 
 
 class Durable(Wire):
     receivers = roster("receiver")
     write = input(text=str)
 
-    Wire.durable(node, text) <~ write(text) & receivers(node)
+    Wire.durable(node, text) < ~write(text) & receivers(node)
 
 
 class Outbox(Wire):
@@ -60,10 +60,28 @@ class Outbox(Wire):
     outbox = table(to=Address, text=str, durable=True)
 
     outbox(node, text) <= write(text) & receivers(node)
-    Wire.repeated(node, here, text) <~ outbox(node, text)
-    outbox(node, text) <- outbox(node, text) & Wire.done(_, node, text)
+    Wire.repeated(node, here, text) < ~outbox(node, text)
+    outbox(node, text) < -outbox(node, text) & Wire.done(_, node, text)
+
+
+class InOrder(Program):
+    """Has its own receiver, so that the others have no FIFO channel."""
+
+    fifo = channel(to=Address, text=str, fifo=True)
+
+
+class FifoReceiver(Receiver, InOrder):
+    Receiver.kept(text) <= InOrder.fifo(_, text)
+
+
+class Fifo(Wire, InOrder):
+    receivers = roster("receiver")
+    write = input(text=str)
+
+    InOrder.fifo(node, text) < ~write(text) & receivers(node)
 
 
 plain = Cluster(receiver=Receiver, sender=Plain)
 durable = Cluster(receiver=Receiver, sender=Durable)
+fifo = Cluster(receiver=FifoReceiver, sender=Fifo)
 outbox = Cluster(receiver=Receiver, sender=Outbox)

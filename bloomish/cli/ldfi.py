@@ -124,8 +124,8 @@ def ldfi(
 
     The program says what must hold at the end: `post(X)` wherever `pre(X)` holds. Python programs
     can also use `invariant` and `eventually`. The lineage of each row says which faults take it
-    away, and a solver combines them. Programs with lattices or functions have no lineage; for
-    them, all faults are tried. Several .ded files make one program.
+    away, and a solver combines them. Programs with lattices, functions or FIFO channels have no
+    lineage; for them, all faults are tried. Several .ded files make one program.
 
     Exit status: 0 if no faults within the bounds break the program, 1 if some do, 3 if --limit was
     reached first, or if nothing put the program to the test.

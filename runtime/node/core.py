@@ -30,13 +30,19 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from bloomish import ir
 from bloomish.checks.ephemeral import command_steps, works_in_steps
 from bloomish.checks.regained import regained_tables
-from bloomish.runtime.evaluator import Evaluator, Refusal, Row, Series, TickFailed
+from bloomish.runtime.evaluator import FRAME_LIMIT, Evaluator, Refusal, Row, Series, TickFailed
 from bloomish.runtime.machine_faults import WATCH
 from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack
 from bloomish.runtime.node.absences import Absences
 from bloomish.runtime.node.checksums import Checksums, Sums
 from bloomish.runtime.node.clocks import ClockSteps
-from bloomish.runtime.node.durable_delivery import DurableDelivery, Frames, durable_channels
+from bloomish.runtime.node.durable_delivery import (
+    LARGEST,
+    DurableDelivery,
+    Frames,
+    durable_channels,
+    fifo_channels,
+)
 from bloomish.runtime.node.logs import Logs
 from bloomish.runtime.node.rejected_rows import Recovery, RejectedRows, recover, skip_inputs
 from bloomish.runtime.node.repairs import Repaired, Repairs, agreeing
@@ -176,6 +182,10 @@ class Core:
         self.commits_series = self.delivery.sends or (has_disk and works_in_steps(program))
         """Whether all effects of a row are committed together, although they take several ticks."""
         self._program, self._nodes = program, nodes
+        self._has_fifo = bool(fifo_channels(program))
+        self._frame_limit = LARGEST if self._has_fifo else FRAME_LIMIT
+        """The rows that a tick sends on FIFO channels arrive together, so they need one frame."""
+        self._refused: list[tuple[str, Sequence[Refusal]]] = []
         self._absences = Absences(program, evaluator)
         self._repairs = Repairs(program, evaluator)
         self._snapshots = Snapshots(evaluator, stream)
@@ -240,10 +250,10 @@ class Core:
         `is_seen` says whether clients will be told something about these ticks.  Raise
         `UnrecoverableTick` if the node cannot go on.
         """
-        delivery, receive = self.delivery, self.evaluator.receive
-        refused = []
-        if done is None and delivery.waiting:
-            refused = [(sender, receive(frame).refused) for sender, frame in delivery.take()]
+        delivery = self.delivery
+        refused = self._refused = (
+            self._receive(delivery.take()) if done is None and delivery.waiting else []
+        )
         recovery = None
         watching = WATCH.set(self.watch)
         try:
@@ -275,6 +285,9 @@ class Core:
             ready.sync = _NOW if urgent else _SOON
             self._sync_is_due = bool(urgent)
         return ready
+
+    def _receive(self, frames: Frames) -> list[tuple[str, Sequence[Refusal]]]:
+        return [(sender, self.evaluator.receive(frame).refused) for sender, frame in frames]
 
     def _serve(self, ready: Ready, now: float) -> None:
         """Do what the rules ask for: snapshots, checksums, trials of migrations, and repairs."""
@@ -338,7 +351,7 @@ class Core:
         watch = self.stalls.watch
         if watch.faults or watch.has_called or self.suspended.views or self._trial is not None:
             return False
-        return not (self._was_asked or self.delivery.waiting)
+        return not (self._was_asked or self.delivery.waiting or self.delivery.has_early)
 
     def unsaved(self) -> Unsaved:
         """Return the flags and the writes with which the native core goes on."""
@@ -415,23 +428,46 @@ class Core:
         """Take ticks until nothing changes, so that one commit has all effects of a row.
 
         Otherwise a crash could leave half of its effects, and the row would not come again.
+
+        Each message of a FIFO channel needs a tick of its own, but they share the commit.
         """
         limit, timer = self._limit, self._timer
         end = timer() + WHOLE_SERIES_SECONDS if timer else 0.0
         done = self.evaluator.series(now, limit, WHOLE_SERIES_SECONDS if timer else _FOR_EVER, True)
         self._keep(done)
-        while done.again and done.count < 2 * limit:
+        while (done.again or self._may_take_more()) and done.count < 2 * limit:
             ticks, seconds = limit - done.count, end - timer() if timer else _FOR_EVER
             if ticks <= 0 or seconds <= 0:
-                if not any(map(self.evaluator.contents, self._command_steps)):
+                if not (done.again and any(map(self.evaluator.contents, self._command_steps))):
                     break
                 ticks = 1  # only finish the current command
             try:
-                more = self.evaluator.series(now, ticks, seconds)
+                if done.again:
+                    more = self.evaluator.series(now, ticks, seconds, self._has_fifo)
+                else:
+                    more = self._series_with_next_messages(now, ticks, seconds)
             except TickFailed:
                 break  # as above
             self._keep(more)
             done = followed(done, more)
+        return done
+
+    def _may_take_more(self) -> bool:
+        """Return whether messages of FIFO channels may join a series that has come to rest."""
+        if not (self._has_fifo and self.delivery.waiting):
+            return False
+        return not any(map(self.evaluator.count, self._signals))
+
+    def _series_with_next_messages(self, now: float, ticks: int, seconds: float) -> Series:
+        """Take ticks with the messages that wait.  If the first one fails, they wait on."""
+        refused = self._receive(self.delivery.offer())
+        try:
+            done = self.evaluator.series(now, ticks, seconds, True)
+        except TickFailed:
+            self.evaluator.set_arrivals([])
+            raise
+        self.delivery.accept()
+        self._refused += refused
         return done
 
     def _keep(self, done: Series) -> None:
@@ -441,7 +477,7 @@ class Core:
         """
         self._write(done)
         if self.commits_series and done.rows_out:
-            frames = self.evaluator.frames()
+            frames = self.evaluator.frames(self._frame_limit)
             if not self._are_of_logs(frames):
                 self._held += self.delivery.keep(frames)
             elif self._held or self.must_sync or self.delivery.unfinished:

@@ -16,6 +16,10 @@ disk would start again at 1.  So each message also names the first number that i
 outbox, and the sender's *stream*: a name that it draws when it has no numbers yet.  A sender's disk
 may also be an older copy.  So at each start, its numbers jump to the time in microseconds.
 
+A message with rows of a FIFO channel is *early* until all numbers before it are taken.  Only then
+does it wait for a tick, so no tick takes two such messages of one sender.  The receiver alone
+decides this, by its own program.  So neither messages nor disks change if a channel becomes FIFO.
+
 Memory is bounded while all nodes run.  A receiver remembers ranges of numbers, and a sender lets
 its clients wait if a receiver falls behind.  For a node that is down, the outbox grows.
 
@@ -29,7 +33,7 @@ from __future__ import annotations
 from collections import defaultdict, deque
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import Any
 
 from bloomish import ir
@@ -117,6 +121,11 @@ def durable_channels(program: ir.Program) -> dict[str, int | None]:
     }
 
 
+def fifo_channels(program: ir.Program) -> frozenset[str]:
+    """Return the names that the FIFO channels have on the wire."""
+    return frozenset(c.wire or c.name for c in program.collections if c.fifo)
+
+
 def _keys(frame: bytes, channels: Mapping[str, int | None]) -> frozenset[object]:
     """Return what identifies the rows of a frame in a tick."""
     return frozenset(
@@ -187,6 +196,7 @@ class DurableDelivery:
         self, program: ir.Program, address: str, nodes: Container[str], stream: str
     ) -> None:
         self._channels = durable_channels(program)
+        self._fifo = fifo_channels(program)
         self._address = address
         self._nodes = nodes
         """All nodes of the cluster.  Messages to anyone else are not kept."""
@@ -196,6 +206,10 @@ class DurableDelivery:
         self._outgoing = defaultdict[str, Outgoing](Outgoing)
         self.waiting: dict[tuple[str, str, int], Waiting] = {}
         """The messages that wait for a tick, by sender, stream and number."""
+        self._offered = 0
+        """How many of them the last offer has."""
+        self._early: dict[str, tuple[str, dict[int, Waiting]]] = {}
+        """For each sender: the stream that it has used last, and its early messages by number."""
         self._owed: dict[tuple[str, str], None] = {}
         """Senders and streams that get an acknowledgement after the next commit."""
 
@@ -203,6 +217,11 @@ class DurableDelivery:
     def sends(self) -> bool:
         """Whether the node's program has durable channels."""
         return bool(self._channels)
+
+    @property
+    def has_early(self) -> bool:
+        """Whether a message of a FIFO channel waits for an earlier one."""
+        return any(early for _, early in self._early.values())
 
     @property
     def unfinished(self) -> bool:
@@ -300,30 +319,61 @@ class DurableDelivery:
         below, beyond = self._streams(peer).get(stream, (0, ()))
         if number <= below or number in beyond:
             self._owed[peer, stream] = None
-        else:
+        elif (peer, stream, number) in self.waiting or not self._is_fifo(content):
             self.waiting[peer, stream, number] = content
+        else:
+            if self._early.get(peer, (None,))[0] != stream:
+                self._early[peer] = stream, {}  # a stream that is still in use repeats its messages
+            self._early[peer][1][number] = content
+            if number <= max(below + 1, content.first):
+                self._admit(peer, stream, number)
+
+    def _is_fifo(self, message: Waiting) -> bool:
+        return bool(self._fifo) and not self._fifo.isdisjoint(channels_in_frame(message.frame))
+
+    def _admit(self, sender: str, stream: str, number: int) -> None:
+        """Let an early message wait for a tick, if it has arrived."""
+        known, early = self._early.get(sender, (None, {}))
+        if known == stream and number in early:
+            self.waiting[sender, stream, number] = early.pop(number)
 
     def take(self) -> Frames:
-        """Return the rows for the next tick, as frames with their senders.
+        """Return the rows for the next tick, as frames with their senders."""
+        frames = self.offer()
+        self.accept()
+        return frames
+
+    def offer(self) -> Frames:
+        """Return the same as `take`, but let the messages wait on until `accept` is called.
 
         A tick sees equal rows as one.  So messages with equal rows, or with rows of equal key, go
         into different ticks.
         """
         frames: Frames = []
         there: set[object] = set()
-        while self.waiting:
-            (sender, stream, number), message = next(iter(self.waiting.items()))
+        for (sender, _, _), message in self.waiting.items():
             if not message.keys.isdisjoint(there):
                 break
             there |= message.keys
-            del self.waiting[sender, stream, number]
+            frames.append((sender, message.frame))
+        self._offered = len(frames)
+        return frames
+
+    def accept(self) -> None:
+        """Count the messages of the last offer as taken."""
+        for sender, stream, number in [*islice(self.waiting, self._offered)]:
+            first = self.waiting.pop((sender, stream, number)).first
             streams = self._streams(sender)
-            taken = _with_number(streams.pop(stream, (0, ())), message.first, number)
+            before = streams.pop(stream, (0, ()))
+            taken = _with_number(before, first, number)
             newest = [*streams.items(), (stream, taken)][-STREAMS:]
             self._taken[sender] = (sender, tuple(newest))
             self._owed[sender, stream] = None
-            frames.append((sender, message.frame))
-        return frames
+            known, early = self._early.get(sender, (None, {}))
+            if known == stream and first > before[0] + 1:  # the sender no longer has these
+                self._early[sender] = stream, {n: one for n, one in early.items() if n >= first}
+            self._admit(sender, stream, taken[0] + 1)
+        self._offered = 0
 
     def _streams(self, sender: str) -> dict[str, Taken]:
         """Return which messages of a sender were taken, by stream."""

@@ -23,6 +23,7 @@ class Terms(NamedTuple):
     address: str
     stream: str
     channels: dict[str, int | None]
+    fifo: set[str]
     window: int
     streams: int
     largest: int
@@ -41,7 +42,8 @@ class NativeDelivery(_engine.Delivery):
         assert isinstance(evaluator, NativeEvaluator)
         channels = protocol.durable_channels(program)
         limits = protocol.WINDOW, protocol.STREAMS, protocol.LARGEST
-        self = super().__new__(cls, Terms(evaluator.node, stream, channels, *limits))
+        fifo = set(protocol.fifo_channels(program))
+        self = super().__new__(cls, Terms(evaluator.node, stream, channels, fifo, *limits))
         self.sends, self._evaluator, self._nodes = bool(channels), evaluator, nodes
         return self
 
@@ -73,7 +75,13 @@ class NativeDelivery(_engine.Delivery):
 
     def take(self) -> Frames:
         """Put rows into the next tick.  Return only the frames that the engine cannot read."""
-        return self._take(self._evaluator.engine)
+        frames = self.offer()
+        self.accept()
+        return frames
+
+    def offer(self) -> Frames:
+        """Do the same, but let the messages wait on until `accept` is called."""
+        return self._offer(self._evaluator.engine)
 
     def load(
         self, stored: Mapping[str, Iterable[StoredRow]], now: float = 0.0

@@ -54,6 +54,7 @@ class Features:
     keys: bool = True
     each: bool = True
     durable: bool = True
+    fifo: tuple[str, ...] = ("c1",)  # the channels that are FIFO
     chance: bool = True  # now(), random(), tick_number()
     functions: bool = True  # @function and a user's lattice
     failures: bool = True  # division by zero, overflow, functions that raise
@@ -240,7 +241,7 @@ class Generator:
             ir.Column(f"c{place}", type_, place < keys) for place, type_ in enumerate(types)
         )
         durable = kind == "table" and f.durable and self.chance(40)
-        self._add(name, kind, columns, durable=durable)
+        self._add(name, kind, columns, durable=durable or name in f.fifo, fifo=name in f.fifo)
 
     def _facts(self) -> tuple[ir.Facts, ...]:
         found = []

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import random
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -164,7 +165,7 @@ def test_bounds_are_told() -> None:
 
 # -------------------------------------------------------------------- reduction
 
-PLAIN = Features(chance=False, failures=False, functions=False, periodic=False)
+PLAIN = Features(chance=False, failures=False, functions=False, periodic=False, fifo=())
 
 
 @pytest.mark.slow(quick=12)
@@ -173,7 +174,19 @@ PLAIN = Features(chance=False, failures=False, functions=False, periodic=False)
     [*((seed, 0) for seed in (0, *range(2, 41))), (5466, 1)],  # 1 has too many states
 )
 def test_reduction_loses_no_outcome(seed: int, losses: int) -> None:
-    drawn = case(seed, PLAIN)
+    assert compare_with_all_schedules(seed, losses, PLAIN)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("fifo", [("c0",), ("c0", "c1")])
+def test_reduction_loses_no_outcome_of_fifo_channels(fifo: tuple[str, ...]) -> None:
+    features = replace(PLAIN, fifo=fifo)
+    assert sum(compare_with_all_schedules(seed, 0, features) for seed in range(40)) > 30
+
+
+def compare_with_all_schedules(seed: int, losses: int, features: Features) -> bool:
+    """Return False if the program has too many states for that."""
+    drawn = case(seed, features)
     members = tuple(ClusterMember(node, drawn.program, EXTERNALS) for node in NODES)
     cluster = SimulatedCluster("random", members, dict(drawn.rosters))
     inserts = random_inserts(cluster, seed, 2, 100)
@@ -182,7 +195,8 @@ def test_reduction_loses_no_outcome(seed: int, losses: int) -> None:
         explore(cluster, chosen, ExplorationLimits(2_000, seed % 2, losses=losses, reduce=reduce))
         for reduce in (False, True)
     ]
-    assert not any(space.bounded for space in spaces)
+    if any(space.bounded for space in spaces):
+        return False
     full, reduced = (
         {
             tuple((node, name, order_key(rows)) for node, name, rows in one.content)
@@ -192,6 +206,7 @@ def test_reduction_loses_no_outcome(seed: int, losses: int) -> None:
     )
     assert full == reduced
     assert set(map(str, spaces[0].violations)) == set(map(str, spaces[1].violations))
+    return True
 
 
 def test_what_is_repeated_for_another_node_may_end_before_it_comes_again() -> None:

@@ -6,7 +6,8 @@ their way to it, in one tick.  This covers every delay, every order and every wa
 A message that arrives twice is one that stays on its way although it has been taken.  A crash takes
 a node back to its durable tables.  A message that was sent once may be lost, as if its sender had
 died.  On durable channels, nothing is lost and nothing arrives twice.  Timers may fire at any time,
-and a node's standing sends can arrive as long as the node keeps sending them.
+and a node's standing sends can arrive as long as the node keeps sending them.  FIFO channels keep
+their order: see `queues.py`.
 
 States that are equal are visited once.  Tick numbers do not count as a difference, unless the
 program reads them.  So a program that retries for ever has finitely many states too.
@@ -23,7 +24,10 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence, Set
 from itertools import combinations
+from typing import cast
 
+from bloomish import ir
+from bloomish.ir.order import order_key
 from bloomish.runtime.input.end_of_input import end_inputs
 from bloomish.runtime.simulation.claims.observing import Crashed, Ticked
 from bloomish.runtime.simulation.explore.footprints import Cause, MessageFootprints, idle_tick
@@ -37,6 +41,7 @@ from bloomish.runtime.simulation.explore.nodes import (
     explored_nodes,
     timers_of,
 )
+from bloomish.runtime.simulation.explore.queues import Batch, heads, messages_of, pushed
 from bloomish.runtime.simulation.explore.space import (
     ExplorationLimits,
     ExplorerMove,
@@ -53,8 +58,9 @@ SMALL_SUBSET = 2
 SAMPLE_LENGTH = 300
 """The most moves of such a schedule."""
 
-Available = Sequence[tuple[int, ...]]
-"""For each node, the messages that it may take now."""
+Parcels = tuple[int | Batch, ...]
+"""What a node may take now: single messages, and the first batches of its queues."""
+Available = Sequence[Parcels]
 
 
 def explore(
@@ -94,9 +100,10 @@ class Explorer:
             f"every firing of {name} has the number 1" for _, name, is_read in timers if is_read
         )
         self.volatile = any(node.volatile for node in nodes)
-        # The order of messages shows after a crash, and in a tick that reads its own number.
+        # The order of messages shows after a crash, and in a tick that reads its own number, and
+        # behind a FIFO channel.
         can_trust = limits.crashes == limits.losses == 0 and limits.step == "tick"
-        can_trust = can_trust and not self.volatile
+        can_trust = can_trust and not self.volatile and not any(node.fifo for node in nodes)
         self._trusted = limits.trusted if can_trust else frozenset()
 
         numbers = {node: index for index, node in enumerate(cluster.nodes)}
@@ -157,6 +164,7 @@ class Explorer:
     def _start(self) -> None:
         flying = 0
         locals_ = []
+        batches: list[Batch] = []
         violated: list[ReachedViolation] = []
         observed: list[Ticked | Crashed | None] = [None]
         for node in self.space.nodes:
@@ -164,6 +172,7 @@ class Explorer:
             observed += step.observed
             locals_.append(step.state)
             violated += step.violated
+            batches += step.batches
             for message in step.sent:
                 flying |= 1 << message
         for message in self.inserts:
@@ -175,7 +184,9 @@ class Explorer:
         claimed, claims_violated = self.space.test_claims(None, observed)
         violated += claims_violated
         crashes = self.limits.crashes
-        state = GlobalState(tuple(locals_), flying, duplicates, crashes, idle, losses, claimed)
+        state = GlobalState(
+            tuple(locals_), flying, duplicates, crashes, idle, losses, claimed, pushed((), batches)
+        )
         number = self._number_of(state, None)
         self.space.violations |= {violation: self.space.path(number) for violation in violated}
 
@@ -242,21 +253,22 @@ class Explorer:
             if violation not in self.space.violations:
                 self.space.violations[violation] = [*self.space.path(number), move]
 
-    def _moves(
-        self, state: GlobalState, index: int, available: tuple[int, ...]
-    ) -> Iterator[ExplorerMove]:
+    def _moves(self, state: GlobalState, index: int, available: Parcels) -> Iterator[ExplorerMove]:
         """Yield the possible next moves of one node."""
         local = self._local(state, index)
         if local.stopped:
             return
         if local.again or state.idle > 0:
             yield ExplorerMove(index, ())
-        for taken in self._subsets(available):
-            yield ExplorerMove(index, taken)
+        for parcels in self._subsets(available):
+            move = _taking(index, parcels)
+            if len(move.batches) > 1 and self._share_a_key(move.batches):
+                continue
+            yield move
             if state.duplicates > 0:
-                for message in taken:
+                for message in move.taken:
                     if state.flying >> message & 1 and self._can_arrive_twice(message):
-                        yield ExplorerMove(index, taken, (message,))
+                        yield move._replace(kept=(message,))
         if state.losses > 0:
             for message in _bits(state.flying & self._mask(index)):
                 if self._can_be_lost(message):
@@ -264,6 +276,16 @@ class Explorer:
         # With durable channels, a node commits all effects of a message together.
         if state.crashes > 0 and not (local.again and self.space.nodes[index].has_durable_channels):
             yield ExplorerMove(index, (), crash=True)
+
+    def _share_a_key(self, batches: Sequence[Batch]) -> bool:
+        """Return whether two batches have rows with one key.  They never share a tick."""
+        messages = [self.messages[number] for number in messages_of(batches)]
+        columns = self.space.nodes[batches[0].receiver].columns
+        keys = {
+            (one.collection, order_key(one.row[: _key_length(columns[one.collection])]))
+            for one in messages
+        }
+        return len(keys) < len(messages)
 
     def _can_be_lost(self, number: int) -> bool:
         return number not in self.inserts and not self._is_certain(number)
@@ -275,7 +297,7 @@ class Explorer:
         message = self.messages[number]
         return (self.space.nodes[message.receiver].name, message.collection) in self._certain
 
-    def _subsets(self, available: tuple[int, ...]) -> Iterator[tuple[int, ...]]:
+    def _subsets(self, available: Parcels) -> Iterator[Parcels]:
         """Yield the sets of messages that a node may take in one tick."""
         if self.limits.step == "action":
             yield from ((message,) for message in available)
@@ -303,8 +325,8 @@ class Explorer:
     def _available_to_all(self, state: GlobalState) -> Available:
         return [self._available(state, node) for node in self.space.nodes]
 
-    def _available(self, state: GlobalState, node: ExploredNode) -> tuple[int, ...]:
-        """Return the messages that a node may take now, in the order of their numbers."""
+    def _available(self, state: GlobalState, node: ExploredNode) -> Parcels:
+        """Return what a node may take now: messages by their numbers, and then batches."""
         if self._local(state, node.index).stopped:
             return ()
         available = set(self._arriving(state, node.index))
@@ -319,7 +341,7 @@ class Explorer:
         available.update(
             timer for timer in self.timers if self.messages[timer].receiver == node.index
         )
-        return tuple(sorted(available))
+        return (*sorted(available), *heads(state.queues, node.index))
 
     def _arriving(self, state: GlobalState, node: int) -> tuple[int, ...]:
         """Return the messages on their way to a node that need not wait, in ascending order."""
@@ -368,7 +390,8 @@ class Explorer:
                 continue
             if messages:
                 active.add(other)
-                causes += (*messages, *self._held_back(state, other))
+                causes += (*_single(messages), *self._held_back(state, other))
+                causes += messages_of(one for one in state.queues if one.receiver == other)
             if self._local(state, other).again:
                 active.add(other)
                 causes.append(idle_tick(other))
@@ -379,10 +402,12 @@ class Explorer:
         # The standing sends to this node must not change either while it waits.
         if any(self._has_standing_send(state, other, node) for other in active | receivers):
             return False
-        return not self._takes_away(state, node, available[node], coming.union(*available))
+        return not self._takes_away(
+            state, node, available[node], coming.union(*map(_single, available))
+        )
 
     def _takes_away(
-        self, state: GlobalState, index: int, available: tuple[int, ...], expected: Set[int]
+        self, state: GlobalState, index: int, available: Parcels, expected: Set[int]
     ) -> bool:
         """Return whether some tick of a node can take a message away from another node.
 
@@ -482,12 +507,31 @@ class Explorer:
     def _some_move(self, state: GlobalState, all_at_once: bool) -> ExplorerMove | None:
         for node in self.space.nodes:
             local = self._local(state, node.index)
-            taken = self._arriving(state, node.index)
+            taken: Parcels = self._arriving(state, node.index)
+            taken += tuple(heads(state.queues, node.index)[:1])
             if taken and not local.stopped:
-                return ExplorerMove(node.index, taken if all_at_once else taken[:1])
+                return _taking(node.index, taken if all_at_once else taken[:1])
             if local.again:
                 return ExplorerMove(node.index, ())
         return None
+
+
+def _single(parcels: Parcels) -> list[int]:
+    """Return the messages that are in no batch."""
+    return [one for one in parcels if isinstance(one, int)]
+
+
+def _taking(node: int, parcels: Parcels) -> ExplorerMove:
+    """Return the move in which a node takes these messages and batches."""
+    if isinstance(parcels[-1], int):  # batches come last
+        return ExplorerMove(node, cast("tuple[int, ...]", parcels))
+    batches = tuple(one for one in parcels if isinstance(one, Batch))
+    taken = tuple(sorted((*_single(parcels), *messages_of(batches))))
+    return ExplorerMove(node, taken, batches=batches)
+
+
+def _key_length(columns: Sequence[ir.Column]) -> int:
+    return sum(column.key for column in columns) or len(columns)
 
 
 def _bits(mask: int) -> Iterator[int]:

@@ -11,7 +11,7 @@ message.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import chain, repeat
 from typing import Any
@@ -27,6 +27,7 @@ from bloomish.checks.ephemeral import (
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluator import Arrival, Row, Tick, TickFailed
+from bloomish.runtime.node.durable_delivery import fifo_channels
 from bloomish.runtime.node.rejected_rows import (
     RejectedRows,
     UnrecoverableTick,
@@ -34,6 +35,7 @@ from bloomish.runtime.node.rejected_rows import (
     skip_inputs,
 )
 from bloomish.runtime.simulation.claims.observing import Crashed, Ticked, observed_ticks
+from bloomish.runtime.simulation.explore.queues import Batch
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 
@@ -117,6 +119,8 @@ class NodeStep:
     violated: tuple[ReachedViolation, ...] = ()
     observed: tuple[Ticked | Crashed, ...] = ()
     """What the claims about the cluster see of it."""
+    batches: tuple[Batch, ...] = ()
+    """What it sends on FIFO channels.  `sent` has the other messages."""
 
 
 @dataclass
@@ -148,6 +152,7 @@ class ExploredNode:
         self.has_durable_channels = any(
             c.kind == "channel" and c.durable for c in program.collections
         )
+        self.fifo = fifo_channels(program)
         self.durable = [c.name for c in program.collections if c.kind == "table" and c.durable]
         kept = _as_tables(program)
         self.at_rest, self.events = _observed_collections(kept, ephemeral_collections(kept))
@@ -196,26 +201,31 @@ class ExploredNode:
         outputs = set(before.outputs)
         disk, number, tick = before.disk, before.number, None
         observed: list[Ticked] = []
+        batches: list[Batch] = []
         for _ in range(MOST_TICKS if self.settles else 1):
             try:
                 tick, rejected = self.tick(arrivals, EPOCH + number)
             except UnrecoverableTick as failure:
                 violated.append(ReachedViolation(self.name, "", None, str(failure)))
                 stopped = self._number_of_stopped(before, frozenset(outputs))
-                return NodeStep(stopped, tuple(sent), tuple(violated), tuple(observed))
+                return NodeStep(
+                    stopped, tuple(sent), tuple(violated), tuple(observed), tuple(batches)
+                )
             observed += observed_ticks(self.evaluator)
             outputs |= rejected
             arrivals = []
             number = tick.number
             disk = self._commit(disk, tick)
             self._collect(tick, outputs, violated)
+            queued: dict[int, None] = {}
             for receiver, wire, row in self.evaluator.sends() if tick.rows_out else ():
-                self._send(receiver, wire, row, sent, outputs)
+                self._send(receiver, wire, row, queued if wire in self.fifo else sent, outputs)
+            batches += self._batches(queued)
             if not tick.again:
                 break
         assert tick is not None
         state = self._number_of(tick, frozenset(outputs), disk)
-        return NodeStep(state, tuple(sent), tuple(violated), tuple(observed))
+        return NodeStep(state, tuple(sent), tuple(violated), tuple(observed), tuple(batches))
 
     def tick(self, arrivals: list[Arrival], now: float) -> tuple[Tick, Outputs]:
         """Run one tick of the evaluator; return it with the rows that it had to reject."""
@@ -270,6 +280,13 @@ class ExploredNode:
             outputs.add((f"{wire} to {receiver}", order_key(row)))
         else:
             sent[self.registry.number(number, collection, row)] = None
+
+    def _batches(self, messages: Iterable[int]) -> list[Batch]:
+        """Return the messages of one tick as one batch for each receiver."""
+        found: dict[int, list[int]] = {}
+        for number in sorted(messages):
+            found.setdefault(self.registry.messages[number].receiver, []).append(number)
+        return [Batch(self.index, receiver, tuple(some)) for receiver, some in found.items()]
 
     def _commit(self, disk: Disk, tick: Tick) -> Disk:
         """Return the disk after the tick."""

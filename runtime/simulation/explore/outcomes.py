@@ -86,7 +86,8 @@ def _quiet_states(space: StateSpace, component: Sequence[int]) -> list[int]:
     quiet = [
         state
         for state in component
-        if space.limits.step == "action" or not space.states[state].flying
+        if (space.limits.step == "action" or not space.states[state].flying)
+        and not space.states[state].queues
     ]
     return sorted(quiet or component)
 

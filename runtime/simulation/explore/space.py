@@ -13,6 +13,7 @@ from bloomish.runtime.simulation.explore.nodes import (
     MessageRegistry,
     ReachedViolation,
 )
+from bloomish.runtime.simulation.explore.queues import Batch, Queues, messages_of, popped, pushed
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 
 
@@ -60,6 +61,8 @@ class GlobalState(NamedTuple):
     losses: int = 0
     claimed: State | None = None
     """What the claims about the cluster see, which includes all messages that were ever sent."""
+    queues: Queues = ()
+    """The messages of FIFO channels that are on their way.  `flying` has the others."""
 
 
 class ExplorerMove(NamedTuple):
@@ -71,6 +74,8 @@ class ExplorerMove(NamedTuple):
     """Messages that will arrive again."""
     crash: bool = False
     lost: bool = False
+    batches: tuple[Batch, ...] = ()
+    """The batches whose messages are among those that are taken."""
 
 
 @dataclass
@@ -136,6 +141,10 @@ class StateSpace:
                     flying &= ~(1 << message)
         for message in step.sent:
             flying |= 1 << message
+        queues, sent = state.queues, step.sent
+        if move.batches or step.batches:
+            queues = pushed(popped(queues, move.batches), step.batches)
+            sent += messages_of(step.batches)
         idle = not (move.taken or move.crash or node.states[local].again)
         claimed, violated = self.test_claims(state.claimed, step.observed)
         after = GlobalState(
@@ -146,5 +155,6 @@ class StateSpace:
             state.idle - idle,
             state.losses,
             claimed,
+            queues,
         )
-        return after, step.sent, step.violated + violated
+        return after, sent, step.violated + violated

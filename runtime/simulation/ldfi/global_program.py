@@ -8,8 +8,8 @@
 - Timers fire at every tick.  Clients insert their rows at the first tick.
 - An input `crash(node, time)` gets a row for each node that has crashed.
 
-Lineage can be followed only through rules with plain columns.  Programs with lattices, functions or
-`each` are refused, and the error names the place.
+Lineage can be followed only through rules with plain columns.  Programs with lattices, functions,
+`each` or FIFO channels are refused, and the error names the place.
 """
 
 from __future__ import annotations
@@ -94,6 +94,8 @@ class _Builder:
                 raise _refused(
                     collection.span, f"the lattice column {collection.name}.{column.name}"
                 )
+        if collection.fifo:
+            raise _refused(collection.span, f"the FIFO channel {collection.name}")
         name = collection.name
         if collection.kind == "channel":
             name = f"channel {collection.wire or name}"

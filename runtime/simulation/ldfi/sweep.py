@@ -18,11 +18,14 @@ no faults within the bounds can break it.
 
 A message that is sent at tick t arrives at t + 1 or never.  Every node ticks at every step, timers
 fire at every step, and standing sends are repeated at every step.
+
+A FIFO channel loses nothing while its sender runs.  A loss only holds up its queue for one step,
+and each other step delivers the first batch of the queue: see `explore/queues.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations, product
 
@@ -33,9 +36,18 @@ from bloomish.runtime.simulation.coverage import Coverage, coverage, fired_rules
 from bloomish.runtime.simulation.explore.nodes import (
     ExploredNode,
     MessageRegistry,
+    NodeStep,
     ReachedViolation,
     explored_nodes,
     timers_of,
+)
+from bloomish.runtime.simulation.explore.queues import (
+    Batch,
+    Queues,
+    heads,
+    popped,
+    pushed,
+    without_senders,
 )
 from bloomish.runtime.simulation.ldfi.faults import (
     Crash,
@@ -70,6 +82,7 @@ class SweepState:
     """For each sender, the numbers of its messages."""
     crashed: tuple[tuple[int, int], ...] = ()
     """(node, tick) of each crash so far."""
+    queues: Queues = ()
 
     @property
     def down(self) -> frozenset[int]:
@@ -90,10 +103,13 @@ class SweepMove:
 class NodeTick:
     """What one node does in a tick, and the fewest losses that make it do this."""
 
-    lost: tuple[tuple[int, int], ...]
     state: int
-    sent: tuple[int, ...]
-    violated: tuple[ReachedViolation, ...]
+    sent: tuple[int, ...] = ()
+    violated: tuple[ReachedViolation, ...] = ()
+    batches: tuple[Batch, ...] = ()
+    """The batches that it sends."""
+    taken: tuple[Batch, ...] = ()
+    lost: tuple[tuple[int, int], ...] = field(default=(), compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,25 +238,24 @@ class _Sweep:
         for ticks in product(*options):
             lost = tuple(pair for tick in ticks for pair in tick.lost)
             violated = tuple(violation for tick in ticks for violation in tick.violated)
-            locals_ = tuple(tick.state for tick in ticks)
-            sent = tuple(tick.sent for tick in ticks)
             for crashes in self.possible_crashes(state):
-                after = self.after(state, locals_, sent, crashes, time)
+                after = self.after(state, ticks, crashes, time)
                 yield SweepMove(lost, crashes), after, violated
 
     @staticmethod
     def after(
-        before: SweepState,
-        locals_: tuple[int, ...],
-        sent: Sequence[tuple[int, ...]],
-        crashes: Iterable[int],
-        time: int,
+        before: SweepState, ticks: Sequence[NodeTick], crashes: Iterable[int], time: int
     ) -> SweepState:
         """Return the next state; nodes that have crashed send nothing."""
         crashed = tuple(sorted((*before.crashed, *((node, time) for node in crashes))))
         down = {node for node, _ in crashed}
-        flying = tuple(() if node in down else messages for node, messages in enumerate(sent))
-        return SweepState(locals_, flying, crashed)
+        flying = tuple(() if node in down else tick.sent for node, tick in enumerate(ticks))
+        queues = before.queues
+        for tick in ticks:
+            if tick.taken or tick.batches:
+                queues = pushed(popped(queues, tick.taken), tick.batches)
+        locals_ = tuple(tick.state for tick in ticks)
+        return SweepState(locals_, flying, crashed, queues and without_senders(queues, down))
 
     def possible_crashes(self, state: SweepState) -> Iterator[tuple[int, ...]]:
         up = [node for node in range(len(self.nodes)) if node not in state.down]
@@ -249,48 +264,58 @@ class _Sweep:
 
     def node_ticks(self, state: SweepState, receiver: int, time: int) -> list[NodeTick]:
         """Return the different ticks that a node can have now, depending on what is lost."""
-        if self.bounds.mode == "frozen" and receiver in state.down:
-            return [NodeTick((), state.locals[receiver], (), ())]
+        arriving = self.arriving(state, receiver)
+        senders = [s for s, numbers in arriving.items() if numbers and s != receiver]
+        if time - 1 >= self.bounds.eff:
+            senders = []  # nothing is lost any more
+        ticks = (
+            self.tick(state, receiver, arriving, silenced, time)
+            for count in range(len(senders) + 1)
+            for silenced in combinations(senders, count)
+        )
+        return list(dict.fromkeys(ticks))
+
+    def arriving(self, state: SweepState, receiver: int) -> dict[int, tuple[int, ...]]:
+        """Return the messages that a node gets from each sender, unless they are lost."""
         messages = self.registry.messages
         arriving = {
             sender: tuple(n for n in numbers if messages[n].receiver == receiver)
             for sender, numbers in enumerate(state.flying)
         }
-        senders = [s for s, numbers in arriving.items() if numbers and s != receiver]
-        if time - 1 >= self.bounds.eff:
-            senders = []  # nothing is lost any more
-        ticks: dict[object, NodeTick] = {}
-        for count in range(len(senders) + 1):
-            for silenced in combinations(senders, count):
-                arrived = {
-                    n for s, numbers in arriving.items() if s not in silenced for n in numbers
-                }
-                lost = tuple((sender, receiver) for sender in silenced)
-                result = self.tick(state, receiver, arrived, time)
-                ticks.setdefault(result, NodeTick(lost, *result))
-        return list(ticks.values())
+        for batch in heads(state.queues, receiver):
+            arriving[batch.sender] += batch.messages
+        return arriving
 
     def tick(
-        self, state: SweepState, receiver: int, arrived: set[int], time: int
-    ) -> tuple[int, tuple[int, ...], tuple[ReachedViolation, ...]]:
-        """Run one tick of one node; return its next state, what it sends, and what it violates."""
+        self,
+        state: SweepState,
+        receiver: int,
+        arriving: Mapping[int, tuple[int, ...]],
+        silenced: Sequence[int],
+        time: int,
+    ) -> NodeTick:
+        """Run one tick of one node, without the messages of the `silenced` senders."""
         node, local = self.nodes[receiver], state.locals[receiver]
-        violated: tuple[ReachedViolation, ...] = ()
-        sent: tuple[int, ...] = ()
+        if self.bounds.mode == "frozen" and receiver in state.down:
+            return NodeTick(local, taken=tuple(heads(state.queues, receiver)))
+        arrived = {n for s, numbers in arriving.items() if s not in silenced for n in numbers}
+        taken = tuple(one for one in heads(state.queues, receiver) if one.sender not in silenced)
+        lost = tuple((sender, receiver) for sender in silenced)
+        first = NodeStep(local, ())
         if time == 1:
             first = node.boot()
-            local, sent, violated = first.state, first.sent, first.violated
-            arrived = {*arrived, *self.first_rows.get(receiver, ())}
+            local = first.state
+            arrived.update(self.first_rows.get(receiver, ()))
         if node.states[local].stopped:
-            return local, (), violated
+            return NodeTick(local, (), first.violated, (), taken, lost)
         crash_rows = self.crash_rows(receiver, state)
         arrivals = tuple(sorted({*arrived, *crash_rows, *self.timer_rows(receiver, time)}))
         step = node.step(local, arrivals)
-        violated = (*violated, *step.violated)
+        violated = (*first.violated, *step.violated)
         if time == self.bounds.eot:
-            return self.final_state(receiver, local, arrivals), (), violated
-        all_sent = {*sent, *step.sent, *node.states[step.state].standing}
-        return step.state, tuple(sorted(all_sent)), violated
+            return NodeTick(self.final_state(receiver, local, arrivals), (), violated, lost=lost)
+        sent = tuple(sorted({*first.sent, *step.sent, *node.states[step.state].standing}))
+        return NodeTick(step.state, sent, violated, first.batches + step.batches, taken, lost)
 
     def timer_rows(self, node: int, time: int) -> Iterator[int]:
         """Yield the rows of a node's timers.
@@ -402,31 +427,18 @@ class _Sweep:
         """Run once with these faults; return the states, beginning before the first tick."""
         lost = losses(faults)
         crashes = crash_times(faults)
-        messages = self.registry.messages
         states = [self.start]
         for time in range(1, self.bounds.eot + 1):
             before = states[-1]
-            locals_: list[int] = []
-            sent: list[tuple[int, ...]] = []
-            for receiver, node in enumerate(self.nodes):
-                if self.bounds.mode == "frozen" and receiver in before.down:
-                    locals_.append(before.locals[receiver])
-                    sent.append(())
-                    continue
-                arrived = {
-                    number
-                    for sender, numbers in enumerate(before.flying)
-                    for number in numbers
-                    if messages[number].receiver == receiver
-                    and (self.names[sender], node.name, time - 1) not in lost
-                }
-                local, node_sent, node_violated = self.tick(before, receiver, arrived, time)
+            ticks = []
+            for receiver, name in enumerate(self.names):
+                silenced = [n for n, one in enumerate(self.names) if (one, name, time - 1) in lost]
+                arriving = self.arriving(before, receiver)
+                ticks.append(self.tick(before, receiver, arriving, silenced, time))
                 if violated is not None:
-                    violated += node_violated
-                locals_.append(local)
-                sent.append(node_sent)
+                    violated += ticks[-1].violated
             now = [index for index, name in enumerate(self.names) if crashes.get(name) == time]
-            states.append(self.after(before, tuple(locals_), sent, now, time))
+            states.append(self.after(before, ticks, now, time))
         return states
 
     def message_ticks(self, faults: FaultSet) -> Iterator[SweepTick]:
@@ -434,7 +446,10 @@ class _Sweep:
         lost = losses(faults)
         for time, state in enumerate(self.replay(faults)):
             sent = []
-            for sender, numbers in enumerate(state.flying):
+            flying = [*enumerate(state.flying)]
+            for receiver in range(len(self.nodes) if time < self.bounds.eot else 0):
+                flying += ((one.sender, one.messages) for one in heads(state.queues, receiver))
+            for sender, numbers in flying:
                 for number in numbers:
                     message = self.registry.messages[number]
                     link = (self.names[sender], self.names[message.receiver])

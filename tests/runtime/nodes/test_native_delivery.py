@@ -17,13 +17,18 @@ NativeEvaluator = pytest.importorskip("bloomish.runtime.native").NativeEvaluator
 NODES = ("a", "b", "c")
 
 
-def channel(name, keys, durable):
+def channel(name, keys, durable, fifo=False):
     types = {"to": "Address", "item": "Any", "price": "int"}
     columns = (ir.Column(c, ir.Plain(types[c]), key=n < keys) for n, c in enumerate(types))
-    return ir.Collection(name, "channel", tuple(columns), durable=durable)
+    return ir.Collection(name, "channel", tuple(columns), durable=durable, fifo=fifo)
 
 
-CHANNELS = channel("hint", 0, False), channel("offer", 2, True), channel("order", 0, True)
+CHANNELS = (
+    channel("hint", 0, False),
+    channel("offer", 2, True),
+    channel("order", 0, True),
+    channel("step", 0, True, fifo=True),
+)
 PROGRAM = ir.Program("Shop", CHANNELS, ())
 
 
@@ -52,6 +57,7 @@ class Pair:
             python, native = (sorted(found, key=lambda one: one[0]) for found in (python, native))
         assert python == native, method
         assert len({(bool(one.waiting), one.unfinished, one.sends) for one in self.both}) == 1
+        assert len({one.has_early for one in self.both}) == 1
         return python
 
     def tick(self):
@@ -82,7 +88,7 @@ def play(seed):
         rows = {
             one.name: [(to, chance.choice(items), chance.randrange(2))]
             for one in CHANNELS
-            if chance.random() < 0.6
+            if chance.random() < (0.3 if one.fifo else 0.6)
         }
         return to, pack([Kind.ROWS, sender, rows])
 
@@ -101,6 +107,7 @@ def play(seed):
         elif event < 85:
             seen["shared tick"] += pair.tick() > 1
             seen["next tick"] += bool(pair.both[0].waiting)
+            seen["early"] += pair.both[0].has_early
             leaving = pair.commit() if chance.random() < 0.7 else []
         elif event < 93:
             pair.call("repeat", [*pair.call("unacknowledged"), "stranger"])
@@ -117,13 +124,13 @@ def play(seed):
 
 @pytest.fixture
 def small_limits(monkeypatch):
-    for name, limit in {"WINDOW": 4, "BACKLOG": 6, "STREAMS": 2, "LARGEST": 600}.items():
+    for name, limit in {"WINDOW": 4, "BACKLOG": 5, "STREAMS": 2, "LARGEST": 600}.items():
         monkeypatch.setattr(durable_delivery, name, limit)
 
 
 def test_both_copies_decide_the_same(small_limits):
-    seen = sum(map(play, range(5)), Counter())
-    assert min(seen["shared tick"], seen["next tick"], seen["behind"]) > 5, seen
+    seen = sum(map(play, range(8)), Counter())
+    assert min(seen["shared tick"], seen["next tick"], seen["behind"], seen["early"]) > 5, seen
 
 
 @pytest.mark.campaign

@@ -7,7 +7,7 @@ use crate::execution::exec::Run;
 use crate::execution::gil::Gil;
 use crate::maintenance::engine::{Engine, Series};
 use crate::node::delivery::{Addressed, Delivery};
-use crate::node::frames::{Post, USUAL};
+use crate::node::frames::{Mark, Post};
 use crate::store::journal::{take_changes, Changes};
 use crate::values::word::Word;
 use std::mem::take;
@@ -77,12 +77,17 @@ pub struct Core<'a, D> {
 impl<D: Driver> Core<'_, D> {
     /// Take a tick, and those that follow it directly.
     pub fn tick(&mut self) -> Run<Series> {
-        let irregular = self.driver.delivery().take(self.engine);
-        assert!(irregular.is_none(), "only regular messages wait during a run");
+        self.offer();
+        self.driver.delivery().accept();
         self.engine.sweep(self.gil);
         let done = if self.policy.commits_series { self.whole_series()? } else { self.series()? };
         self.state.is_unusual |= self.has_rows(&self.policy.signals);
         Ok(done)
+    }
+
+    fn offer(&mut self) {
+        let irregular = self.driver.delivery().offer(self.engine);
+        assert!(irregular.is_none(), "only regular messages wait during a run");
     }
 
     /// Return whether the disk must have the writes before anything else leaves the node.
@@ -135,20 +140,40 @@ impl<D: Driver> Core<'_, D> {
         let end = Instant::now() + patience;
         let (mut done, has_written) = self.run(limit, patience, true)?;
         self.keep(has_written);
-        while done.again && done.ticks < 2 * limit {
+        let has_fifo = self.driver.delivery().has_fifo();
+        while (done.again || has_fifo && self.may_take_more()) && done.ticks < 2 * limit {
             let mut ticks = limit.saturating_sub(done.ticks);
             let left = end.saturating_duration_since(Instant::now());
             if ticks == 0 || left.is_zero() {
-                if !self.has_rows(&self.policy.command_steps) {
+                if !(done.again && self.has_rows(&self.policy.command_steps)) {
                     break;
                 }
                 ticks = 1;
             }
-            let Ok((more, has_written)) = self.run(ticks, left, false) else { break };
+            let ran = match done.again {
+                true => self.run(ticks, left, has_fifo),
+                false => self.run_with_next_messages(ticks, left),
+            };
+            let Ok((more, has_written)) = ran else { break };
             self.keep(has_written);
             done.follow(more);
         }
         Ok(done)
+    }
+
+    fn may_take_more(&mut self) -> bool {
+        self.driver.delivery().has_waiting() && !self.has_rows(&self.policy.signals)
+    }
+
+    fn run_with_next_messages(&mut self, limit: usize, patience: Duration) -> Run<(Series, bool)> {
+        let mark = Mark::of(self.engine);
+        self.offer();
+        let ran = self.run(limit, patience, true);
+        match ran {
+            Ok(_) => self.driver.delivery().accept(),
+            Err(_) => mark.undo(self.engine),
+        }
+        ran
     }
 
     fn keep(&mut self, has_written: bool) {
@@ -213,7 +238,7 @@ impl<D: Driver> Core<'_, D> {
     }
 
     fn queued(&mut self) -> Frames {
-        self.post.frames(self.engine, USUAL)
+        self.post.frames(self.engine, self.driver.delivery().frame_limit())
     }
 
     fn has_rows(&self, relations: &[usize]) -> bool {

@@ -4,9 +4,9 @@
 //! function by function. `tests/runtime/nodes/test_native_delivery.py` requires equal results.
 
 use crate::maintenance::engine::Engine;
-use crate::node::frames::{take_frame, Mark};
+use crate::node::frames::{take_frame, Mark, USUAL};
 use crate::node::messages::{channels_in, frame_of_rows, packed_channels, put_taken};
-use crate::node::messages::{Message, Taken};
+use crate::node::messages::{Channel, Message, Taken};
 use crate::store::stored_rows::StoredRows;
 use crate::values::wire::{put_array, put_blob, put_int, put_str};
 use crate::values::word::Word;
@@ -18,6 +18,8 @@ pub type Addressed = Vec<(String, Vec<u8>)>;
 pub type Streams = Vec<(String, Taken)>;
 /// The sender, the stream and the number of a message.
 type Name = (String, String, i64);
+/// The first number in the sender's outbox, and the frame of a message.
+type Waiting = (i64, Vec<u8>);
 
 /// `Terms` of `runtime/node/native_delivery.py`.
 #[derive(Default, pyo3::FromPyObject)]
@@ -25,6 +27,7 @@ pub struct Terms {
     address: String,
     stream: String,
     channels: HashMap<String, Option<usize>>,
+    fifo: HashSet<String>,
     window: usize,
     streams: usize,
     largest: usize,
@@ -45,9 +48,12 @@ pub struct Delivery {
     pub sent: StoredRows<String, (String, i64)>,
     pub taken: StoredRows<String, Streams>,
     pub outgoing: BTreeMap<String, Outgoing>,
-    /// The messages that wait for a tick, each with the first number of its outbox and its frame.
-    waiting: HashMap<Name, (i64, Vec<u8>)>,
+    /// The messages that wait for a tick, their order, and how many of them the last offer has.
+    waiting: HashMap<Name, Waiting>,
     order: VecDeque<Name>,
+    offered: usize,
+    /// For each sender: the stream that it has used last, and its early messages by number.
+    early: HashMap<String, (String, HashMap<i64, Waiting>)>,
     owed: BTreeSet<(String, String)>,
 }
 
@@ -58,6 +64,23 @@ impl Delivery {
 
     pub fn has_waiting(&self) -> bool {
         !self.waiting.is_empty()
+    }
+
+    pub fn has_early(&self) -> bool {
+        self.early.values().any(|one| !one.1.is_empty())
+    }
+
+    pub fn has_fifo(&self) -> bool {
+        !self.terms.fifo.is_empty()
+    }
+
+    /// Return the size at which the rows of a tick are split into several frames.
+    pub fn frame_limit(&self) -> usize {
+        if self.has_fifo() {
+            self.terms.largest
+        } else {
+            USUAL
+        }
     }
 
     pub fn is_unfinished(&self) -> bool {
@@ -130,27 +153,64 @@ impl Delivery {
                 let name = (peer.to_string(), stream.to_string(), number);
                 if number <= below || beyond.contains(&number) {
                     self.owed.insert((name.0, name.1));
-                } else if self.waiting.insert(name.clone(), (first, frame)).is_none() {
-                    self.order.push_back(name);
+                } else if self.waiting.contains_key(&name) || !self.is_fifo(&frame) {
+                    self.wait(name, (first, frame));
+                } else {
+                    let (known, early) = self.early.entry(name.0).or_default();
+                    if known != stream {
+                        *known = name.1;
+                        early.clear();
+                    }
+                    early.insert(number, (first, frame));
+                    if number <= first.max(below.saturating_add(1)) {
+                        self.admit(peer, stream, number);
+                    }
                 }
             }
         }
         Some(())
     }
 
-    /// Put messages into the next tick, up to the first that shares a key with one of them.
+    fn is_fifo(&self, frame: &[u8]) -> bool {
+        let is_fifo = |one: &Channel| self.terms.fifo.contains(one.0);
+        self.has_fifo() && channels_in(frame).is_some_and(|all| all.iter().any(is_fifo))
+    }
+
+    fn wait(&mut self, name: Name, message: Waiting) {
+        if self.waiting.insert(name.clone(), message).is_none() {
+            self.order.push_back(name);
+        }
+    }
+
+    fn early_of(&mut self, sender: &str, stream: &str) -> Option<&mut HashMap<i64, Waiting>> {
+        self.early.get_mut(sender).filter(|one| one.0 == stream).map(|one| &mut one.1)
+    }
+
+    /// Let an early message wait for a tick, if it has arrived.
+    fn admit(&mut self, sender: &str, stream: &str, number: i64) {
+        if let Some(message) = self.early_of(sender, stream).and_then(|all| all.remove(&number)) {
+            self.wait((sender.into(), stream.into(), number), message);
+        }
+    }
+
+    /// Put messages into the next tick, up to the first that shares a key with one of them. They
+    /// wait on until `accept` is called.
     ///
     /// A message with a row that does not fit the program gets a tick of its own. The engine does
     /// not read it: it is returned as a frame, with its sender.
-    pub fn take(&mut self, engine: &mut Engine) -> Option<(String, Vec<u8>)> {
-        let (waited, mut there) = (self.order.len(), HashSet::new());
-        while let Some(name) = self.order.front() {
-            let mark = Mark::of(engine);
-            if take_frame(engine, &self.waiting[name].1).is_none() {
-                let is_first = self.order.len() == waited;
-                return if is_first { self.take_first() } else { None };
+    pub fn offer(&mut self, engine: &mut Engine) -> Option<(String, Vec<u8>)> {
+        let mut there = HashSet::new();
+        self.offered = 0;
+        for name in &self.order {
+            let (mark, frame) = (Mark::of(engine), &self.waiting[name].1);
+            if take_frame(engine, frame).is_none() {
+                if self.offered > 0 {
+                    break;
+                }
+                self.offered = 1;
+                return Some((name.0.clone(), frame.clone()));
             }
-            if waited > 1 {
+            if self.order.len() > 1 {
                 let keys = self.keys(engine, &mark);
                 if !keys.is_disjoint(&there) {
                     mark.undo(engine);
@@ -158,9 +218,16 @@ impl Delivery {
                 }
                 there.extend(keys);
             }
-            self.take_first();
+            self.offered += 1;
         }
         None
+    }
+
+    /// Count the messages of the last offer as taken.
+    pub fn accept(&mut self) {
+        for _ in 0..std::mem::take(&mut self.offered) {
+            self.accept_first();
+        }
     }
 
     /// Return what identifies the rows after a mark in a tick.
@@ -173,17 +240,23 @@ impl Delivery {
         keys.collect()
     }
 
-    fn take_first(&mut self) -> Option<(String, Vec<u8>)> {
-        let name = self.order.pop_front()?;
-        let (first, frame) = self.waiting.remove(&name)?;
+    fn accept_first(&mut self) {
+        let name = self.order.pop_front().expect("an offered message waits");
+        let (first, _) = self.waiting.remove(&name).expect("an offered message waits");
         let (sender, stream, number) = name;
+        let before = self.taken_of(&sender, &stream);
+        let has_jumped = first > before.0.saturating_add(1);
+        if let Some(early) = self.early_of(&sender, &stream).filter(|_| has_jumped) {
+            early.retain(|&other, _| other >= first);
+        }
+        let taken = with_number(before, first, number);
+        self.admit(&sender, &stream, taken.0.saturating_add(1));
         let mut streams = self.taken.rows.get(&sender).cloned().unwrap_or_default();
         streams.retain(|one| one.0 != stream);
-        streams.push((stream.clone(), with_number(self.taken_of(&sender, &stream), first, number)));
+        streams.push((stream.clone(), taken));
         streams.drain(..streams.len().saturating_sub(self.terms.streams));
         self.taken.set(sender.clone(), streams);
-        self.owed.insert((sender.clone(), stream));
-        Some((sender, frame))
+        self.owed.insert((sender, stream));
     }
 
     fn taken_of(&self, sender: &str, stream: &str) -> Taken {

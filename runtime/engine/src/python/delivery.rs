@@ -24,6 +24,11 @@ impl Delivery {
     }
 
     #[getter]
+    fn has_early(&self) -> bool {
+        self.0.has_early()
+    }
+
+    #[getter]
     fn unfinished(&self) -> bool {
         self.0.is_unfinished()
     }
@@ -71,8 +76,12 @@ impl Delivery {
         self.0.receive(peer, frame, |_| true).is_some()
     }
 
-    fn _take(&mut self, node: &mut Node) -> Addressed {
-        self.0.take(&mut node.engine).into_iter().collect()
+    fn _offer(&mut self, node: &mut Node) -> Addressed {
+        self.0.offer(&mut node.engine).into_iter().collect()
+    }
+
+    fn accept(&mut self) {
+        self.0.accept();
     }
 
     fn _load(&mut self, tables: Tables, least_number: i64) {

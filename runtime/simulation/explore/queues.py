@@ -1,0 +1,54 @@
+"""The messages of FIFO channels that are on their way, as a part of a state.
+
+There is one queue for each sender and receiver.  Its items are *batches*: the rows that one tick
+has sent.  A tick takes the first batch of a queue as a whole, or nothing of that queue.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable
+from typing import NamedTuple
+
+
+class Batch(NamedTuple):
+    """The numbers of the messages that one tick sends to one node on FIFO channels."""
+
+    sender: int
+    receiver: int
+    messages: tuple[int, ...]
+
+
+Queues = tuple[Batch, ...]
+"""All batches, sorted by sender and receiver, and then by age."""
+
+
+def pushed(queues: Queues, batches: Iterable[Batch]) -> Queues:
+    """Return the queues with further batches at their ends."""
+    return tuple(sorted((*queues, *batches), key=lambda batch: batch[:2]))
+
+
+def heads(queues: Queues, receiver: int) -> list[Batch]:
+    """Return the first batch of each queue to a node."""
+    found: dict[int, Batch] = {}
+    for batch in queues:
+        if batch.receiver == receiver:
+            found.setdefault(batch.sender, batch)
+    return [*found.values()]
+
+
+def popped(queues: Queues, taken: Iterable[Batch]) -> Queues:
+    """Return the queues without some of their first batches."""
+    rest = [*queues]
+    for batch in taken:
+        rest.remove(batch)
+    return tuple(rest)
+
+
+def without_senders(queues: Queues, senders: Container[int]) -> Queues:
+    """Return the queues of all other senders."""
+    return tuple(batch for batch in queues if batch.sender not in senders)
+
+
+def messages_of(batches: Iterable[Batch]) -> tuple[int, ...]:
+    """Return the messages of all these batches."""
+    return tuple(message for batch in batches for message in batch.messages)
