@@ -105,7 +105,9 @@ DERIVATION_LINES = 40
     "Seed 0 has the rows and faults of the first. The book's folders need no path: `raft`.",
 )
 @click.option(
-    "--strict", is_flag=True, help="Also fail if a node rejects a row, as after a key conflict."
+    "--strict",
+    is_flag=True,
+    help="Also fail if a node rejects a row, as after a key conflict, or suspends a view.",
 )
 @click.option(
     "--trace", type=click.Path(path_type=Path), help="Write a trace of the last run to this file."
@@ -137,11 +139,11 @@ def sim(
         bloomish sim programs/first_come_lock.py --coordinate
         bloomish sim programs/first_come_lock.py --faults network,crash=1 --trace run.jsonl
 
-    A run fails if a row enters an `invariant`, if a node cannot go on, or if a function gives two
-    results for the same arguments. It also fails if, at the end, an `eventually` is empty, `post`
-    does not hold although `pre` does, or replicas differ that should have converged. The command
-    then prints the seed, the fewest faults that still break the program, the derivation of a
-    violated invariant, and a command that replays the run.
+    A run fails if a row enters an `invariant`, if a node cannot go on, if the checksums of replicas
+    differ, or if a function gives two results for the same arguments. It also fails if, at the end,
+    an `eventually` is empty, `post` does not hold although `pre` does, or replicas differ that
+    should have converged. The command then prints the seed, the fewest faults that still break the
+    program, the derivation of a violated invariant, and a command that replays the run.
 
     A service gets invented calls, --rows for each operation. A run fails if one machine could not
     have given its answers. An operation that never succeeded is not tested.
@@ -249,6 +251,7 @@ def _report(
         "lost": sum(one.lost for one in outcomes),
         "rejected": sum(one.rejected_rows for one in outcomes),
         "why_rejected": next((one.why_rejected for one in outcomes if one.rejected_rows), ""),
+        "suspended": {view: why for one in outcomes for view, why in one.suspended.items()},
         "not_quiet": not_quiet,
         "undecided": [one.seed for one in outcomes if not all(v.decided for v in one.services)],
         "busy_rules": rules_that_never_rest(settings, not_quiet[0]) if not_quiet else [],
@@ -321,6 +324,9 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
         rows = counted(report["rejected"], "row")
         click.echo(f"  {rows} rejected because their ticks failed, for example:")
         click.echo(indent(report["why_rejected"], "    "))
+    for view, why in report["suspended"].items():
+        click.echo(f"  {view} was suspended, because it fails on the stored rows:")
+        click.echo(indent(why, "    "))
     if report["not_quiet"]:
         runs = counted(len(report["not_quiet"]), "run")
         click.echo(f"  {runs} not at rest after the last tick")

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter, defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import cached_property, partial, reduce
 from typing import Any
@@ -219,14 +219,14 @@ class Checksums:
         self._aim([NOWHERE] * len(logs))
         return True
 
-    def step(self) -> bool:
-        """Sum some rows.  Return whether more are left."""
+    def step(self, timer: Callable[[], float] = time.thread_time) -> bool:
+        """Sum some rows.  Return whether more are left.  `timer` measures what that costs."""
         if not self._rounds:
             return False
-        began = time.thread_time()
+        began = timer()
         has_more = self._digests.step()
         if not self._digests.follows_writes:
-            self._cost += time.thread_time() - began
+            self._cost += timer() - began
         return has_more
 
     def _aim(self, stops: Sequence[int]) -> None:

@@ -42,23 +42,19 @@ from bloomish.runtime.network.context import Context, Limits
 from bloomish.runtime.network.directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.absences import with_absences
-from bloomish.runtime.node.checksums import with_pauses
+from bloomish.runtime.node.added_rules import rules_of_node
 from bloomish.runtime.node.clock_watch import ClockWatch, timekeepers
 from bloomish.runtime.node.comparing import compare_for_ever
 from bloomish.runtime.node.founding import RETRY, Founding
 from bloomish.runtime.node.kept_commands import (
     copied_own_tables,
-    keeping_commands,
     lost_rows_warning,
 )
 from bloomish.runtime.node.kept_plans import with_kept_plan
 from bloomish.runtime.node.membership import log_prefixes, membership_inputs, present_in_logs
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.rosters import following_members
-from bloomish.runtime.node.sessions import insert_start, with_doubts, with_sessions
-from bloomish.runtime.node.snapshots import giving_in_steps
-from bloomish.runtime.node.suspended import SuspendedViews, suspendable
+from bloomish.runtime.node.sessions import insert_start
+from bloomish.runtime.node.suspended import SuspendedViews
 from bloomish.runtime.node.trials import MigrationTrial
 from bloomish.runtime.node.versions import Version, open_version, switch_store, version_of
 from bloomish.runtime.plan.shared import SharedPlans
@@ -203,13 +199,6 @@ def _take_store(handover: Handover, newest: Version) -> Store:
         store.close()
         raise BloomishError(str(fault)) from fault
     return store
-
-
-def rules_of_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
-    """Return a program with the rules that the runtime adds, and the views that it may suspend."""
-    program = with_doubts(with_sessions(keeping_commands(program)))
-    program = giving_in_steps(following_members(program))
-    return suspendable(with_absences(with_pauses(program)))
 
 
 _shared_rules = once_per_program(rules_of_node)

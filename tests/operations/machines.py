@@ -28,7 +28,7 @@ from bloomish.runtime.evaluators import make_evaluator
 from bloomish.runtime.machine_faults import NOTE_BYTES
 from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
 from bloomish.runtime.network.origin import Origin
-from bloomish.runtime.node import logs, membership, start
+from bloomish.runtime.node import added_rules, logs, membership
 from bloomish.runtime.node.checksums import PERIOD
 from bloomish.runtime.node.clock_watch import SOON
 from bloomish.runtime.node.clocks import TrustedClock, clock_status
@@ -70,7 +70,7 @@ class Software:
         self._rosters = every | {role: self.founders}
         self.version = version
         self.program, self._externals = version.program, version.externals
-        self.rules, self.suspended = start.rules_of_node(self.program)
+        self.rules, self.suspended = added_rules.rules_of_node(self.program)
         (self.log,) = membership.log_prefixes(self.program)
         self.periodics = [one for one in self.program.collections if one.kind == "periodic"]
         self._plans = SharedPlans(self._rosters)

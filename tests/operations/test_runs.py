@@ -11,12 +11,12 @@ from bloomish import ir
 from bloomish.programs.log.interface import ADD, REMOVE
 from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.node import (
+    added_rules,
     core,
     durable_delivery,
     logs,
     restoring,
     sessions,
-    start,
     suspended,
 )
 from bloomish.runtime.node.rejected_rows import UnrecoverableTick
@@ -99,7 +99,7 @@ def restored_senders_keep_their_sessions(patch: pytest.MonkeyPatch) -> None:
 
 
 def fixed_rosters(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(start, "following_members", lambda program: program)
+    patch.setattr(added_rules, "following_members", lambda program: program)
 
 
 def tokens_begin_again(patch: pytest.MonkeyPatch) -> None:
@@ -122,8 +122,8 @@ def any_member_may_lead(patch: pytest.MonkeyPatch) -> None:
 
         return replace(program, rules=tuple(map(unguarded, program.rules)))
 
-    following = start.following_members
-    patch.setattr(start, "following_members", lambda program: following(planted(program)))
+    following = added_rules.following_members
+    patch.setattr(added_rules, "following_members", lambda program: following(planted(program)))
 
 
 def answers_before_the_sync(patch: pytest.MonkeyPatch) -> None:

@@ -107,6 +107,7 @@ def test_nothing_is_left_to_happen_when_all_nodes_have_crashed() -> None:
 
 def test_a_node_that_has_stopped_repeats_nothing_and_stays_stopped() -> None:
     world = started(Calling, "restart a 2-3")
+    world.nodes["a"].core.suspended.view_of = {}  # or else it would only suspend a view
     for second, number in ((0.5, 1), (1, 0)):
         world.insert("a", "put", [(number,)])
         world.run(round(second * SECOND))

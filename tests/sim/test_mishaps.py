@@ -102,8 +102,9 @@ def test_a_tick_is_taken_without_the_rows_that_make_it_fail() -> None:
     assert all("by zero" in one.reason for one in rejected)
 
 
-def test_a_node_stops_if_its_tick_fails_without_any_row() -> None:
+def test_a_node_stops_if_its_tick_fails_without_any_row_and_no_view_can_be_suspended() -> None:
     made = world("dividers")
+    made.nodes["d-0"].core.suspended.view_of = {}
     made.insert("d-0", "arm", [(0,)])
     made.run(SECOND)
     (stop,) = made.violations

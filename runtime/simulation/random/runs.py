@@ -5,7 +5,7 @@ An `invariant` must hold all the time.  An `eventually` must have come about at 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
 from bloomish.runtime.simulation.coverage import Fired, fired_rules
@@ -48,7 +48,7 @@ class SimulationSettings:
     faulty_time: int = FAULTY_TIME
     """When all faults end."""
     strict: bool = False
-    """Is it a violation if a node rejects a row?"""
+    """Is it a violation if a node rejects a row, or suspends a view?"""
     first: SimulationSettings | None = None
     """The settings of seed 0, if it plays a story."""
     edits: int = 0
@@ -73,6 +73,8 @@ class SimulationResult:
     rejected_rows: int
     why_rejected: str
     """Why one of them was rejected."""
+    suspended: Mapping[str, str]
+    """The views that some node has suspended, each with its failure."""
     time: int
     quiet: bool
     """Did the run come to rest?"""
@@ -106,7 +108,13 @@ def run_seed(
     rejected = [
         (node.name, row) for node in world.nodes.values() for row in node.rejected_rows.rows
     ]
+    suspended = [
+        Violation("suspended:", node.name, view, None, world.now, str(failure))
+        for node in world.nodes.values()
+        for view, failure in node.ever_suspended.items()
+    ]
     if settings.strict:
+        unmet += suspended[:1]
         unmet += [
             Violation("rejected", node, "a row", None, world.now, row.reason)
             for node, row in rejected[:1]
@@ -122,6 +130,7 @@ def run_seed(
         lost=world.lost,
         rejected_rows=world.rejected_rows,
         why_rejected=next((row.reason for _, row in rejected), ""),
+        suspended={one.collection: one.text for one in suspended},
         time=world.now,
         quiet=quiet,
         fired=fired_rules(world.nodes.values()),

@@ -17,7 +17,9 @@ from bloomish.ir.once import once_per_program
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluator import Evaluator
 from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.node.added_rules import rules_of_node
 from bloomish.runtime.node.sessions import with_sessions
+from bloomish.runtime.node.suspended import SuspendedViews
 from bloomish.runtime.plan.shared import SharedPlans
 from bloomish.runtime.simulation.claims.judge import Judge
 from bloomish.runtime.simulation.claims.observing import ObservingEvaluator
@@ -82,16 +84,21 @@ class SimulatedCluster:
         raise BloomishError(f"there is no node {node}; there are {', '.join(self.nodes)}")
 
     def make_evaluator(
-        self, member: ClusterMember, seed: int, evaluator: str = "auto"
+        self, member: ClusterMember, seed: int, evaluator: str = "auto", as_node: bool = False
     ) -> Evaluator:
-        """Return a new evaluator for a member; `evaluator` names the kind."""
+        """Return a new evaluator for a member; `evaluator` names the kind.
+
+        With `as_node`, it has all rules that a real node adds.  Only a `Core` can serve these.
+        """
+        key = id(member.program)
+        program = self._as_nodes[key][0] if as_node else self._probed[key]
         externals = self.results.watching(member.program, member.externals)
         if self.judge is not None:
             observed = self.judge.claims.observed
-            source = Compiled(self._probed[id(member.program)], externals)
+            source = Compiled(program, externals)
             return ObservingEvaluator(source, observed, member.node, self.rosters, seed)
         return make_evaluator(
-            self._probed[id(member.program)],
+            program,
             externals,
             node=member.node,
             rosters=self.rosters,
@@ -99,6 +106,16 @@ class SimulatedCluster:
             which=evaluator,
             plans=self._plans,
         )
+
+    def suspended_views(self, member: ClusterMember) -> SuspendedViews:
+        """Return the views that a node may suspend, if its evaluator was made `as_node`."""
+        return self._as_nodes[id(member.program)][1]
+
+    @cached_property
+    def _as_nodes(self) -> Mapping[int, tuple[ir.Program, SuspendedViews]]:
+        """The programs as nodes run them, by the identity of the programs as they were given."""
+        programs = {id(member.program): member.program for member in self.members}
+        return {key: _as_node(program) for key, program in programs.items()}
 
     @cached_property
     def _probed(self) -> Mapping[int, ir.Program]:
@@ -138,6 +155,14 @@ class SimulatedCluster:
 def _as_simulated(program: ir.Program) -> ir.Program:
     """Return a program with its probes.  Clusters of the same program then share its plan."""
     return with_sessions(with_probes(program))
+
+
+@once_per_program
+def _as_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
+    """Return the same with the rules of a real node.  No real node runs a Dedalus program."""
+    if program.notation == "dedalus":
+        return _as_simulated(program), SuspendedViews()
+    return rules_of_node(with_probes(program))
 
 
 def load_cluster(

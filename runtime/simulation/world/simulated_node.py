@@ -6,14 +6,15 @@ It takes one tick at a time, so that a trace and a story show each of them.
 from __future__ import annotations
 
 from collections.abc import Container, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from bloomish.checks.ephemeral import command_steps, has_standing_sends
-from bloomish.runtime.evaluator import Evaluator, Row, Tick
+from bloomish.runtime.evaluator import Evaluator, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE
 from bloomish.runtime.node.core import Core, Sync
 from bloomish.runtime.node.durable_delivery import Frames
 from bloomish.runtime.node.rejected_rows import RejectedRow, RejectedRows
+from bloomish.runtime.node.suspended import SuspendedViews
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk, Tables
@@ -30,6 +31,7 @@ class SimulatedNode:
     evaluator: Evaluator
     nodes: Container[str]
     """All nodes of the cluster."""
+    suspendable: SuspendedViews
     up: bool = True
     """False between a crash and the restart."""
     never_returns: bool = False
@@ -56,14 +58,16 @@ class SimulatedNode:
         self._new_core()
         self.repeats_messages = has_standing_sends(program) or self.delivery.sends
         self.invariants = [c.name for c in program.collections if c.kind == "invariant"]
-        self.commits_series = self._core.commits_series
+        self.commits_series = self.core.commits_series
         self._command_steps = command_steps(program)
         self._has_half = False
         """Whether the disk has only the first steps of a command."""
+        self.ever_suspended: dict[str, TickFailed] = {}
+        """The views that the node has suspended at some time, each with its first failure."""
         self._fresh = self.evaluator.snapshot()
 
     def _new_core(self) -> None:
-        self._core = Core(
+        self.core = Core(
             self.member.program,
             self.evaluator,
             self.nodes,
@@ -71,9 +75,10 @@ class SimulatedNode:
             has_disk=self._has_disk,
             send_early=self._early.extend,
             stepwise=True,
+            suspended=replace(self.suspendable, views={}),
         )
-        self._core.rejected_rows = self.rejected_rows
-        self.delivery = self._core.delivery
+        self.core.rejected_rows = self.rejected_rows
+        self.delivery = self.core.delivery
 
     @property
     def disk(self) -> Tables:
@@ -89,7 +94,7 @@ class SimulatedNode:
         if not frame.startswith(START_OF_DURABLE):
             self.evaluator.receive(frame)
             return []
-        due = self._core.durable_arrived(sender, frame)
+        due = self.core.durable_arrived(sender, frame)
         return due + self._commit(self.delivery.unfinished)
 
     def tick(self, now: int, resend: bool = False) -> tuple[Tick, Sequence[RejectedRow], Frames]:
@@ -98,16 +103,19 @@ class SimulatedNode:
         `resend` adds all standing sends.  Raise `UnrecoverableTick` if the tick fails without any
         rows.
         """
-        self._core.clock_steps.watch(self.clock(now), now / SECOND)
-        ready = self._core.tick(self.clock(now), lambda done: True)
+        self.core.clock_steps.watch(self.clock(now), now / SECOND)
+        ready = self.core.tick(self.clock(now), lambda done: True)
         done = ready.done
+        if ready.recovery:
+            self.ever_suspended = self.core.suspended.views | self.ever_suspended
         if resend:
             done.rows_out += self.evaluator.resend()
         acknowledgements = self._commit(ready.sync is Sync.NOW)
-        frames = [*self._early, *self._core.frames(ready), *acknowledgements]
+        frames = [*self._early, *self.core.frames(ready), *acknowledgements]
         self._early.clear()
         tick = done.shown[0] if done.shown else Tick(done.number)
-        tick.again = done.again
+        # Waiting messages get their tick a moment later: see `World._tick`.
+        tick.again = done.again if self.delivery.waiting else ready.again
         return tick, ready.recovery.rejected if ready.recovery else (), frames
 
     def is_amid_command(self) -> bool:
@@ -125,7 +133,7 @@ class SimulatedNode:
 
         What is recoverable from peers waits for that.  So a crash loses as much of it as it can.
         """
-        core, disk = self._core, self._disk
+        core, disk = self.core, self._disk
         is_first = self._has_disk and disk.is_new
         if not (is_due or self._has_half or is_first):
             return []
@@ -150,4 +158,4 @@ class SimulatedNode:
             self._disk = SimulatedDisk()
         self._new_core()
         if not self._disk.is_new:
-            self._core.load(self._disk.stored(self.member.program), self.clock(now))
+            self.core.load(self._disk.stored(self.member.program), self.clock(now))

@@ -11,6 +11,9 @@ Nodes tick when real nodes do: after something has arrived, when a timer fires, 
 tick asks for another one.  Everything that arrives before a tick is part of that tick.  All random
 decisions are drawn from the seed.  So the same seed and the same fault schedule give the same run,
 on every machine and with every hash seed.
+
+Each node runs the `Core` of a real node, with all rules that a real node adds.  So it gives
+snapshots, compares checksums, takes repairs and suspends views as a real one does.
 """
 
 from __future__ import annotations
@@ -18,6 +21,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from hashlib import blake2b
 from heapq import heappop, heappush
 from typing import Any
@@ -26,14 +30,17 @@ from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import NEW_DISK, NEWEST, OFFERS, RUNS, SWITCH, session_of
 from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row, Tick
 from bloomish.runtime.network.framing import START_OF_DURABLE
+from bloomish.runtime.node.checksums import differences_text
 from bloomish.runtime.node.logs import demanded_version
 from bloomish.runtime.node.membership import membership_inputs
 from bloomish.runtime.node.rejected_rows import UnrecoverableTick
 from bloomish.runtime.node.sessions import NEW_SESSION, session_tables
+from bloomish.runtime.node.suspended import RETRY
 from bloomish.runtime.reference.series import SERIES_TICKS
 from bloomish.runtime.simulation.claims.judge import State
 from bloomish.runtime.simulation.claims.observing import Crashed, Ticked, observed_ticks
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
+from bloomish.runtime.simulation.world.comparing import POLL, Comparing
 from bloomish.runtime.simulation.world.dedalus_node import named_ticks
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
@@ -64,7 +71,8 @@ class Violation:
     """A property that does not hold.
 
     It is one of these: a row of an `invariant`, an `eventually` that is still empty at the end, a
-    node that had to stop, or a function with two results for the same arguments.
+    node that had to stop, a function with two results for the same arguments, or replicas with
+    different checksums.
     """
 
     kind: str
@@ -117,8 +125,9 @@ class World:
         self.nodes = {
             member.node: SimulatedNode(
                 member,
-                self.cluster.make_evaluator(member, self.seed, self.evaluator),
+                self.cluster.make_evaluator(member, self.seed, self.evaluator, as_node=True),
                 self.cluster.nodes,
+                self.cluster.suspended_views(member),
             )
             for member in self.cluster.members
         }
@@ -129,6 +138,8 @@ class World:
         self._outputs: dict[tuple[str, str], list[Row]] = {}
         self._resend_pause: dict[str, int] = {}
         self._last_resent: dict[str, object] = {}
+        self._retrying: set[tuple[str, int]] = set()
+        """The nodes, with their incarnations, that will soon try their suspended views again."""
         self.remembered: dict[int, RowsOfAll] = {}
         """What the nodes of a Dedalus program held at the ticks that its rules name."""
         if self.cluster.database is not None:
@@ -184,6 +195,9 @@ class World:
         if node.repeats_messages:
             self._resend_pause[node.name] = RESEND_FIRST
             self.at(self.now + RESEND_FIRST, self._resend, node, incarnation)
+        if node.core.logs.prefixes:
+            comparing = Comparing(node, partial(self._answering, node), self._tick_soon, self.at)
+            self.at(self.now + POLL, self._compare_checksums, node, incarnation, comparing)
         self._tick_at(node, self.now)
 
     def _fire_timer(
@@ -206,6 +220,52 @@ class World:
             self._send(node, frames, resend=True)
         self._resend_pause[node.name] = pause
         self.at(self.now + pause, self._resend, node, incarnation)
+
+    def _compare_checksums(
+        self, node: SimulatedNode, incarnation: int, comparing: Comparing
+    ) -> None:
+        """Let a replica sum and compare its tables.
+
+        Simulated memory is never damaged.  So a difference is a violation, even if it is repaired.
+        """
+        if node.incarnation != incarnation or not node.up or node.stopped:
+            return
+        self.at(self.now + POLL, self._compare_checksums, node, incarnation, comparing)
+        if node.paused:
+            return
+        before = dict(node.core.checksums.differences)
+        comparing.look(self.now)
+        differences = node.core.checksums.differences
+        if differences.keys() - before.keys():
+            table = min(map(min, differences.values()))
+            text = f"this replica {differences_text(differences)}"
+            self._violated("checksums differ:", node, table, None, text)
+
+    def _answering(self, asking: SimulatedNode, names: Iterable[str]) -> list[SimulatedNode]:
+        """Return those of some nodes that would answer a question of another one now."""
+        passes = self.network.passes
+        return [
+            node
+            for node in (self.nodes[name] for name in names if name in self.nodes)
+            if node.up and not (node.paused or node.stopped)
+            if passes(asking.name, node.name, self.now) and passes(node.name, asking.name, self.now)
+        ]
+
+    def _retry_suspended(self, node: SimulatedNode, incarnation: int) -> None:
+        self._retrying.remove((node.name, incarnation))
+        if node.incarnation == incarnation and node.up and not (node.paused or node.stopped):
+            node.core.suspended.try_again(node.evaluator, node.clock(self.now))
+            self._tick_soon(node)
+
+    def _note_suspended(self, node: SimulatedNode) -> None:
+        """Plan the next try of the suspended views.  A suspended invariant hides violations."""
+        if (node.name, node.incarnation) not in self._retrying:
+            self._retrying.add((node.name, node.incarnation))
+            self.at(self.now + round(RETRY * SECOND), self._retry_suspended, node, node.incarnation)
+        for name in node.invariants:
+            is_known = any(one.property == ("suspended:", name) for one in self.violations)
+            if not is_known and (why := node.core.suspended.why(name)):
+                self._violated("suspended:", node, name, None, why.partition("\n")[0])
 
     def _tick_synchronously(self, node: SimulatedNode, incarnation: int) -> None:
         """Tick a Dedalus node, whether or not something has arrived."""
@@ -289,6 +349,8 @@ class World:
             return False
         self.ticks += 1
         self.rejected_rows += len(rejected)
+        if node.core.suspended.views:
+            self._note_suspended(node)
         for function, example in self.cluster.results.take().items():
             self._violated("two results:", node, function, None, example)
         self._test_claims(observed_ticks(node.evaluator))

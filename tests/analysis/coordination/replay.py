@@ -23,7 +23,6 @@ from bloomish.runtime.reference.series import series
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.random.properties import run_until_quiet
 from bloomish.runtime.simulation.world.simulated_cluster import (
-    ClusterMember,
     SimulatedCluster,
     cluster_of_target,
 )
@@ -122,9 +121,9 @@ class _Watched(SimulatedCluster):
     before: Mapping[str, ir.Program] = field(default_factory=dict)
     recorded: Mapping[str, list[Recorded]] = field(default_factory=dict)
 
-    def make_evaluator(self, member: ClusterMember, seed: int, evaluator: str = "auto") -> Any:
+    def make_evaluator(self, member, seed, evaluator="auto", as_node=False):
         original = self.before[member.node]
-        made = super().make_evaluator(member, seed, evaluator)
+        made = super().make_evaluator(member, seed, evaluator, as_node)
         names = read_instead(original, member.program)
         return _Recording(made, original, names, self.recorded[member.node])
 

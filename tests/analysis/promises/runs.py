@@ -28,9 +28,9 @@ class Reused:
     def __getattr__(self, name):
         return getattr(self._cluster, name)
 
-    def make_evaluator(self, member, seed, kind):
+    def make_evaluator(self, member, seed, kind, as_node):
         if member.node not in self._made:
-            evaluator = self._cluster.make_evaluator(member, seed, kind)
+            evaluator = self._cluster.make_evaluator(member, seed, kind, as_node)
             self._made[member.node] = evaluator, evaluator.snapshot()
         evaluator, start = self._made[member.node]
         evaluator.restore(start)
@@ -114,6 +114,7 @@ def contradiction(cluster, verdicts, seed, workloads, runs=4):
             world = run(cluster, inserts, ends, number)
             nodes = world.nodes.values()
             failures = [node.stopped for node in nodes if node.stopped]
+            failures += (str(why) for node in nodes for why in node.ever_suspended.values())
             failures += (one.reason for node in nodes for one in node.rejected_rows.rows)
             if any("key conflict" not in why for why in failures):
                 break  # no verdict covers a tick that fails by an exception
@@ -126,7 +127,8 @@ def contradiction(cluster, verdicts, seed, workloads, runs=4):
 
 def _broken(world, first, role, name, word, own):
     members = [one for one in world.cluster.members if one.node.startswith(f"{role}-")]
-    if any(world.nodes[member.node].stopped for member in members):
+    nodes = [world.nodes[member.node] for member in members]
+    if any(node.stopped or node.ever_suspended for node in nodes):
         return "ACCEPTS"
     is_event = name in ephemeral_collections(members[0].program)
     ends = []

@@ -1,0 +1,60 @@
+"""Drives `node/checksums.py` in virtual time, as `node/comparing.py` does on a real machine.
+
+A member answers a question at once, unless it is down, paused or cut off.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+
+from bloomish.runtime.node.checksums import PERIOD
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
+
+POLL = round(PERIOD / 4 * SECOND)
+"""The time between two looks whether there are rows to sum."""
+ROUND_TRIP = SECOND // 500
+"""The time between the two questions of a meeting."""
+
+
+@dataclass
+class Comparing:
+    """The checksums of one replica, between two of its starts."""
+
+    node: SimulatedNode
+    answering: Callable[[Iterable[str]], list[SimulatedNode]]
+    """Returns those of some nodes that would answer this replica now."""
+    wake: Callable[[SimulatedNode], None]
+    at: Callable[..., None]
+    """See `World.at`."""
+    asked: float = 0.0
+
+    def look(self, now: int) -> None:
+        """Sum and compare what is due."""
+        core, seconds = self.node.core, now / SECOND
+        if core.checksums.look(seconds):
+            self.wake(self.node)
+        if core.checksums.unmet and self.node.name in core.members:
+            self._meet(now)
+        while core.checksums.step(timer=lambda: seconds):
+            pass
+        if seconds - self.asked >= PERIOD and (wanted := core.checksums.wanted(core.members)):
+            self.asked = seconds
+            if core.compare({one.name: one.core.checksums.sums for one in self.answering(wanted)}):
+                self.wake(self.node)
+
+    def _meet(self, now: int) -> None:
+        """Bring the logs of all members to one position.  Members with lower names go first."""
+        core, names = self.node.core, sorted(self.node.core.members)
+        heard = [one.name for one in self.answering(names)]
+        if len(heard) > 1 and core.checksums.unmet > sum(one < self.node.name for one in heard):
+            self.at(now + ROUND_TRIP, self._pause, heard, self._pause(heard, None))
+
+    def _pause(self, members: Sequence[str], goal: Sequence[int] | None) -> list[int]:
+        """Pause the logs of these members, and return the furthest round of each log."""
+        stops = []
+        for member in self.answering(members):
+            stops.append(member.core.checksums.pause(goal))
+            self.wake(member)
+        return [max(rounds) for rounds in zip(*stops, strict=True)]
