@@ -1,4 +1,5 @@
 """Simulated nodes do what real ones do: snapshots, checksums, repairs and suspended views."""
+# fmt: off
 
 import pytest
 from click.testing import CliRunner
