@@ -30,7 +30,7 @@ from tests.analysis.mutants import NODES, mutant
 from tests.runtime.randomprograms import EXTERNALS, Features, case
 
 PROGRAMS = Path(__file__).parents[2] / "programs"
-PLAIN = Features(chance=False, failures=False, functions=False, periodic=False)
+PLAIN = Features(chance=False, failures=False, functions=False, periodic=False, fifo=())
 
 
 def ends(space: StateSpace) -> set[object]:
