@@ -6,11 +6,12 @@ from one machine is a call that succeeds although newer rows would refuse it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from bloomish import ir
-from bloomish.ir.service import ANSWER, Written, part
-from bloomish.ir.walk import atoms_of
+from bloomish.checks.caller import CALLER
+from bloomish.ir.service import ANSWER, REFUSE, Written, part
+from bloomish.ir.walk import atoms_of, walk
 
 
 def stale_writes(service: Written, operation: str) -> list[str]:
@@ -32,11 +33,53 @@ def stale_reads(service: Written, operation: str) -> dict[str, float]:
     return {table: seconds for table, seconds in service.service.stale if table in read}
 
 
+def revocation_warnings(service: Written) -> Iterator[str]:
+    """Yield a warning for each table of permissions that a query may read at any age."""
+    if service.service.partition is not None:  # each query passes a log
+        return
+    queries: dict[str, list[str]] = {}
+    for name, operation in service.operations.items():
+        if operation.kind == "query" and operation.has_caller:
+            for table in sorted(_permissions(service, name) - {*dict(service.service.stale)}):
+                queries.setdefault(table, []).append(name)
+    for table, names in queries.items():
+        yield (
+            f"the refusals of {', '.join(names)} depend on caller() and on the table {table}, "
+            "which is not stale. A replica that is cut off answers a revoked user without any "
+            f"bound\n  help: declare `{table} = table(...).stale(seconds=10)`"
+        )
+
+
+def _permissions(service: Written, query: str) -> set[str]:
+    """Return the tables that those refusals of a query read which depend on the caller.
+
+    If a refusal reads a stale table, its age is bounded.  Its other tables then count only where it
+    looks the caller up in them: finding the room of a message is no permission.
+    """
+    own, found = service.rules_of(query), set[str]()
+    for refusal in (rule for rule in own if rule.head == part(query, REFUSE)):
+        read = _read(own, [refusal])
+        rules = [refusal, *(rule for rule in own if rule.head in read)]
+        if not any(CALLER in walk(rule) for rule in rules):
+            continue
+        names = read
+        if not _below(service, own, [refusal]).isdisjoint(dict(service.service.stale)):
+            atoms = (one for rule in rules for one in atoms_of(rule))
+            names = [one.collection for one in atoms if CALLER in one.args]
+        found.update(*map(service.tables_below, names))
+    return found
+
+
 def _below(service: Written, own: list[ir.Rule], rules: Iterable[ir.Rule]) -> set[str]:
     """Return the tables that some rules of an operation depend on.  `own` are all of its rules."""
+    return set[str]().union(*map(service.tables_below, _read(own, rules)))
+
+
+def _read(own: list[ir.Rule], rules: Iterable[ir.Rule]) -> list[str]:
+    """Return the collections that some rules read, also through scratches of their operation."""
     names = list(dict.fromkeys(one.collection for rule in rules for one in atoms_of(rule)))
     for name in names:
         deriving = (rule for rule in own if rule.head == name and rule.op == "<=")
         read = dict.fromkeys(one.collection for rule in deriving for one in atoms_of(rule))
         names += [one for one in read if one not in names]
-    return set[str]().union(*map(service.tables_below, names))
+    return names

@@ -121,6 +121,18 @@ class _Command(click.Command):
     help="This function returns the `caller()` of a request.",
 )
 @click.option(
+    "--api-origin",
+    "origins",
+    multiple=True,
+    metavar="ORIGIN",
+    help="Let pages of this origin call the API, such as http://localhost:5173.",
+)
+@click.option(
+    "--api-error-details",
+    is_flag=True,
+    help="Show callers the stored values in errors: rows, keys and the texts of exceptions.",
+)
+@click.option(
     "--web-authorize",
     metavar="FILE.py:FUNCTION",
     help="Open the console for the requests for which this function returns True. Without it, "
@@ -150,6 +162,8 @@ def run(
     api_cert_key: str | None,
     api_authorize: str | None,
     api_caller: str | None,
+    origins: Sequence[str],
+    api_error_details: bool,
     web_authorize: str | None,
 ) -> int:
     """Run a cluster on this machine, each node as a process.
@@ -174,7 +188,8 @@ def run(
     watched = _watched(watches, no_watch, declared)
     _check_files(declared, trace=trace, cluster=cluster_file, data=data, tls=tls)
     launcher = _ray(trace, tls, insecure) if on else LocalProcesses()
-    web = _web_server(api, api_cert, api_cert_key, api_authorize, api_caller, web_authorize)
+    of_api = api_cert, api_cert_key, api_authorize, api_caller, web_authorize
+    web = _web_server(api, *of_api, origins=origins, error_details=api_error_details)
     output = Output(declared, form)
     if evaluator == "auto" and chosen() == "reference":
         output.message(
@@ -198,16 +213,13 @@ def run(
     return asyncio.run(session.run(cluster, keeps_data=data is not None))
 
 
-def _web_server(address: str | None, *options: str | None) -> WebServer | None:
+def _web_server(address: str | None, *options: str | None, **more: object) -> WebServer | None:
     """Return the server that `--api` asks for."""
     if address is None:
-        if any(options):
-            raise BadOption(
-                "--api-cert, --api-cert-key, --api-authorize, --api-caller and --web-authorize "
-                "need --api"
-            )
+        if any((*options, *more.values())):
+            raise BadOption("--web-authorize and the options that begin with --api- need --api")
         return None
-    return web_server("--api", address, *options)
+    return web_server("--api", address, *options, **more)
 
 
 def _ray(trace: str | None, tls: str | None, insecure: bool) -> Launcher:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import signal
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from bloomish.runtime.api.entry import require
 
@@ -15,12 +15,12 @@ CONSOLE = "127.0.0.1:8080"
 """Where `--web` listens by default."""
 
 
-def web_server(option: str, address: str, *options: str | None) -> WebServer:
+def web_server(option: str, address: str, *options: str | None, **more: Any) -> WebServer:
     """Return the server that an option asks for, or raise BloomishError."""
     require("starlette", "uvicorn")
     from bloomish.runtime.api.server import WebServer
 
-    return WebServer(option, address, *options)
+    return WebServer(option, address, *options, **more)
 
 
 async def until_signalled() -> int:

@@ -609,6 +609,8 @@ class Service:
     feed: tuple[str, ...] = ()
     """The tables whose changes clients can follow.  These are kept for `feed_hours`."""
     feed_hours: float = 0.0
+    public: tuple[str, ...] = ()
+    """The invariants whose rows a refusal may show to any caller."""
 
 
 @frozen

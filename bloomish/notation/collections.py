@@ -29,7 +29,7 @@ DAY = 86_400
 class Collection(Declared, Operand):
     """A declared collection; called with columns it is a literal or a rule's head."""
 
-    __slots__ = ("_data", "_declared", "_lattices", "_path", "_root", "_stale")
+    __slots__ = ("_data", "_declared", "_is_public", "_lattices", "_path", "_root", "_stale")
 
     def __init__(
         self,
@@ -45,6 +45,7 @@ class Collection(Declared, Operand):
         self._root = root  # the class body that assigned the first name of the path
         self._lattices = lattices
         self._stale = 0.0
+        self._is_public = False
 
     @property
     def name(self) -> str:
@@ -109,6 +110,17 @@ class Collection(Declared, Operand):
                 "write `members = table(user=Key(str)).stale(seconds=10)`",
             )
         self._stale = float(seconds)
+        return self
+
+    def public(self) -> Self:
+        """Let the HTTP API of a service show the rows of this invariant to any caller."""
+        if self._root is not None or self.kind != "invariant":
+            fail(
+                "SRV09",
+                "`public` belongs to the declaration of an invariant",
+                "write `sold_out = invariant(item=str).public()`",
+            )
+        self._is_public = True
         return self
 
     def _default(self, column: ir.Column) -> ir.Expr:

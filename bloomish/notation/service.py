@@ -404,12 +404,17 @@ def service_of(cls: type[Any]) -> ir.Service:
     split, seconds = getattr(cls, _PARTITION, (None,))[0], getattr(cls, _TIME_LIMIT, 0.0)
     stale = tuple((one.name, one._stale) for one in declared if _is_stale(one))
     feed, hours, _ = getattr(cls, _FEED, ((), 0.0, None))
-    service = replace(service, feed=feed, feed_hours=hours)
+    public = tuple(one.name for one in declared if _is_public(one))
+    service = replace(service, feed=feed, feed_hours=hours, public=public)
     return replace(service, partition=split, seconds=seconds, stale=stale)
 
 
 def _is_stale(declared: object) -> bool:
     return isinstance(declared, Collection) and bool(declared._stale)
+
+
+def _is_public(declared: object) -> bool:
+    return isinstance(declared, Collection) and declared._is_public
 
 
 def _with_whole_rows(program: ir.Program) -> ir.Program:
@@ -431,8 +436,9 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
                 f"write `class {cls.__name__}(Service):`",
                 code="SRV08",
             )
-        if _is_stale(one) and not is_service:
-            what = f"`stale` belongs in a service, but {cls.__name__} is a Program"
+        if (_is_stale(one) or _is_public(one)) and not is_service:
+            word = "stale" if _is_stale(one) else "public"
+            what = f"`{word}` belongs in a service, but {cls.__name__} is a Program"
             fix = f"write `class {cls.__name__}(Service):`"
             raise ProgramError(one._data.span, what, fix, code="SRV08")
         if isinstance(one, Embedding) and any(compiled(p).program.service for p in one._programs):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import AsyncGenerator, AsyncIterator
 from functools import partial
 
 from starlette.datastructures import Headers
@@ -12,10 +11,10 @@ from starlette.responses import Response
 from starlette.types import Message, Receive, Scope, Send
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.api.events import Streams, as_stream
+from bloomish.runtime.api.events import Stream, Streams, as_stream
 from bloomish.runtime.api.problems import Problem, json_response
 
-Reply = Response | AsyncIterator[bytes]
+Reply = Response | Stream
 """A response, or server-sent events."""
 PASSING = ("unavailable", "session_lost")
 """The errors after which a watch should connect again."""
@@ -37,7 +36,7 @@ class Application(ABC):
         try:
             reply = await self._reply(scope, receive)
             if not isinstance(reply, Response):
-                return await self._streams.serve(_first(reply) if is_head else reply, receive, send)
+                return await self._streams.serve(reply, receive, send, is_head)
         except (Problem, BloomishError) as fault:
             problem = Problem.of(fault)
             reply = json_response(problem.body, problem.status, problem.headers)
@@ -67,15 +66,6 @@ def allow(request: Request, *methods: str) -> None:
 
 async def _without_body(send: Send, message: Message) -> None:
     await send({**message, "body": b""} if "body" in message else message)
-
-
-async def _first(events: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
-    """Yield only the first event, which decides the status.  Then close the stream."""
-    try:
-        yield await anext(events)
-    finally:
-        if isinstance(events, AsyncGenerator):
-            await events.aclose()
 
 
 def _wants_events(scope: Scope) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -21,6 +22,8 @@ def asgi(
     *,
     authorize: Authorize | None = None,
     caller: Identify | None = None,
+    origins: Iterable[str] = (),
+    error_details: bool = False,
     data: str | Path | None = None,
     timeout: float = 10.0,
     max_body: int = 1_000_000,
@@ -40,7 +43,12 @@ def asgi(
     `authorize(request)` gets each Starlette request, and returns True to let it pass.  It may be
     `async`.  `caller(request)` returns the name that rules read as `caller()`, or None.  Without
     `authorize`, a request must have a caller.  Requests from outside loopback are served only with
-    one of the two functions, and only over TLS.
+    one of the two functions, and only over TLS.  Both run again every 30 seconds for an open watch.
+
+    Pages of the `origins`, such as `"https://app.example"`, may call from a browser.
+
+    If the service or the API has callers, an error shows no stored values.  `error_details` shows
+    them to all callers.
 
     A call is retried for `timeout` seconds.  A body has at most `max_body` bytes.
     """
@@ -49,7 +57,8 @@ def asgi(
     from bloomish.runtime.api.guard import Guard
     from bloomish.runtime.api.link import link_to
 
-    return Api(link_to(service, data), Guard(authorize, caller), timeout, max_body)
+    link, guard = link_to(service, data), Guard(authorize, caller, origins)
+    return Api(link, guard, timeout, max_body, error_details=error_details)
 
 
 def require(*packages: str) -> None:

@@ -3,13 +3,18 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections.abc import Awaitable, Callable
 
 from starlette.responses import Response
 from starlette.types import Receive, Send
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.api.problems import HEADERS, SESSION, Problem, json_line
+
+Emit = Callable[[bytes], Awaitable[None]]
+"""Sends an event.  It returns when the connection can take another one."""
+Stream = Callable[[Emit], Awaitable[None]]
+"""Sends the events of one response."""
 
 HEARTBEAT = 15
 """Seconds between two comments, without which a proxy would close a quiet stream."""
@@ -24,61 +29,93 @@ def event(data: object, **fields: str) -> bytes:
     return b"%sdata: %s\n" % (head.encode(), json_line(data))
 
 
+def problem_event(problem: Problem, **more: object) -> bytes:
+    """Return the event that ends a watch."""
+    fields = {"id": problem.headers[SESSION]} if SESSION in problem.headers else {}
+    return event(more | problem.body, event="error", **fields)
+
+
 def as_stream(problem: Problem) -> Response:
     """Return a problem as a stream that ends.  After any other status, an EventSource gives up."""
-    fields = {"id": problem.headers[SESSION]} if SESSION in problem.headers else {}
-    return Response(event(problem.body, event="error", **fields), headers=_HEADERS)
+    return Response(problem_event(problem), headers=_HEADERS)
+
+
+async def until_one_ends(*works: Awaitable[object]) -> None:
+    """Run some things until the first one returns or raises, and then cancel the others."""
+    tasks = [asyncio.ensure_future(one) for one in works]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+    if faults := [fault for task in done if (fault := task.exception())]:
+        raise faults[0]
+
+
+class _Body:
+    """The body of a stream.  Its first event sends the status."""
+
+    def __init__(self, send: Send) -> None:
+        self._send, self._turn = send, asyncio.Lock()
+        self.begun = False
+
+    async def write(self, body: bytes, more: bool = True) -> None:
+        async with self._turn:
+            if not self.begun:
+                headers = [(k.lower().encode(), v.encode()) for k, v in _HEADERS.items()]
+                await self._send({"type": "http.response.start", "status": 200, "headers": headers})
+                self.begun = True
+            await self._send({"type": "http.response.body", "body": body, "more_body": more})
+
+    async def keep_alive(self) -> None:
+        while True:
+            await asyncio.sleep(HEARTBEAT)
+            if self.begun:
+                await self.write(b":\n\n")
 
 
 class Streams:
     """The open streams of an application."""
 
     def __init__(self) -> None:
-        self._open: set[asyncio.Task[None]] = set()
+        self._open: set[asyncio.Event] = set()
 
     def end(self) -> None:
         """End all streams.  A web server that stops would wait for them forever."""
-        for task in self._open:
-            task.cancel()
+        for ending in self._open:
+            ending.set()
 
-    async def serve(self, events: AsyncIterator[bytes], receive: Receive, send: Send) -> None:
-        """Send events until the caller leaves.  An error before the first one is raised."""
+    async def serve(self, stream: Stream, receive: Receive, send: Send, is_head: bool) -> None:
+        """Send events until the caller leaves.  An error before the first one is raised.
+
+        For a HEAD request, the stream ends with its first event, which decides the status.
+        """
         if len(self._open) >= STREAMS:
             raise Problem("unavailable", f"{STREAMS:,} streams are open already")
-        begun = False
+        body, ending, has_left = _Body(send), asyncio.Event(), False
 
-        async def write(body: bytes, more: bool = True) -> None:
-            await send({"type": "http.response.body", "body": body, "more_body": more})
-
-        async def forward() -> None:
-            nonlocal begun
-            async for one in events:
-                if not begun:
-                    headers = [(k.lower().encode(), v.encode()) for k, v in _HEADERS.items()]
-                    await send({"type": "http.response.start", "status": 200, "headers": headers})
-                    begun = True
-                await write(one)
+        async def emit(one: bytes) -> None:
+            await body.write(one)
+            if is_head:
+                ending.set()
 
         async def left() -> None:
+            nonlocal has_left
             while (await receive())["type"] != "http.disconnect":
                 pass
+            has_left = True
 
-        tasks = forwarding, leaving = asyncio.create_task(forward()), asyncio.create_task(left())
-        self._open.add(forwarding)
+        self._open.add(ending)
         try:
-            first = asyncio.FIRST_COMPLETED
-            while not (await asyncio.wait(tasks, timeout=HEARTBEAT, return_when=first))[0]:
-                if begun:
-                    await write(b":\n\n")
-            if leaving.done():
-                return
+            await until_one_ends(stream(emit), body.keep_alive(), left(), ending.wait())
+        except (Problem, BloomishError) as fault:
+            if not body.begun:
+                raise
+            await body.write(event(Problem.of(fault).body, event="error"))
         finally:
-            self._open.discard(forwarding)
-            forwarding.cancel()
-            leaving.cancel()
-        fault = None if forwarding.cancelled() else forwarding.exception()
-        if begun and isinstance(fault, (Problem, BloomishError)):
-            await write(event(Problem.of(fault).body, event="error"))
-        elif fault is not None or not begun:
-            raise fault or Problem("unavailable", "the web server stops")
-        await write(b"", more=False)
+            self._open.discard(ending)
+        if has_left:
+            return
+        if not body.begun:
+            raise Problem("unavailable", "the web server stops")
+        await body.write(b"", more=False)

@@ -2,7 +2,7 @@
 
 A request from outside loopback needs TLS, and the user's `authorize` or a caller.  On loopback,
 both may be missing.  Without `authorize`, a page of another site must not reach the API through the
-user's browser:
+user's browser, unless the operator has listed its origin:
 
 - After DNS rebinding, its requests have a foreign `Host`, so they count as from outside.
 - Its scripts and forms send a foreign `Origin`, and its images a foreign `Sec-Fetch-Site`.
@@ -11,9 +11,10 @@ user's browser:
 
 from __future__ import annotations
 
+import asyncio
 import inspect
 import re
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
 from starlette.concurrency import run_in_threadpool
@@ -27,6 +28,10 @@ from bloomish.runtime.client.collection import CollectionInfo
 Authorize = Callable[[Request], bool | Awaitable[bool]]
 Identify = Callable[[Request], str | Awaitable[str | None] | None]
 
+RECHECK = 30.0
+"""Seconds between two checks of a request whose stream is open."""
+_ORIGIN = re.compile(r"([a-z][a-z0-9+.-]*)://([a-z0-9_.-]+|\[[0-9a-f:.]+\])(:[0-9]{1,5})?/?")
+_USUAL_PORTS = {"http": ":80", "https": ":443"}
 _HOST = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^:\[\]]+))(?::\d+)?")
 _AUTHORIZE = "`authorize=` (`--api-authorize` in `bloomish run`, `--web-authorize` in `status`)"
 _PROXIED = ("forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip", "via")
@@ -47,9 +52,14 @@ def _address(host: str) -> IPv4Address | IPv6Address | None:
 
 
 class Guard:
-    """Checks the requests of an API.  `bloomish.asgi` explains the two functions."""
+    """Checks the requests of an API.  `bloomish.asgi` explains the arguments."""
 
-    def __init__(self, authorize: Authorize | None = None, caller: Identify | None = None) -> None:
+    def __init__(
+        self,
+        authorize: Authorize | None = None,
+        caller: Identify | None = None,
+        origins: Iterable[str] = (),
+    ) -> None:
         if caller is not None and not callable(caller):
             raise BloomishError(
                 "`caller` is not a function\n"
@@ -61,6 +71,8 @@ class Guard:
                 "  help: pass one that takes a request, and returns True or False"
             )
         self._authorize, self._identify = authorize, caller
+        self.origins = checked_origins(origins)
+        self.names_callers = caller is not None
 
     async def admit(self, request: Request) -> str | None:
         """Return the caller of a request, if it has one.  Raise Problem unless it may pass."""
@@ -73,7 +85,7 @@ class Guard:
             )
         check_tls(request)
         if authorize is None:
-            check_site(request)
+            check_site(request, self.origins)
         elif await _asked(authorize, request) is not True:
             raise Problem("forbidden", "`authorize` has not returned True for this request")
         caller = None if identify is None else await _asked(identify, request)
@@ -83,11 +95,38 @@ class Guard:
             raise Problem("forbidden", "`caller` has not returned a user's name for this request")
         return None
 
+    async def keep_checking(self, request: Request, caller: str | None) -> None:
+        """Raise Problem as soon as an admitted request would not pass again, as the same caller."""
+        while True:
+            await asyncio.sleep(RECHECK)
+            try:
+                async with asyncio.timeout(RECHECK):
+                    if await self.admit(request) != caller:
+                        raise Problem("forbidden", "`caller` now returns another user's name")
+            except TimeoutError:
+                raise Problem("unavailable", "the check of the caller has no result") from None
+
     def notice(self, collections: Mapping[str, CollectionInfo]) -> None:
         """Learn what a node runs.  The guard of an API does not depend on that."""
 
     def confirm(self, request: Request) -> None:
         """Raise Problem if an admitted request may not pass after what `notice` has learned."""
+
+
+def checked_origins(given: Iterable[str]) -> tuple[str, ...]:
+    """Return origins as browsers write them, or raise BloomishError."""
+    if isinstance(given, str):
+        raise BloomishError(f"`origins` is a text\n  help: write a list: [{given!r}]")
+    origins = []
+    for text in given:
+        if (found := _ORIGIN.fullmatch(str(text).lower())) is None:
+            raise BloomishError(
+                f"{text!r} is not an origin\n  help: list each origin with its scheme and host, "
+                "without a path or a wildcard: https://app.example or http://localhost:5173"
+            )
+        scheme, host, port = found.groups("")
+        origins.append(f"{scheme}://{host}{'' if port == _USUAL_PORTS.get(scheme) else port}")
+    return tuple(origins)
 
 
 def check_tls(request: Request) -> None:
@@ -100,12 +139,13 @@ def check_tls(request: Request) -> None:
         )
 
 
-def check_site(request: Request) -> None:
-    """Raise Problem if a page of another site has made a request."""
-    if _from_another_site(request):
+def check_site(request: Request, origins: Collection[str] = ()) -> None:
+    """Raise Problem if a page of another site has made a request, unless it is among `origins`."""
+    if _from_another_site(request) and request.headers.get("origin") not in origins:
         raise Problem(
             "forbidden",
-            f"the request comes from a page of another site\n  help: give the API {_AUTHORIZE}",
+            "the request comes from a page of another site, whose origin is not listed\n"
+            "  help: to let it call the API, list it in `origins=`, or with `run --api-origin`",
         )
 
 

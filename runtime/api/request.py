@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import AsyncGenerator
 from typing import Any
-from urllib.parse import parse_qsl
+from urllib.parse import parse_qsl, quote
 
 from starlette.requests import Request
 from starlette.types import Receive, Scope
@@ -28,9 +29,22 @@ class StrictRequest(Request):
     def __init__(self, scope: Scope, receive: Receive, max_body: int) -> None:
         super().__init__(scope, receive)
         self._max_body = max_body
+        self._arguments: dict[str, Any] | None = None
+
+    def part(self, name: str, rest: str, query: str, arguments: dict[str, Any]) -> StrictRequest:
+        """Return a POST to `/name/rest?query` that has the headers of this request."""
+        path = f"{self.scope['path'].rstrip('/').rpartition('/')[0]}/{name}/{rest}"
+        scope = {**self.scope, "path": path, "raw_path": quote(path).encode()}
+        scope |= {"query_string": query.encode(), "path_params": {"name": name}}
+        part = StrictRequest(scope, self.receive, self._max_body)
+        part._arguments = arguments
+        return part
 
     async def stream(self) -> AsyncGenerator[bytes, None]:
         """Yield the parts of the body, up to its limit."""
+        if self._arguments is not None:
+            yield json.dumps(self._arguments).encode()
+            return
         announced = self.headers.get("content-length", "")
         self._check_size(int(announced[:20]) if announced.isdecimal() else 0)
         size, parts = 0, super().stream()
@@ -55,6 +69,8 @@ class StrictRequest(Request):
 
         So `authorize` cannot be shown other arguments than the call gets.
         """
+        if self._arguments is not None:
+            return dict(self._arguments)
         if self.method != "POST":
             return self.texts()
         kind = self.headers.get("content-type", "").partition(";")[0].strip().lower()

@@ -6,7 +6,7 @@ import asyncio
 import re
 import socket
 import ssl
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import AbstractContextManager, asynccontextmanager, nullcontext
 from pathlib import Path
 from typing import Any
@@ -15,7 +15,7 @@ import uvicorn
 from starlette.types import ASGIApp
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.api.guard import is_loopback
+from bloomish.runtime.api.guard import checked_origins, is_loopback
 from bloomish.runtime.network.directory import host_port_text
 from bloomish.runtime.network.transport import open_listener
 from bloomish.targets.modules import import_module, run_file
@@ -36,6 +36,9 @@ class WebServer:
         authorize: str | None = None,
         caller: str | None = None,
         console: str | None = None,
+        *,
+        origins: Iterable[str] = (),
+        error_details: bool = False,
     ) -> None:
         found = ADDRESS.fullmatch(address)
         if found is None or int(found[2]) > 65535:
@@ -54,6 +57,7 @@ class WebServer:
         self.caller = None if caller is None else _function(f"{option}-caller", caller)
         self.console = None if console is None else _function("--web-authorize", console)
         """The function that admits the users of the console, if the API has another one."""
+        self.origins, self.error_details = checked_origins(origins), error_details
         self._listener = _listen(host, int(found[2]), option)
         self.port: int = self._listener.getsockname()[1]
         where = host_port_text((host, self.port))

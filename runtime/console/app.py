@@ -16,7 +16,8 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
+from functools import partial
 from html import escape
 from importlib.resources import files
 from importlib.util import find_spec
@@ -29,6 +30,7 @@ from starlette.types import Receive, Scope
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import shortened
 from bloomish.runtime.api.application import Application, Reply, allow, path_below_root
+from bloomish.runtime.api.events import Emit, Stream, until_one_ends
 from bloomish.runtime.api.problems import HEADERS, Problem, json_response
 from bloomish.runtime.api.request import StrictRequest
 from bloomish.runtime.client.dialing import declared_roles
@@ -105,14 +107,14 @@ class Console(Application):
             self._guard.confirm(request)  # this request may be the first that has met callers
         if reply is None:
             raise Problem("not_found", f"there is no {shortened(f'/{path}')}\n  help: try /")
-        return reply if isinstance(reply, Response) else self._confirmed(request, reply)
+        return reply if isinstance(reply, Response) else partial(self._guarded, request, reply)
 
-    async def _confirmed(
-        self, request: StrictRequest, events: AsyncIterator[bytes]
-    ) -> AsyncIterator[bytes]:
-        async for one in events:
+    async def _guarded(self, request: StrictRequest, stream: Stream, emit: Emit) -> None:
+        async def confirmed(one: bytes) -> None:
             self._guard.confirm(request)
-            yield one
+            await emit(one)
+
+        await until_one_ends(stream(confirmed), self._guard.keep_checking(request, None))
 
     async def _part(self, route: str, given: dict[str, str]) -> Reply | None:
         node = given.get("node", "")
@@ -135,7 +137,7 @@ class Console(Application):
             case "why":
                 return json_response(await self._reader.why(node, given.get("row", "")))
             case "tables":
-                return replicas.changes(self._reader, [*self.monitor.file().nodes])
+                return partial(replicas.send_changes, self._reader, [*self.monitor.file().nodes])
             case "plotly.js":
                 return _plotly()
         if route in _STATIC and (kind := _TYPES.get(Path(route).suffix)):

@@ -3,24 +3,24 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import Sequence
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.api.events import event
+from bloomish.runtime.api.events import Emit, event
 from bloomish.runtime.console.reader import Reader, cells_of
 from bloomish.runtime.selection import Selection
 
 ROWS, PAUSE = 100, 0.3
 
 
-async def changes(reader: Reader, replicas: Sequence[str]) -> AsyncIterator[bytes]:
-    """Yield an event for each replica, and another one after each change."""
+async def send_changes(reader: Reader, replicas: Sequence[str], emit: Emit) -> None:
+    """Send an event for each replica, and another one after each change."""
     last: list[bytes] = []
     while True:
         events = await asyncio.gather(*(_event(reader, name) for name in replicas))
         for one in events:
             if one not in last:
-                yield one
+                await emit(one)
         last = events
         await asyncio.sleep(PAUSE)
 

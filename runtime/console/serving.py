@@ -43,8 +43,8 @@ class _Site:
         self.consoles[path] = Console(file, api_of, writes, self._guard)
         return self.consoles[path]
 
-    def add_api(self, path: str, link: Link, guard: Guard, writes: bool) -> None:
-        self.apis[path] = Api(link, guard, reads_only=not writes)
+    def add_api(self, path: str, link: Link, guard: Guard, writes: bool, details: bool) -> None:
+        self.apis[path] = Api(link, guard, reads_only=not writes, error_details=details)
         self._links.append(link)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -92,9 +92,10 @@ async def console_and_apis(
         return replace(file, nodes={name: file.nodes[name] for name in nodes})
 
     site.add_console("", lambda: cluster.file, api_of, writes=True)
+    of_api = Guard(server.authorize, server.caller, server.origins)
     for role in services:
         link = Link(partial(cluster.connect, role.name))
-        site.add_api(api_of(role.name), link, Guard(server.authorize, server.caller), writes=True)
+        site.add_api(api_of(role.name), link, of_api, writes=True, details=server.error_details)
         if services[1:]:
             site.add_console(api_of(role.name), partial(file_of, role.nodes), api_of, writes=True)
     async with site.serving():
@@ -133,7 +134,7 @@ async def console_of_file(
 
     def api_of(role: str) -> str:
         if (place := f"/-/api/{role}") not in site.apis:
-            site.add_api(place, Link(partial(connection, role)), guard, writes)
+            site.add_api(place, Link(partial(connection, role)), guard, writes, details=True)
         return place
 
     async def keep_looking() -> None:

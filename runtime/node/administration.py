@@ -11,6 +11,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.deprecated import json_keys
+from bloomish.ir.visible import visible
 from bloomish.runtime.evaluator import MIB
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import pack
@@ -63,6 +64,7 @@ class Administration:
             "origin": self._origin,
             "copy_of_store": self._copy_of_store,
             "reach": self._reach,
+            "withheld": self._withheld,
         }
 
     def table_sizes(self) -> dict[str, int]:
@@ -152,6 +154,15 @@ class Administration:
         """Reply why this node cannot connect to another one, or ""."""
         why = why_unreachable(self._node.transport.context, other)
         self._clients.replies.reply_later(client, request, why)
+
+    def _withheld(
+        self, client: ClientConnection, request: int, call: str, caller: str, error: str
+    ) -> None:
+        """Log an error that the HTTP API has kept from a caller, if the log may show rows."""
+        if (context := self._node.transport.context).log_rows:
+            line = " ".join(f"{call} of the caller {caller!r} has ended with: {error}".split())
+            context.log.warning("%s", visible(line))
+        reply(client, request, None)
 
     def _checksums(self, client: ClientConnection, request: int) -> None:
         reply(client, request, self._node.core.checksums.sums)

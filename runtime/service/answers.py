@@ -39,6 +39,10 @@ class Ok(NamedTuple, Generic[Row]):
         return Ok(self.id, rows, self.token)
 
 
+class BadCall(RequestFailed):
+    """The client has found a mistake in a call.  The message quotes only the call."""
+
+
 class Refused(RequestFailed):
     """The service has refused a call, so the call has no effect.
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING, Any
 
 from bloomish.ir.service import GROUPS
@@ -15,7 +15,7 @@ from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, Requ
 from bloomish.runtime.client.requests import USUAL, Request
 from bloomish.runtime.client.session import Dial, Session
 from bloomish.runtime.evaluators import engine_built
-from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.service.answers import BadCall, Failed, Ok, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
 from bloomish.runtime.service.wire import (
     CALLER,
@@ -36,6 +36,8 @@ PAUSE = 0.1
 """Seconds between two attempts, and at least between two runs of a watched query."""
 LAST_CHANCE = 1.0
 """For how many seconds a query is retried at a replica whose stale tables are too old."""
+NOTED = 4_000
+"""How many characters of an error the log of a node gets."""
 OPTIONS = ("idempotency_key", "latest", "session", CALLER)
 
 
@@ -69,7 +71,7 @@ class Caller:
             self._welcomes, self._signatures = self._session.welcomes, {}
         if name not in self._signatures:
             if name not in (known := callable_inputs(self._collections())):
-                raise RequestFailed(
+                raise BadCall(
                     f"{name!r} is no operation or query; clients can call: "
                     f"{', '.join(known) or 'nothing'}"
                 )
@@ -202,23 +204,31 @@ class Caller:
         """Yield the answer of a query, and again whenever it has changed."""
         signature = self._signature(name)
         if not signature.is_query:
-            raise RequestFailed(f"{name} is an operation\n  help: watch a query")
+            raise BadCall(f"{name} is an operation\n  help: watch a query")
         return self._answers(name, values, named)
 
     async def _answers(
         self, name: str, values: Sequence[object], named: dict[str, Any]
     ) -> AsyncIterator[Ok[Any]]:
         rows, timeout = None, named.pop("timeout", LONGEST)
-        time = asyncio.get_running_loop().time
-        while True:
-            next_run, change = time() + PAUSE, self._change(name, values, named)
-            try:
+        async with aclosing(self.moments(name, values, named)) as moments:
+            async for _ in moments:
                 answer = await self.ask(name, values, dict(named), timeout)
                 if "session" in named:
                     named["session"] = answer.token
                 if answer.rows != rows:
                     rows = list(answer.rows)
                     yield answer
+
+    async def moments(
+        self, name: str, values: Sequence[object], named: Mapping[str, Any]
+    ) -> AsyncGenerator[None, None]:
+        """Yield whenever a watch must run its query: at once, and after each possible change."""
+        time = asyncio.get_running_loop().time
+        while True:
+            next_run, change = time() + PAUSE, self._change(name, values, named)
+            try:
+                yield
                 if change is not None:
                     await asyncio.wait({change})  # after an error, too, the query runs again
             finally:
@@ -239,6 +249,11 @@ class Caller:
         given = {key: one for key, one in named.items() if key not in options}
         arguments = signature.arguments(values, given, named.get(CALLER, ""))
         return self._session.changed(name, arguments)
+
+    def note_withheld(self, name: str, caller: str, error: str) -> None:
+        """Let the node log an error that a caller has not been told.  Nobody waits for that."""
+        noting = self._session.request("withheld", name, caller, error[:NOTED])
+        noting.add_done_callback(lambda done: done.cancelled() or done.exception())
 
     async def edit(self, edit: Edit, timeout: float) -> str:
         """Send an edit of an operator, and return its id.  A trial that passes raises nothing."""
@@ -279,4 +294,4 @@ def _check_options(signature: Signature, key: object, latest: object, timeout: o
     elif latest is not False and (latest is not True or not signature.is_query):
         problem = "`latest` is True or False, and only queries take it"
     if problem:
-        raise RequestFailed(f"{signature.name}: {problem}")
+        raise BadCall(f"{signature.name}: {problem}")

@@ -21,11 +21,11 @@ from bloomish.ir.signatures import EARLIER, Change, Parameters
 from bloomish.lattices.values import DEPTH, Misfit, Values, shortened
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
-from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
 from bloomish.runtime.evaluators import engine_built
 from bloomish.runtime.network.framing import Malformed, pack, unpack
 from bloomish.runtime.plan.types import type_data
-from bloomish.runtime.service.answers import Failed, Ok, Page, Refused, SessionLost
+from bloomish.runtime.service.answers import BadCall, Failed, Ok, Page, Refused, SessionLost
 from bloomish.runtime.service.tokens import NEW, Token
 
 if _ENGINE := engine_built():
@@ -129,7 +129,7 @@ class Signature:
                 found.append(form(value) if type(value) in _SIMPLE else _plain(form(_plain(value))))
         except Misfit as misfit:
             name = self._names[len(found)]
-            raise RequestFailed(f"{self.name}: the argument `{name}`: {misfit}") from None
+            raise BadCall(f"{self.name}: the argument `{name}`: {misfit}") from None
         return tuple(found)
 
     def present_name(self, name: str) -> str:
@@ -143,7 +143,7 @@ class Signature:
         found = {one.name: one.default[0] for one in rest if one.default} | given
         is_repeated = len(values) > len(self._names) or len(given) < len(named)
         if is_repeated or found.keys() != {one.name for one in rest}:
-            raise RequestFailed(f"{self.name} takes {', '.join(self._names) or 'no arguments'}")
+            raise BadCall(f"{self.name} takes {', '.join(self._names) or 'no arguments'}")
         pairs = zip(self.parameters, (*values, *(found[one.name] for one in rest)), strict=True)
         return [one.default[0] if value is ... and one.default else value for one, value in pairs]
 
@@ -163,7 +163,7 @@ class Signature:
             hashed = pack([key, self.name, named, *[caller] * bool(caller)])
             return blake2b(hashed, digest_size=16).hexdigest()
         except (TypeError, ValueError) as fault:
-            raise RequestFailed(f"{self.name}: {fault}") from None
+            raise BadCall(f"{self.name}: {fault}") from None
 
     def earlier_ids(self, key: str, arguments: Sequence[Any], caller: str) -> Iterator[str]:
         """Yield the ids that a call had with the `earlier` parameters."""
@@ -172,7 +172,7 @@ class Signature:
         for older, successor in self.earlier or ():
             newer = successor or newer
             if not newer.recalls(older):
-                raise RequestFailed(
+                raise BadCall(
                     f"{self.name} had other parameters, so nobody can tell whether this key was "
                     "used before\n  help: declare the operation under another name, or wait until "
                     "the service has forgotten the keys from before its upgrade"
@@ -187,7 +187,7 @@ class Signature:
         if len(row) < self._width:
             added = self._answer.columns[len(row) :] if self._answer else ()
             if not (added and all(one.default for one in added)):
-                raise RequestFailed(
+                raise BadCall(
                     f"{self.name} has succeeded in another version, so its answer lacks "
                     f"`{[*self.returns][len(row)]}`\n  help: do not repeat an operation. A "
                     "new column of an answer may have a `Default` for this case"
@@ -213,7 +213,7 @@ class Signature:
             _, name, row = unpack(urlsafe_b64decode(f"{cursor}=="))
             if name == self.name:
                 return _plain(Values().conform(self._pages.columns[-1].type)(row), DEPTH)
-        raise RequestFailed(
+        raise BadCall(
             f"{self.name}: {shortened(cursor)} is no cursor of this query\n"
             "  help: pass the `cursor` of an earlier answer, or none for the first page"
         )

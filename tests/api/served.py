@@ -4,6 +4,7 @@ import re
 import signal
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import requests
@@ -11,6 +12,7 @@ import requests
 from tests.pages import ROOT
 
 TARGET = "tests.services.programs.bakery"
+PRINTED = r"(?:its page|the console): (\S+)/(?:\?token=(\w+))?"
 
 
 class Client(requests.Session):
@@ -31,18 +33,20 @@ def served(*arguments):
 @contextmanager
 def serving(*arguments):
     command = [sys.executable, "-m", "bloomish", *map(str, arguments)]
-    with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True) as process:
+    with (
+        subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True) as process,
+        ThreadPoolExecutor(1) as reader,  # a full pipe would stop the server
+    ):
         try:
             said = ""
-            while not (
-                found := re.search(r"(?:its page|the console): (\S+)/(?:\?token=(\w+))?", said)
-            ):
+            while not (found := re.search(PRINTED, said)):
                 said += (line := process.stderr.readline())
                 assert line, said
+            rest = reader.submit(process.stderr.read)
             with Client(found[1], process) as client:
                 client.secret = found[2]
                 yield client
         finally:
             process.send_signal(signal.SIGINT)
-            said = process.stderr.read()
+        said = client.said = rest.result()
     assert "Traceback" not in said and process.returncode == 130, said

@@ -125,4 +125,4 @@ def test_a_node_that_starts_after_the_console_locks_it(tmp_path, route):
                 eventually(is_refused)
             finally:
                 node.terminate()
-        assert any("a secret now protects the console" in line for line in console.process.stderr)
+    assert "a secret now protects the console" in console.said
