@@ -63,7 +63,7 @@ def coordinate(
 ) -> Coordinated:
     """Insert the coordination that the points of order of a target need.
 
-    - `mechanism` forces one mechanism: "paxos", "2pc" or "seal".
+    - `mechanism` forces one mechanism: "paxos", "2pc", "seal" or "fifo".
     - `log` says how several nodes keep a log: see `LogKind`.
     - `nodes` is the number of nodes of a program that belongs to no cluster.
     - `shards` is the number of logs that share the work, if every rule keeps to one key.

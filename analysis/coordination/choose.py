@@ -36,6 +36,7 @@ FORCED: Mapping[str, Mechanism] = {
     "paxos": "consensus",
     "2pc": "atomic commit",
     "seal": "seal",
+    "fifo": "local order",
 }
 """Value of the option `--with` -> the mechanism."""
 

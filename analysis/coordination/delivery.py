@@ -6,9 +6,10 @@ a channel that does not forget.  `bloomish.runtime.node.durable_delivery` is suc
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence, Set
 from dataclasses import replace
 
+from bloomish import ir
 from bloomish.analysis.coordination.cut import Rates
 from bloomish.analysis.coordination.plan import Inserted, Insertion, Price
 from bloomish.analysis.coordination.splice import label_of
@@ -46,15 +47,18 @@ def insert_deliveries(
         for (role, channel), sent in rules.items()
     )
     wires = {label_of(system.nodes[channel].collection) for _, channel in rules}
-    return Inserted(with_durable_channels(before, wires), insertions)
+    durable = with_channels(before, wires, lambda channel: replace(channel, durable=True))
+    return Inserted(durable, insertions)
 
 
-def with_durable_channels(deployed: CompiledCluster, wires: set[str]) -> CompiledCluster:
-    """Make these channels durable in all roles."""
+def with_channels(
+    deployed: CompiledCluster, wires: Set[str], change: Callable[[ir.Collection], ir.Collection]
+) -> CompiledCluster:
+    """Change the declarations of these channels in all roles."""
     roles = []
     for role in deployed.deployment.roles:
         collections = tuple(
-            replace(c, durable=True) if c.kind == "channel" and label_of(c) in wires else c
+            change(c) if c.kind == "channel" and label_of(c) in wires else c
             for c in role.program.collections
         )
         roles.append(replace(role, program=replace(role.program, collections=collections)))

@@ -65,6 +65,11 @@ class Insertion:
     """The rules in which `now()` and `random()` get agreed values."""
     waits: bool = False
     """Whether a log delivers a command only after a tick in which nothing changed."""
+    layout: str = ""
+    """For an order: the role is "one node", "shards", "replicas" or "replicas and shards"."""
+    why_layout: str = ""
+    only_sender: str = ""
+    """The role of one node that sends all writes, if FIFO channels could replace this log."""
 
 
 @dataclass(frozen=True, slots=True)

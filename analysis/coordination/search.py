@@ -71,6 +71,8 @@ class Strategy:
     """Columns that must not divide a stream into parts."""
     never_seal_at: frozenset[str] = frozenset()
     """Roles that get a log where they could have a seal."""
+    only_logs: bool = False
+    """Whether every point gets an order, also where another mechanism is cheaper."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -161,7 +163,7 @@ def best_attempt(start: Analysed, request: Request) -> Attempt:
         rewrites.append(found[1])
     best = _with_logs_at_last(start, request)
     clocks = (mentions(unit.rule, ir.Now, ir.Random) for unit in start.inference.system.units)
-    if best.unguarded and request.mechanism in (None, "consensus") and any(clocks):
+    if best.unguarded and request.mechanism in (None, "consensus", "local order") and any(clocks):
         # Stamps change the commands that a log stores, so only a plan that needs them has them.
         stamped = _with_logs_at_last(start, replace(request, agreed=True))
         best = min(stamped, best, key=attrgetter("score"))
@@ -173,7 +175,7 @@ def _with_logs_at_last(start: Analysed, request: Request) -> Attempt:
     best = _best_of_all(start, request)
     points = start.report.unguarded
     if request.mechanism is None and best.unguarded and logs_would_do(start.inference, points):
-        logs = attempt(start, replace(request, mechanism="consensus"), Strategy())
+        logs = attempt(start, request, Strategy(only_logs=True))
         best = best if logs.unguarded else logs
     return best
 
@@ -216,9 +218,8 @@ def attempt(start: Analysed, request: Request, strategy: Strategy) -> Attempt:
     best, inserted = start, 0  # what the result falls back to if too much stays flagged
     while points := [p for p in state.unguarded if (p.role, p.rule) not in given_up]:
         now = state.result
-        choice = choose(
-            now.inference, now.report, points, request.mechanism, strategy.never_seal_at
-        )
+        forced = "consensus" if strategy.only_logs else request.mechanism
+        choice = choose(now.inference, now.report, points, forced, strategy.never_seal_at)
         state.too_fine |= choice.too_fine
         if not state.insertions and not state.refusals:
             state.proposals += choice.proposals
@@ -293,12 +294,15 @@ def _affected(report: Report) -> int:
 def _passes(request: Request, strategy: Strategy) -> dict[Mechanism, Pass]:
     """Return the pass that inserts each mechanism, from the cheapest to the dearest.
 
-    A local order has no pass of its own: it is the log of a role with a single node.
+    One pass inserts both kinds of order.  It gives a single node and shards a local one.
     """
-    logs = LogOptions(request.log, request.shards, request.proved, request.agreed)
+    logs = LogOptions(
+        request.log, request.shards, request.proved, request.agreed, request.mechanism
+    )
     return {
         "delivery": insert_deliveries,
         "seal": partial(insert_seals, coarse=strategy.never_seal_by),
+        "local order": partial(insert_logs, options=logs),
         "consensus": partial(insert_logs, options=logs),
         "atomic commit": partial(insert_transactions, log=request.log, proved=request.proved),
     }

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from bloomish import ir
-from bloomish.analysis.proofs.core import is_ignored
+from bloomish.analysis.proofs.core import is_ignored, to_all
 from bloomish.analysis.proofs.facts import Sources, ends_empty
 from bloomish.analysis.proofs.growth import Reads, rising
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
@@ -13,7 +13,12 @@ from bloomish.analysis.proofs.keys import accepts
 from bloomish.analysis.proofs.logs import busy_of, keeps_awake
 from bloomish.analysis.proofs.normal import Place, reach, slice_of
 from bloomish.analysis.proofs.promises import BUSY, INSTALLED, ONE_SLOT, SAVED, is_shipped, under
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.checks.behind_logs import behind_logs
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.ir.walk import atoms_of, mentions, walk
+from bloomish.programs.log.interface import LOCAL_ORDER
+
+SKIPPED = "a replica that catches up by snapshot skips some of its events"
 
 
 @proves(Fact.SAME)
@@ -22,7 +27,7 @@ def same(place: Place, shared: Sources) -> Premises:
 
     Premises: it is a FUNCTION, or ends empty.  Each source is SHARED, or is a log that all replicas
     agree on, and that each follows as far as the others.  No rule lets the node's address decide
-    anything.  No conflict loses an arrival.
+    anything.  No conflict loses an arrival.  No snapshot takes the place of its events.
     Reason: all nodes compute one function of the same rows.
     """
     if ends_empty(place):
@@ -48,6 +53,7 @@ def same(place: Place, shared: Sources) -> Premises:
     for claim in accepts(map(normal.own, places)):
         differs = claim.fact is Fact.REJECTS and _address_columns(slice_of(claim.place)) is None
         yield Fact.KEY(claim.place) if differs else claim
+    require(not (own.kind == "output" and own.passing and any(map(_may_skip, places))), SKIPPED)
 
 
 def _is_agreed(log: Place) -> bool:
@@ -58,7 +64,33 @@ def _is_agreed(log: Place) -> bool:
     guard = log.promise
     if guard is None or not log.is_log:
         return False
+    if any(one.scope == guard.scope and LOCAL_ORDER in one.by for one in log.role.written.guards):
+        return is_shipped(guard) and _follows_one_sender(log.role.places[under(guard, "submit")])
     return not (is_shipped(guard) and ONE_SLOT in guard.by) or under(guard, BUSY) in log.role.places
+
+
+def _follows_one_sender(queued: Place) -> bool:
+    """Return whether all nodes of a role put the same commands into their queues, tick by tick.
+
+    Each command is made of one message alone.  One node sends all these messages to all nodes, on
+    FIFO channels.  So the rows of each of its ticks arrive together, in the order of these ticks.
+    """
+    role, sent = queued.role, list[Place]()
+    for rule in queued.makers + queued.cut_off:
+        match rule.body:
+            case (ir.Atom(name, (ir.Wild(), *_), False),) if role.places[name].collection.fifo:
+                if is_volatile(rule) or mentions(rule, ir.Here) or not role.places[name].senders:
+                    return False
+                sent += role.places[name].senders
+            case _:
+                return False
+    senders = {one.role for one in sent}
+    return (
+        not (queued.facts or queued.timed)
+        and len(senders) == 1
+        and not senders.pop().is_replicated
+        and all(to_all(one.role, rule) == role.name for one in sent for rule in one.makers)
+    )
 
 
 def _stalls_alike(log: Place) -> Premises:
@@ -77,6 +109,15 @@ def _stalls_alike(log: Place) -> Premises:
         require({one.sequence for one in places if one.arrives} == {log.sequence})
         require(_address_columns(places) is not None and _snapshots_fit(log, places))
         yield Fact.PACED(busy, True)
+
+
+def _may_skip(log: Place) -> bool:
+    """Return whether a replica may take a snapshot of a shipped log instead of some commands."""
+    guard = log.promise
+    if guard is None or not is_shipped(guard) or under(guard, INSTALLED) not in log.role.places:
+        return False
+    behind = behind_logs(log.role.written).get(guard.scope)
+    return behind is None or not behind.needs_every_command
 
 
 def _snapshots_fit(log: Place, places: Sequence[Place]) -> bool:

@@ -179,7 +179,25 @@ class Dependencies:
         ranked = any(aggregate.name == "index" for _, aggregate in unit.aggregates)
         if determined >= set(group) and not ranked and self._same_groups(unit, level, settled):
             determined |= {i for i, _ in unit.aggregates}
+        if ranked and level is Level.TICK:
+            determined |= self._ranked(unit, start, known)
         return frozenset(determined) | self._stated(unit.head, start)
+
+    def _ranked(self, unit: Unit, start: frozenset[int], known: frozenset[str]) -> set[int]:
+        """Return the columns that follow in a tick because a rank and its value name each other."""
+        found, level = set(), Level.TICK
+        for i, rank in unit.aggregates:
+            if rank.name != "index" or rank.value is None:
+                continue
+            if rank.by is not None and not self._is_known(rank.by, known, level):
+                continue
+            if self._is_known(rank.value, known, level):
+                found.add(i)
+            if i in start:
+                more = self.closure(unit, {*known, *_names_in(rank.value)}, level)
+                args = enumerate(unit.rule.args)
+                found |= {j for j, arg in args if self._is_known(arg, more, level)}
+        return found
 
     def _one_node(self, first: Unit, second: Unit, start: Iterable[int]) -> bool:
         """Return whether rows of two rules come from one node if they are equal in `start`."""

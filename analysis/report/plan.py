@@ -10,11 +10,13 @@ from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.graph import System
+from bloomish.analysis.proofs.replicas import SKIPPED
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.result import Point
 from bloomish.ir.errors import counted, where
 
 WIDTH = 100
+UNEQUAL = "replicas with equal logs are not proved to be equal in these"
 
 
 def render(coordinated: Coordinated) -> str:
@@ -85,13 +87,19 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
 def _per_node(coordinated: Coordinated) -> Iterator[str]:
     """Yield the collections in which the replicas of an inserted log may still differ."""
     roles = {one.role for one in coordinated.plan.insertions if one.mechanism == "consensus"}
-    own = (one for one in coordinated.after.verdicts if one.own and one.word == "ordered")
-    if names := ", ".join(one.collection for one in own if one.role in roles):
-        text = f"{names}: per node: replicas with equal logs are not proved to be equal in these"
-        yield from (*_wrapped(text, "  "), "")
+    by_reason: dict[str, list[str]] = {}
+    for one in coordinated.after.verdicts:
+        if one.own and one.word == "ordered" and one.role in roles:
+            by_reason.setdefault(SKIPPED if SKIPPED in one.advice else UNEQUAL, []).append(
+                one.collection
+            )
+    for reason, names in by_reason.items():
+        yield from (*_wrapped(f"{', '.join(names)}: per node: {reason}", "  "), "")
 
 
 def _insertion(insertion: Insertion, points: Sequence[Point]) -> Iterator[str]:
+    if insertion.why_layout:
+        yield from _field("nodes", f"{insertion.layout}: {insertion.why_layout}")
     own_role_last = sorted(points, key=lambda point: point.role == insertion.role)
     reasons = {point.rule: f": {point.why}" for point in own_role_last}
     for reason in dict.fromkeys(reasons.get(rule, "") for rule in insertion.rules):
@@ -122,11 +130,15 @@ def _insertion(insertion: Insertion, points: Sequence[Point]) -> Iterator[str]:
         )
     price = insertion.price
     trips = "1 round trip" if price.round_trips == 1 else f"{price.round_trips:g} round trips"
-    yield from _field(
-        "price",
-        f"{price.messages:g} messages per operation ({price.formula}), {trips}",
-    )
+    cost = f"{price.messages:g} messages per operation ({price.formula}), {trips}"
+    yield from _field("price", cost if price.messages else "no message; a write to the node's disk")
     yield from _field("stops", price.stops)
+    if insertion.only_sender:
+        yield from _field(
+            "cheaper",
+            f"{insertion.only_sender} sends all writes, so `--with fifo` keeps the replicas equal "
+            "without a log. Then there is no failover, and no cure for a lost disk",
+        )
     if insertion.inserted:
         yield from _field("inserts", f"{len(insertion.inserted)} rules")
 

@@ -17,6 +17,7 @@ from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, NONDET, PART, SEQ, Mode
 from bloomish.analysis.progress import counted
 from bloomish.analysis.proofs.proof import Gap, every
+from bloomish.analysis.proofs.replicas import SKIPPED
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Derivation, Flag, Invariance, Point, Report, Verdict, Word
 from bloomish.analysis.rules.case import Proved
@@ -242,16 +243,19 @@ class Judge:
         return guess.word == FLAGGED and bool(guess.findings) and not only_key
 
     def _with_evidence(self, verdict: Verdict, found: Judgement) -> Verdict:
-        facts, proof, is_own = found.facts, found.proof, False
+        facts, proof, is_own, is_skipped = found.facts, found.proof, False, False
         id, node = verdict.collection, self.system.nodes[verdict.collection]
         if verdict.word in MAY_BE_OWN and self.evidence.is_replicated(id):
             same = self.evidence.same(id) if node.kind != "channel" else None
             is_own = not same
+            is_skipped = same is not None and same.gap is not None and SKIPPED in same.gap.why
             if same:
                 facts, proof = (*facts, "SAME"), every([proof, same])
         if is_own and verdict.word == "ordered":
             label = "Diverge" if verdict.label and id in self.after_logs else verdict.label
-            verdict = replace(verdict, advice=SPLIT if id in self.split else OWN, label=label)
+            advice = SPLIT if id in self.split else OWN
+            advice = f"depends only on the decided log, but {SKIPPED}" if is_skipped else advice
+            verdict = replace(verdict, advice=advice, label=label)
         assumes = assumptions(proof.promises)
         return replace(
             verdict,

@@ -165,9 +165,8 @@ class _Flow:
     def _durable_sends(self, fed: set[str]) -> Iterator[str]:
         def is_durable(rule: ir.Rule) -> bool:
             path, _, name = rule.head.rpartition(".")
-            outbox = self._declared.get(f"{path}.outstanding") if name in BOXES else None
-            if outbox is not None:
-                return outbox.durable
+            if name in BOXES and f"{path}.unsent" in self._declared:
+                return True
             return rule.op == "<~" and self._declared[rule.head].durable
 
         handed = {*self._reading(fed, lambda rule: rule.head.startswith(self._logs))}

@@ -44,11 +44,19 @@ def checks_late(rule: ir.Rule, declared: Mapping[str, ir.Collection], own: Conta
         if not _fits_as_it_is(arg, column.type, sources):
             if any(map(item_of, inside)):
                 return True
+            if any(isinstance(one, ir.Lattice) for one in _types_in(arg, sources)):
+                return True  # an empty `Max` is None, which a plain column or a tuple may refuse
             used.append(arg)
     read = (sources.get(ir.Var(name), ()) for node in used for name in variables_of(node))
     return any(ANY in _within(type_) for types in read for type_ in types) or any(
         not _is_bool(test, sources) for test in _tests_of(rule)
     )
+
+
+def _types_in(arg: ir.HeadArg, sources: _Sources) -> Iterator[ir.Type]:
+    """Yield the types of the variables in an argument."""
+    for name in variables_of(arg):
+        yield from sources.get(ir.Var(name), ())
 
 
 def _within(type_: ir.Type) -> Iterator[ir.Type]:

@@ -111,8 +111,9 @@ SEED = click.option(
 MECHANISM = click.option(
     "--with",
     "mechanism",
-    type=click.Choice(["paxos", "2pc", "seal"]),
-    help="Insert only this mechanism: a log, two-phase commit or seals.",
+    type=click.Choice(["paxos", "2pc", "seal", "fifo"]),
+    help="Insert only this mechanism: a log, two-phase commit, seals, or FIFO channels for "
+    "replicas with one sender.",
 )
 PATIENCE_FOR_A_CHANGE = click.option(
     "--patience",

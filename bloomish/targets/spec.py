@@ -11,7 +11,8 @@ from bloomish.ir.errors import BloomishError
 class TargetSpec:
     """A TARGET and the coordination to insert into it.
 
-    `mechanism` forces one of "paxos", "2pc" and "seal"; "" lets the analysis choose. `shards` is
+    `mechanism` forces one of "paxos", "2pc", "seal" and "fifo"; "" lets the analysis choose.
+    `shards` is
     the number of logs that share the commands by key.
     """
 

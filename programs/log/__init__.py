@@ -13,6 +13,8 @@
 - `rounds.py`: which commands share a tick.
 - `packing.py`: how commands, votes and snapshots fit into messages.
 - `ordering.py`: senders, their sessions, and the delivery of each command once.
+- `outboxes.py`: senders that lose no command in a crash, and senders that keep their order.
+- `turns.py`: the order of a single node, which needs no message.
 - `contract.py`: the promise of `ordering.py` without faults, for exploration.
 - `restoring.py`: the tables with which a restored log begins.
 - `status.py`: what a log of your own tells the runtime.

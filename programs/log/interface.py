@@ -156,6 +156,8 @@ DUE, DELIVER, SKIP = "due", "deliver", "skip"
 """Have the commands of this tick, those that take effect, and the ranks of those that must not."""
 KEEP = "keep"
 """Has the commands that a sender sends once, for as long as they are derived."""
+LOCAL_ORDER = "each node takes its own arrivals in turn"
+"""The promise of `turns.py`. Two nodes need not deliver the same commands."""
 ENTRANCES = ("submit", KEEP, "propose", "touched", BUSY)
 """Where a program hands rows to a log or a sender. These stay safe if some rows are missing."""
 

@@ -8,8 +8,20 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from bloomish.programs.log.interface import (
-    ABLE, ADOPTED, APPLIED, CONFIGURATION, CURRENT, DISK, IDENTITY, NEWEST, RUNNING, SALT, SESSION,
-    STALE, VOTED_STALE, Configuration,
+    ABLE,
+    ADOPTED,
+    APPLIED,
+    CONFIGURATION,
+    CURRENT,
+    DISK,
+    IDENTITY,
+    NEWEST,
+    RUNNING,
+    SALT,
+    SESSION,
+    STALE,
+    VOTED_STALE,
+    Configuration,
 )
 
 Tables = Mapping[str, Sequence[tuple[Any, ...]]]
@@ -17,7 +29,12 @@ Tables = Mapping[str, Sequence[tuple[Any, ...]]]
 NOT_TO_SEND = -1
 """The number of a kept command that its node must not send."""
 WITNESSES = (
-    "last_start", "last_marks", "forgotten_starts", "last_confirmed", "witnessed", STALE,
+    "last_start",
+    "last_marks",
+    "forgotten_starts",
+    "last_confirmed",
+    "witnessed",
+    STALE,
     VOTED_STALE,
 )
 """The tables that know about the old disks."""
@@ -77,7 +94,10 @@ def new_sender(sender: str, tables: Tables, session: str, to_send: set[int]) -> 
         (command, number if number in to_send else NOT_TO_SEND, low)
         for command, number, low in tables.get(f"{sender}kept", ())
     ]
-    return {sender + SESSION: [(session,)], f"{sender}kept": kept}
+    new: Tables = {sender + SESSION: [(session,)], f"{sender}kept": kept}
+    if (unsent := f"{sender}unsent") in tables:
+        new = {**new, unsent: [row for row in tables[unsent] if row[0] in to_send]}
+    return new
 
 
 def undecided(sender: str, logs: Sequence[str], tables: Tables, source: str) -> set[int]:
@@ -86,6 +106,7 @@ def undecided(sender: str, logs: Sequence[str], tables: Tables, source: str) -> 
     if not session:
         return set()  # an old export does not say whose it is, and most commands are decided
     numbers = {number for _, number, _ in tables.get(f"{sender}kept", ())}
+    numbers |= {number for number, *_ in tables.get(f"{sender}unsent", ())}
     for ordering in (log.removesuffix("log.") for log in logs):
         low = dict(tables.get(f"{ordering}lows", ())).get(session, 0)
         numbers -= {number for one, number in tables.get(f"{ordering}seen", ()) if one == session}

@@ -10,6 +10,8 @@ Rules that read an entry read what the log delivers instead.  They all do, becau
 one message belong into one tick.  So each run of the result is a run of the original program in
 which messages arrive one by one.
 
+Shards share no log.  Each takes its own arrivals in turn, from a queue: see `layout.py`.
+
 A table that is made of delivered rows alone is equal at all replicas (Schneider, "Implementing
 Fault-Tolerant Services Using the State Machine Approach", 1990).  It becomes durable like the log,
 and is part of the snapshots that a replica gets when it was away.  A table that depends on its node
@@ -25,8 +27,17 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.coordination.cut import is_private, nearest, placement, still_open
+from bloomish.analysis.coordination.delivery import with_channels
 from bloomish.analysis.coordination.log.agreed import Agreement, agreement, with_agreed_values
+from bloomish.analysis.coordination.log.fifo import (
+    between_local_orders,
+    local_orders,
+    senders_behind,
+    with_fifo,
+)
 from bloomish.analysis.coordination.log.keys import Shard, key_of
+from bloomish.analysis.coordination.log.kinds import CONTRACT, FOLLOWERS, QUEUES, Log, log_for
+from bloomish.analysis.coordination.log.layout import Layout, layout_of
 from bloomish.analysis.coordination.log.refusals import never_rests, refused, unsettled
 from bloomish.analysis.coordination.log.senders import (
     FOR_SOME,
@@ -46,13 +57,13 @@ from bloomish.analysis.coordination.plan import (
     Insertion,
     LogKind,
     Mechanism,
-    Price,
     Refusal,
 )
 from bloomish.analysis.coordination.splice import (
     add,
     embed,
     free_path,
+    label_of,
     new_rules,
     reading,
     replace_rules,
@@ -82,53 +93,8 @@ from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
-ORDERING = "bloomish.programs.log.ordering"
-CONTRACT = "bloomish.programs.log.contract"
 ORIGIN = "coordination: order"
 NO_KEY = Shard((), ())
-
-
-@dataclass(frozen=True, slots=True)
-class Log:
-    """The modules that keep a log and submit to it, and what the plan says about it."""
-
-    module: str
-    keeper: str
-    outbox: str
-    mechanism: Mechanism
-    price: Price
-    what: str
-
-
-def log_for(nodes: int, kind: LogKind) -> Log:
-    """Return the log for a role with this number of nodes; a single node needs no consensus."""
-    alone = Price(
-        2, "2: submission and acknowledgement", 1, "everything, while the one node is down"
-    )
-    several = Price(
-        2 + 3 * (nodes - 1),
-        "2 + 3(n - 1) for n nodes: submission and acknowledgement; accept, vote and decision for "
-        "each other node",
-        2,
-        _stops(nodes),
-    )
-    mechanism: Mechanism = "local order" if nodes == 1 else "consensus"
-    price = alone if nodes == 1 else several
-    if kind == "contract":
-        return Log(CONTRACT, "Agreed", "AgreedOutbox", mechanism, price, "one log, by its contract")
-    if nodes == 1 or kind == "sequencer":
-        return Log(ORDERING, "Sequenced", "Outbox", mechanism, price, "one log, at the one node")
-    what = f"one log of Multi-Paxos, {nodes} replicas"
-    return Log(ORDERING, "Replicated", "DetectingOutbox", mechanism, price, what)
-
-
-def _stops(nodes: int) -> str:
-    """Return what stops while some replicas of a log are down."""
-    affected = "everything that reads or writes this state"
-    majority = nodes // 2 + 1
-    if majority == nodes:
-        return f"{affected}, as soon as one of the {nodes} nodes is down; a third node helps"
-    return f"nothing, as long as {majority} of {nodes} nodes are up; with fewer, {affected}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,6 +108,8 @@ class LogOptions:
     """Whether a missing proof counts, also if no race is known."""
     agreed: bool = False
     """Whether `now()` and `random()` behind a log get agreed values."""
+    forced: Mechanism | None = None
+    """With "consensus", shards share a log, too.  With "local order", replicas follow a sender."""
 
 
 def insert_logs(
@@ -155,8 +123,10 @@ def insert_logs(
     deployed = before
     insertions: list[Insertion] = []
     refusals: list[Refusal] = []
-    for role, (mine, goals) in _by_role(inference, points, options.agreed).items():
-        step, left = _Ordering(deployed, inference, role, mine, goals, options).insert()
+    by_role = _by_role(inference, points, options.agreed)
+    local = _in_local_orders(inference, {role: goals for role, (_, goals) in by_role.items()})
+    for role, (mine, goals) in by_role.items():
+        step, left = _Ordering(deployed, inference, role, mine, goals, options, local).insert()
         if left:
             # The log does not help these points, so it must not be inserted because of them.
             refusals += (
@@ -167,11 +137,27 @@ def insert_logs(
             step = Inserted(deployed)
             if rest:
                 _, goals = _by_role(inference, rest, options.agreed).get(role, (rest, goals))
-                step, _ = _Ordering(deployed, inference, role, rest, goals, options).insert()
+                step, _ = _Ordering(deployed, inference, role, rest, goals, options, local).insert()
         deployed = step.deployed
         insertions += step.insertions
         refusals += step.refusals
-    return Inserted(deployed, tuple(insertions), tuple(refusals))
+    links = between_local_orders(deployed) if insertions else Inserted(deployed)
+    return Inserted(links.deployed, (*insertions, *links.insertions), tuple(refusals))
+
+
+def _in_local_orders(inference: Inference, goals: Mapping[str, Sequence[Unit]]) -> tuple[str, ...]:
+    """Return the collections that are behind a local order, or are about to get one.
+
+    `goals` has the rules of each role that need an order.
+    """
+    system, found = inference.system, local_orders(inference.system)
+    for role, rules in goals.items():
+        entries = placement(inference, role, rules).entries
+        if entries and layout_of(inference, role, entries).kind in ("one node", "shards"):
+            readers = (unit for entry in entries for unit in system.readers[entry])
+            found += (one for one in entries if all(u.role == role for u in system.readers[one]))
+            found += (unit.head for unit in readers if unit.role == role and unit.op != "<~")
+    return tuple(found)
 
 
 def _by_role(
@@ -229,6 +215,8 @@ class _Trial:
     """A log before some entries, and what the analyser says about the role behind it."""
 
     entries: tuple[str, ...]
+    layout: Layout
+    log: Log
     agreed: Agreement
     key: Shard
     paths: tuple[str, ...]
@@ -246,8 +234,8 @@ class _Trial:
 class _Ordering:
     """The insertion of a log at one role, before the rules `goals`.
 
-    All trials use the log's contract, which promises the same as Multi-Paxos in a tenth of the
-    rules.  The search judges the result once more, with the real log.
+    Trials of a shared log use its contract, which promises the same as Multi-Paxos in a tenth of
+    the rules.  The search judges the result once more, with the real log.
     """
 
     before: CompiledCluster
@@ -256,6 +244,8 @@ class _Ordering:
     points: Sequence[Point]
     goals: Sequence[Unit]
     options: LogOptions
+    local: Sequence[str]
+    """The collections of all roles that a local order feeds."""
 
     def insert(self) -> tuple[Inserted, dict[Point, str]]:
         """Return the insertion, and the points that it leaves flagged, each with the reason."""
@@ -281,7 +271,7 @@ class _Ordering:
             patient = self._tried(trial.entries, wait=True)
             helps = len(patient.unguarded) < len(trial.unguarded)
             trial = patient if helps or trial.going_on else trial  # only a proof drops the wait
-        if why := _breaks_a_join(system, role, trial.entries):
+        if why := _breaks_a_join(system, role, trial.entries) or self._why_not_fifo(trial):
             refusals = (Refusal(point.id, point.rule, point.span, why) for point in points)
             return Inserted(self.before, (), tuple(refusals)), {}
         return self._inserted(trial, tuple(reasons.values())), self._left_open(trial)
@@ -291,8 +281,11 @@ class _Ordering:
         system, role, options = self.inference.system, self.role, self.options
         agreed = agreement(self.inference, role, entries) if options.agreed else Agreement()
         key = key_of(system, role, entries, self.goals[0].head, _shared_gate(self.points))
-        paths = _paths(self.before, options.shards if key.names and not agreed else 1)
-        deployed, _ = self._carried_out(log_for(1, "contract"), entries, agreed, key, paths)
+        layout = layout_of(self.inference, role, entries)
+        log = self._log(layout, entries)
+        paths = _paths(self.before, log, options.shards if key.names and not agreed else 1)
+        tried = log_for(1, "contract") if log.outbox else log
+        deployed, _ = self._carried_out(tried, entries, agreed, key, paths)
         after = infer(System(deployed.deployment))
         names = (ordered_name(paths[0], system.nodes[e].collection.name) for e in entries)
         rules = going_on(after, role, (after.system.id(role, name) for name in names))
@@ -306,7 +299,50 @@ class _Ordering:
             )
         unguarded = self._mine(report if options.proved else report.races)
         flagged, restless = bool(self._mine(report)), endless(after, rules)
-        return _Trial(entries, agreed, key, paths, after, unguarded, flagged, rules, restless, wait)
+        return _Trial(
+            entries,
+            layout,
+            log,
+            agreed,
+            key,
+            paths,
+            after,
+            unguarded,
+            flagged,
+            rules,
+            restless,
+            wait,
+        )
+
+    def _log(self, layout: Layout, entries: Sequence[str]) -> Log:
+        """Return the cheapest module that gives the role the order which it needs."""
+        system, forced = self.inference.system, self.options.forced
+        if layout.kind == "shards" and forced != "consensus":
+            return QUEUES
+        if layout.sender and forced == "local order":
+            return FOLLOWERS
+        if layout.kind == "one node" and any(
+            system.nodes[one].collection.fifo or senders_behind(system, self.local, one)
+            for one in entries
+        ):
+            return QUEUES  # a channel keeps an order more cheaply than an outbox
+        return log_for(system.sizes[self.role], self.options.kind)
+
+    def _why_not_fifo(self, trial: _Trial) -> str:
+        """Return why FIFO channels cannot take the place of a shared log as asked for, or ""."""
+        if self.options.forced != "local order" or trial.layout.kind in ("one node", "shards"):
+            return ""
+        if not trial.layout.sender:
+            return (
+                f"FIFO channels keep replicas equal only if one node sends them all their rows, "
+                f"and no timer prompts them; here {trial.layout.why}. Leave out `--with fifo`"
+            )
+        if timed := agreement(self.inference, self.role, trial.entries).rules:
+            return (
+                f"{timed[0]} asks for now() or random(), which differ between the replicas: ask "
+                f"at {trial.layout.sender}, and send the answer with the row"
+            )
+        return ""
 
     def _mine(self, report: Report) -> tuple[Point, ...]:
         return tuple(point for point in report.unguarded if point.role == self.role)
@@ -328,12 +364,13 @@ class _Ordering:
         if agreed.beat:
             deployed = add(deployed, role, [agreed.beat.collection])
             entries.append(agreed.beat)
-        outbox = f"{log.module}:{log.outbox}"
-        sending = send_to_logs(deployed, role, paths, entries, outbox, ORIGIN, bool(agreed))
+        sending = send_to_logs(deployed, role, paths, entries, log, ORIGIN, bool(agreed))
         deployed = sending.deployed
-        keeper = f"{log.module}:{log.keeper}" + ("Peer" if role in sending.submitters else "")
+        if not log.outbox:
+            deployed = _into_queues(deployed, system, role, nodes, log is FOLLOWERS)
         for path in paths:
-            deployed = embed(deployed, role, path, keeper, {"replica": role}, ORIGIN)
+            roles = {"replica": role} if log.outbox else {}
+            deployed = embed(deployed, role, path, sending.keeper, roles, ORIGIN)
             deployed = _tell_submitters(deployed, role, path, sending.submitters)
         read = [entry for entry in entries if entry is not agreed.beat]
         deployed = _deliver(deployed, role, paths, read, sending)
@@ -347,8 +384,12 @@ class _Ordering:
     def _inserted(self, trial: _Trial, reasons: tuple[str, ...]) -> Inserted:
         """Insert the real log, as a trial has it."""
         role, options, after, paths = self.role, self.options, trial.after, trial.paths
-        log = log_for(role_of(self.before, role).size, options.kind)
+        log, layout = trial.log, trial.layout
         deployed, sending = self._carried_out(log, trial.entries, trial.agreed, trial.key, paths)
+        if log.module == CONTRACT and any(self._is_fifo(entry) for entry in trial.entries):
+            program = role_of(deployed, role).program
+            sent = [c for c in program.collections if c.name.endswith(".submission")]
+            deployed = with_fifo(deployed, {*map(label_of, sent)})
         if trial.waits:
             deployed = waiting(deployed, after, trial.going_on, role, paths, ORIGIN)
         together: tuple[str, ...] = ()
@@ -375,11 +416,19 @@ class _Ordering:
             self._why_whole(trial) if whole else "",
             trial.agreed.rules,
             trial.waits,
+            layout.kind,
+            layout.why,
+            layout.sender if log.outbox and not trial.agreed else "",
         )
         return Inserted(deployed, (insertion,))
 
+    def _is_fifo(self, entry: str) -> bool:
+        return self.inference.system.nodes[entry].collection.fifo
+
     def _why_whole(self, trial: _Trial) -> str:
         """Return the rule that prevents shards, with the reason."""
+        if not trial.log.outbox:
+            return "each of its nodes has a queue of its own, and shares no log"
         if trial.agreed:
             return f"{trial.agreed.rules[0]} needs an agreed time or draw, which one log must give"
         system = self.inference.system
@@ -425,8 +474,10 @@ def _shared_gate(points: Sequence[Point]) -> tuple[str, ...]:
 # ------------------------------------------------------------------ carrying it out
 
 
-def _paths(before: CompiledCluster, shards: int) -> tuple[str, ...]:
+def _paths(before: CompiledCluster, log: Log, shards: int) -> tuple[str, ...]:
     """Return the path at which each log is embedded."""
+    if not log.outbox:
+        return (free_path(before, "turn"),)
     base = free_path(before, "order")
     return (base,) if shards == 1 else tuple(f"{base}_{n}" for n in range(1, shards + 1))
 
@@ -437,6 +488,32 @@ def _entry(system: System, role: str, node: str, key: Shard) -> Entry:
     )
     outside = node in system.external and collection.kind == "channel"
     return Entry(node, collection, outside, key.of(node))
+
+
+def _into_queues(
+    deployed: CompiledCluster, system: System, role: str, entries: Sequence[str], follows: bool
+) -> CompiledCluster:
+    """Change the channels that lead into the queues of a role.
+
+    Two rows with one key may now arrive together, because the queue delivers them in turn.  If the
+    role `follows` one sender, its channels keep that sender's order.
+    """
+    channels = [system.nodes[one] for one in entries if system.nodes[one].kind == "channel"]
+    unkeyed = {
+        label_of(one.collection)
+        for one in channels
+        if not one.lattices and all(unit.role == role for unit in system.readers[one.id])
+    }
+
+    def without_key(channel: ir.Collection) -> ir.Collection:
+        return replace(channel, columns=tuple(replace(c, key=False) for c in channel.columns))
+
+    followed = {
+        label_of(one.collection)
+        for one in channels
+        if follows and any(system.sizes[unit.role] == 1 for unit in system.producers[one.id])
+    }
+    return with_fifo(with_channels(deployed, unkeyed, without_key), followed)
 
 
 def _tell_submitters(

@@ -10,6 +10,7 @@ submits a command to the log instead, and the log delivers all commands in one o
 - Rows from outside the cluster come by an input, a timer, or a channel on which no role sends.  The
   node that they reach submits them.
 - A node that tells the other replicas of a row needs no second command: see `forwarding.py`.
+- If each node has a queue of its own, the senders stay as they are.  The node submits what arrives.
 
 The inserted rules are those of `templates/log.py`.
 """
@@ -21,6 +22,7 @@ from dataclasses import dataclass, field, replace
 
 from bloomish import ir
 from bloomish.analysis.coordination.log.forwarding import Forwarded, forwarded, keeps_its_key
+from bloomish.analysis.coordination.log.kinds import Log
 from bloomish.analysis.coordination.splice import (
     embed,
     label_of,
@@ -73,6 +75,8 @@ class Sending:
     """The deployment after its senders were changed, and what the log has to deliver now."""
 
     deployed: CompiledCluster
+    keeper: str
+    """The module with which the ordered role keeps the log."""
     stamped: bool = False
     """Whether each command ends with its sender's clock and a seed: see `agreed.py`."""
     submitters: list[str] = field(default_factory=list)
@@ -88,7 +92,7 @@ def send_to_logs(
     ordered: str,
     paths: Sequence[str],
     entries: Sequence[Entry],
-    outbox: str,
+    log: Log,
     origin: str,
     stamped: bool,
 ) -> Sending:
@@ -96,9 +100,9 @@ def send_to_logs(
 
     `paths` say where the log is embedded, or each of several logs that share the work.
     """
-    sending = Sending(deployed, stamped)
+    sending = Sending(deployed, f"{log.module}:{log.keeper}", stamped)
     roles = [
-        _Submitter(sending, role.name, ordered, tuple(paths), outbox, origin)
+        _Submitter(sending, role.name, ordered, tuple(paths), log, origin)
         for role in deployed.deployment.roles
     ]
     for_one = [
@@ -122,6 +126,29 @@ def in_shard(rule: ir.Rule, key: Sequence[ir.Expr], number: int, shards: int) ->
     return replace(rule, body=(*rule.body, test))
 
 
+def roster_of_all(program: ir.Program, rule: ir.Rule, role: str) -> ir.Atom | None:
+    """Return the roster literal through which a rule sends to every node of a role, if it does.
+
+    The address must be a variable of that literal and of nothing else.
+    """
+    to = rule.args[0]
+    if not isinstance(to, ir.Var) or any(isinstance(a, ir.Aggregate) for a in rule.args):
+        return None
+    declared = {c.name: c for c in program.collections}
+    rosters = [
+        part
+        for part in rule.body
+        if is_positive(part)
+        and declared[part.collection].kind == "roster"
+        and declared[part.collection].role == role
+        and part.args == (to,)
+    ]
+    rest = [part for part in rule.body if part not in rosters]
+    alone = not any(to.name in variables_of(part) for part in (*rule.args[1:], *rest))
+    positive = any(is_positive(part) for part in rest)
+    return rosters[0] if len(rosters) == 1 and alone and positive else None
+
+
 class _Submitter:
     """One role whose rules send to the ordered role, or that rows from outside reach."""
 
@@ -131,12 +158,12 @@ class _Submitter:
         name: str,
         ordered: str,
         paths: tuple[str, ...],
-        outbox: str,
+        log: Log,
         origin: str,
     ) -> None:
         self.sending = sending
         self.name, self.ordered, self.paths = name, ordered, paths
-        self.outbox, self.origin = outbox, origin
+        self.log, self.origin = log, origin
         self.program = role_of(sending.deployed, name).program
         self.collections: list[ir.Collection] = []
         self.rules: list[ir.Rule] = []
@@ -145,30 +172,34 @@ class _Submitter:
 
     def sends_to_all(self, entry: Entry) -> bool:
         """Return whether some rule of this role sends an entry's rows to every replica."""
-        return any(self._broadcast(rule) is not None for rule in self._senders(entry))
+        return any(
+            roster_of_all(self.program, rule, self.ordered) is not None
+            for rule in self._senders(entry)
+        )
 
     def submit(self, entries: Sequence[Entry], for_one: Sequence[Entry]) -> None:
         """Submit this role's rows of the entries; those of `for_one` go to single replicas."""
         self.for_one = for_one
+        replaced = []
         for entry in entries:
-            if entry.collection.kind == "channel" and not entry.from_outside:
+            if entry.collection.kind == "channel" and not entry.from_outside and self.log.outbox:
                 for rule in self._senders(entry):
                     self._submit_instead(entry, rule)
+                    replaced.append(entry.collection)
             elif self.name == self.ordered:
                 self._submit_arriving(entry)
         sending = self.sending
         sending.deployed = replace_rules(sending.deployed, self.name, self.changed)
         if not self.rules:
             return
-        for path in self.paths if self.name != self.ordered else ():
-            sending.deployed = embed(
-                sending.deployed,
-                self.name,
-                path,
-                self.outbox,
-                {"replica": self.ordered},
-                self.origin,
-            )
+        if self.name != self.ordered:
+            outbox, roles = self.log.sender(replaced, False), {"replica": self.ordered}
+            for path in self.paths:
+                sending.deployed = embed(
+                    sending.deployed, self.name, path, outbox, roles, self.origin
+                )
+        elif self.log.outbox:
+            sending.keeper = self.log.sender(replaced, True)
         if len(self.paths) > 1:
             sending.deployed = with_function(sending.deployed, self.name, SHARD_OF)
         sending.deployed = insert(
@@ -180,9 +211,9 @@ class _Submitter:
         """Submit what comes from outside: an input's rows for this node, all others for all.
 
         A timer that fires at one node prompts all replicas.  With timers of their own, they would
-        act at different places of the log.
+        act at different places of the log.  A queue of the node's own takes all rows alike.
         """
-        alone = entry.collection.kind == "input"
+        alone = entry.collection.kind == "input" and bool(self.log.outbox)
         template = templates.ArrivedForOne if alone else templates.Arrived
         self._fill(template, entry, "submit", {"entry": entry.collection.name})
 
@@ -203,7 +234,7 @@ class _Submitter:
             flat = f"{flat}_{before + 1}"
         sent = f"{self.paths[0]}.sent_{flat}"
         names = {"sent": sent, "sent_to": f"{self.paths[0]}.nodes_{flat}"}
-        roster = self._broadcast(rule)
+        roster = roster_of_all(self.program, rule, self.ordered)
         if roster is None:
             self.rules.append(replace(rule, head=sent, op="<="))
             self._fill(templates.SubmittedForSome, entry, box, names)
@@ -257,28 +288,6 @@ class _Submitter:
             return False
         self.sending.forwarded.append((entry, trigger, forward))
         return True
-
-    def _broadcast(self, rule: ir.Rule) -> ir.Atom | None:
-        """Return the roster literal through which a rule sends to every replica, if it does.
-
-        The address must be a variable of that literal and of nothing else.
-        """
-        to = rule.args[0]
-        if not isinstance(to, ir.Var) or any(isinstance(a, ir.Aggregate) for a in rule.args):
-            return None
-        declared = {c.name: c for c in self.program.collections}
-        rosters = [
-            part
-            for part in rule.body
-            if is_positive(part)
-            and declared[part.collection].kind == "roster"
-            and declared[part.collection].role == self.ordered
-            and part.args == (to,)
-        ]
-        rest = [part for part in rule.body if part not in rosters]
-        alone = not any(to.name in variables_of(part) for part in (*rule.args[1:], *rest))
-        positive = any(is_positive(part) for part in rest)
-        return rosters[0] if len(rosters) == 1 and alone and positive else None
 
     def _read_elsewhere(self, entry: Entry) -> bool:
         """Return whether another role reads the channel too, so that its rows are still sent."""

@@ -1,0 +1,76 @@
+"""Keeps the order of rows on their way from one local order to the next.
+
+The head of a chain applies two writes to a key, and passes both on.  If the second one overtook the
+first, the next node would end with another value, although each node has an order.  So such a
+channel becomes FIFO.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Set
+from dataclasses import replace
+
+from bloomish.analysis.coordination.delivery import with_channels
+from bloomish.analysis.coordination.plan import Inserted, Insertion, Price
+from bloomish.analysis.coordination.splice import label_of
+from bloomish.analysis.graph import System, Unit
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.programs.log.interface import LOCAL_ORDER
+
+PRICE = Price(
+    2,
+    "for each row: the row, and the answer to it",
+    0.5,
+    "nothing; rows for a node that is down wait for it",
+)
+
+
+def queues_of(system: System, role: str) -> list[str]:
+    """Return the paths of the orders that each node of a role keeps for itself."""
+    return [one.scope for one in system.program(role).guards if LOCAL_ORDER in one.by]
+
+
+def local_orders(system: System) -> list[str]:
+    """Return the collections in which a single node delivers commands in its own order."""
+    return [
+        system.id(role, name)
+        for role in system.roles
+        for guard in system.program(role).guards
+        if guard.scope and (system.sizes[role] == 1 or guard.scope in queues_of(system, role))
+        for name in guard.ordered
+    ]
+
+
+def senders_behind(system: System, orders: Iterable[str], channel: str) -> list[Unit]:
+    """Return the rules that send on a channel what the rows of some collections have caused."""
+    behind = system.downstream(orders, lambda unit: unit.op != "<~")
+    sending = (unit for unit in system.producers[channel] if unit.op == "<~")
+    return [unit for unit in sending if any(use.node in behind for use in unit.uses)]
+
+
+def with_fifo(deployed: CompiledCluster, wires: Set[str]) -> CompiledCluster:
+    """Make these channels FIFO in all roles."""
+    return with_channels(deployed, wires, lambda one: replace(one, durable=True, fifo=True))
+
+
+def between_local_orders(deployed: CompiledCluster) -> Inserted:
+    """Make each channel FIFO that leads from behind a local order into the queue of a node."""
+    system = System(deployed.deployment)
+    orders = local_orders(system)
+    queued = (
+        use.node
+        for role in system.roles
+        for path in queues_of(system, role)
+        for unit in system.producers[system.id(role, f"{path}.submit")]
+        for use in unit.positives
+    )
+    insertions = []
+    for channel in dict.fromkeys(queued):
+        collection = system.nodes[channel].collection
+        if not collection.fifo and (senders := senders_behind(system, orders, channel)):
+            deployed = with_fifo(deployed, {label_of(collection)})
+            what = f"{channel} becomes FIFO, so its receivers follow the order of each sender"
+            insertions.append(
+                Insertion("delivery", senders[0].role, (), (), (channel,), (), what, PRICE)
+            )
+    return Inserted(deployed, tuple(insertions))

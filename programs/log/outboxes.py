@@ -1,0 +1,88 @@
+"""Senders that keep the promises of a durable channel or of a FIFO channel, if a log replaces it.
+
+- A *durable* sender has each command on its disk until the log has it.
+- A *FIFO* sender is durable, too. It sends the commands of a tick only when the log has those of
+  all earlier ticks. So it gets the commands of one tick into the log per round trip.
+
+Each class here takes the place of the one in `ordering.py` whose name it ends with.
+"""
+
+from bloomish import Address, Any, Key, _, notin, scratch, table, use, variables
+from bloomish.programs.log.membership import Watching
+from bloomish.programs.log.ordering import (
+    WINDOW, DetectingOutbox, Ordering, Outbox, Replicated, ReplicatedPeer, Sequenced, SequencedPeer,
+    Sequencing, Submitting,
+)
+
+command, first, low, lowest, number, replica, session = variables(
+    "command first low lowest number replica session"
+)
+
+
+class Lasting(Submitting):
+    """Sends its outstanding commands again after a crash."""
+
+    # `first` is the lowest number among the commands of the same tick.
+    unsent = table(number=Key(int), first=int, low=int, command=Any, durable=True)
+
+    unsent(number, first, low, command) <= (
+        Submitting.numbered(number, low, command) & Submitting.base(first)
+    )
+    unsent(number, first, low, command) <- (
+        unsent(number, first, low, command) & Submitting.done(number)
+    )
+    Submitting.outstanding(number, low, command) <= (
+        unsent(number, _, low, command) & notin(Submitting.next(_))
+    )
+
+
+class DurableOutbox(Outbox, Lasting):
+    """A durable `Outbox`."""
+
+
+class DurableDetectingOutbox(DetectingOutbox, Lasting):
+    """A durable `DetectingOutbox`."""
+
+
+class DurableSequencedPeer(SequencedPeer, Lasting):
+    """A durable `SequencedPeer`."""
+
+
+class DurableReplicatedPeer(ReplicatedPeer, Lasting):
+    """A durable `ReplicatedPeer`."""
+
+
+class TickByTick(Lasting):
+    """Sends the outstanding commands of the earliest tick to the `target`."""
+
+    target = scratch(replica=Address)
+    earliest = scratch(first=int, lowest=int)
+
+    earliest(first, lowest) <= Submitting.lowest(lowest) & Lasting.unsent(lowest, first, _, _)
+    Ordering.submission(replica, session, number, low, command) <~ (
+        earliest(first, lowest) & Lasting.unsent(number, first, low, command)
+        & (number // WINDOW <= lowest // WINDOW + 1) & target(replica) & Submitting.sender(session)
+    )
+
+
+class FifoOutbox(TickByTick, Sequencing):
+    """A FIFO `Outbox`."""
+
+    TickByTick.target(replica) <= Sequencing.sequencer(replica)
+
+
+class FifoDetectingOutbox(TickByTick):
+    """A FIFO `DetectingOutbox`."""
+
+    log = use(Watching)
+    TickByTick.target(replica) <= log.detector.leader(replica)
+
+
+class FifoSequencedPeer(Sequenced, FifoOutbox):
+    """A FIFO `SequencedPeer`."""
+
+
+class FifoReplicatedPeer(Replicated, TickByTick):
+    """A FIFO `ReplicatedPeer`. A leader sends its own commands to itself."""
+
+    TickByTick.target(replica) <= Replicated.log.detector.leader(replica)
