@@ -55,17 +55,7 @@ GIVE_UP = "give_up"
 REPAIR_FROM = "repair_from"
 """Gets the member whose state shall replace that of this replica."""
 INPUTS = (
-    NEW_DISK,
-    ADD,
-    REMOVE,
-    RUNS,
-    OFFERS,
-    FOUNDED,
-    SUGGESTED,
-    STARTED,
-    STALL,
-    GIVE_UP,
-    REPAIR_FROM,
+    NEW_DISK, ADD, REMOVE, RUNS, OFFERS, FOUNDED, SUGGESTED, STARTED, STALL, GIVE_UP, REPAIR_FROM,
 )
 
 # --- the cluster

@@ -8,20 +8,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from bloomish.programs.log.interface import (
-    ABLE,
-    ADOPTED,
-    APPLIED,
-    CONFIGURATION,
-    CURRENT,
-    DISK,
-    IDENTITY,
-    NEWEST,
-    RUNNING,
-    SALT,
-    SESSION,
-    STALE,
-    VOTED_STALE,
-    Configuration,
+    ABLE, ADOPTED, APPLIED, CONFIGURATION, CURRENT, DISK, IDENTITY, NEWEST, RUNNING, SALT, SESSION,
+    STALE, VOTED_STALE, Configuration,
 )
 
 Tables = Mapping[str, Sequence[tuple[Any, ...]]]
@@ -29,12 +17,7 @@ Tables = Mapping[str, Sequence[tuple[Any, ...]]]
 NOT_TO_SEND = -1
 """The number of a kept command that its node must not send."""
 WITNESSES = (
-    "last_start",
-    "last_marks",
-    "forgotten_starts",
-    "last_confirmed",
-    "witnessed",
-    STALE,
+    "last_start", "last_marks", "forgotten_starts", "last_confirmed", "witnessed", STALE,
     VOTED_STALE,
 )
 """The tables that know about the old disks."""
