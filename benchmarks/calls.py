@@ -19,7 +19,7 @@ import psutil
 
 from benchmarks.row import Row, at_most, beside
 from bloomish import RemoteNode, RequestFailed, launch
-from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 log = logging.getLogger(__name__)
 TARGET = str(Path(__file__).parent / "programs" / "notes.py")

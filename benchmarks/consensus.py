@@ -24,7 +24,7 @@ from benchmarks.programs.sessions import SAMPLED, WORDS
 from benchmarks.row import Row, at_most, beside
 from bloomish import launch
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 TARGET = str(Path(__file__).parent / "programs" / "consensus.py")
 REPLICAS = 3

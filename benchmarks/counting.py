@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import time
 
-from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 Sent = tuple[float, int, int, int]
 """The time, and the totals by then: rows, frames, and rows sent again."""

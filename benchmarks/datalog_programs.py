@@ -11,7 +11,7 @@ from typing import Any
 from benchmarks.usage import mark
 from bloomish import Key, Min, Program, _, input, scratch, table, variables
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 x, y, z, w, d, c = variables("x y z w d c")
 

@@ -19,8 +19,8 @@ from benchmarks import etcd
 from benchmarks.embedded import free_ports
 from benchmarks.row import Row
 from bloomish import launch
-from bloomish.runtime.cluster.cluster import RunningCluster
 from bloomish.runtime.network.cluster_file import SHARED_STATE
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 log = logging.getLogger(__name__)
 LONG = 1_000_000

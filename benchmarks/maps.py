@@ -21,8 +21,8 @@ import psutil
 from benchmarks.embedded import free_ports
 from benchmarks.row import Row, beside
 from bloomish import connect
-from bloomish.runtime.state.entries import Item
-from bloomish.runtime.state.map import Map
+from bloomish.runtime.client.state.entries import Item
+from bloomish.runtime.client.state.map import Map
 
 log = logging.getLogger(__name__)
 SMALL, WATCHERS, CALLS = 1000, 200, 200

@@ -19,8 +19,8 @@ from benchmarks.bare_echo import played
 from benchmarks.row import Row, at_least, at_most, beside
 from bloomish import launch
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.cluster.cluster import RunningCluster
 from bloomish.runtime.network.framing import PROTOCOL, Kind, framed, pack
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 HERE = Path(__file__).parent
 WIRE = str(HERE / "programs" / "wire.py")

@@ -24,8 +24,8 @@ from bloomish.ir.service import REPLY
 from bloomish.notation.elaborate import compiled
 from bloomish.programs.sharding import shard_of
 from bloomish.runtime.client.collection import CollectionInfo
-from bloomish.runtime.service.tokens import NEW
-from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.wire import Attempts, Signature
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target

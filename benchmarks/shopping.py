@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from itertools import count
 
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 CHANGES = 4
 OPERATIONS = CHANGES + 1

@@ -18,10 +18,10 @@ from benchmarks.row import Row, at_most
 from bloomish import compile, ir
 from bloomish.programs.log.interface import BLOCK
 from bloomish.programs.multipaxos import Replica
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import rows_in_frame
-from bloomish.runtime.node.added_rules import rules_of_node
-from bloomish.runtime.node.core import Core
+from bloomish.runtime.node.step.added_rules import rules_of_node
+from bloomish.runtime.node.step.core import Core
 
 log = logging.getLogger(__name__)
 

@@ -15,7 +15,7 @@ from typing import Any
 from benchmarks.row import Row, at_least, beside
 from bloomish import Address, Key, Program, _, channel, input, output, table, variables
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 key, value, text = variables("key value text")
 

@@ -23,7 +23,7 @@ from benchmarks import postgres
 from benchmarks.embedded import free_ports
 from benchmarks.row import Row, at_most, beside
 from bloomish import RemoteNode, RequestFailed, connect
-from bloomish.runtime.node.upkeep import TIDY_DELAY
+from bloomish.runtime.node.step.upkeep import TIDY_DELAY
 
 log = logging.getLogger(__name__)
 NAMES = ("hotel-0", "hotel-1", "hotel-2")

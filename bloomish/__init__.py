@@ -221,7 +221,6 @@ if TYPE_CHECKING:
 
 if TYPE_CHECKING:
     from bloomish.analysis.coordinate import coordinate
-    from bloomish.runtime.api.entry import asgi
     from bloomish.runtime.client.client import (
         LeaseLost,
         NodeUnavailable,
@@ -233,11 +232,8 @@ if TYPE_CHECKING:
         connect,
     )
     from bloomish.runtime.client.errors import ChangesMissed, TimedOut
-    from bloomish.runtime.cluster.cluster import launch
-    from bloomish.runtime.cluster.launcher import StartFailed
-    from bloomish.runtime.node.join import join
-    from bloomish.runtime.service.acting import Acting
-    from bloomish.runtime.service.answers import (
+    from bloomish.runtime.client.service.acting import Acting
+    from bloomish.runtime.client.service.answers import (
         CursorExpired,
         Failed,
         FeedSnapshot,
@@ -246,24 +242,28 @@ if TYPE_CHECKING:
         RowChange,
         SessionLost,
     )
-    from bloomish.runtime.service.tokens import Token
+    from bloomish.runtime.client.service.tokens import Token
+    from bloomish.runtime.node.join import join
+    from bloomish.runtime.operate.cluster.cluster import launch
+    from bloomish.runtime.operate.cluster.launcher import StartFailed
     from bloomish.runtime.simulation.explore.checking import check
     from bloomish.runtime.simulation.random.testing import simulate
+    from bloomish.runtime.web.api.entry import asgi
 
 _TOOLS = {
-    "asgi": "bloomish.runtime.api.entry",
+    "asgi": "bloomish.runtime.web.api.entry",
     **dict.fromkeys(["ChangesMissed", "TimedOut"], "bloomish.runtime.client.errors"),
     "check": "bloomish.runtime.simulation.explore.checking",
     "connect": "bloomish.runtime.client.client",
     "coordinate": "bloomish.analysis.coordinate",
     "join": "bloomish.runtime.node.join",
-    "launch": "bloomish.runtime.cluster.cluster",
-    "StartFailed": "bloomish.runtime.cluster.launcher",
-    "Token": "bloomish.runtime.service.tokens",
-    "Acting": "bloomish.runtime.service.acting",
+    "launch": "bloomish.runtime.operate.cluster.cluster",
+    "StartFailed": "bloomish.runtime.operate.cluster.launcher",
+    "Token": "bloomish.runtime.client.service.tokens",
+    "Acting": "bloomish.runtime.client.service.acting",
     **dict.fromkeys(
         ["CursorExpired", "Failed", "Ok", "Refused", "RowChange", "SessionLost", "FeedSnapshot"],
-        "bloomish.runtime.service.answers",
+        "bloomish.runtime.client.service.answers",
     ),
     "simulate": "bloomish.runtime.simulation.random.testing",
     **dict.fromkeys(

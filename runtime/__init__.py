@@ -3,17 +3,21 @@
 The way of a row from one node to another:
 
 1. `network/inbound.py` receives a frame of rows and checks who has sent it.
-2. `Loop.rows_arrived` in `node/loop.py` lets the evaluator check each row against its channel,
+2. `Loop.rows_arrived` in `node/step/loop.py` lets the evaluator check each row against its channel,
    and keeps the valid rows for the next tick.
-3. `Core.tick` in `node/core.py` runs the rules, and says what must be on disk.
-   `Loop.step` lets `node/commits.py` commit that to `store/store.py`.
-4. After that, `network/outbound.py` sends rows to other nodes, and `node/clients.py` answers
-   clients and sends them new outputs.
+3. `Core.tick` in `node/step/core.py` runs the rules, and says what must be on disk.
+   `Loop.step` lets `node/step/commits.py` commit that to `store/store.py`.
+4. After that, `network/outbound.py` sends rows to other nodes, and `node/clients/requests.py`
+   answers clients and sends them new outputs.
 
-If it can, `node/native_loop.py` lets the engine take these steps without Python.
+If it can, `node/step/native_loop.py` lets the engine take these steps without Python.
 `node/node.py` puts these parts together, and names the others.
 """
 
+import sys
+
 from bloomish.deprecated import runtime as _moved
+from bloomish.deprecated.rooms import MovedModules
 
 __path__ += _moved.__path__
+sys.meta_path.insert(0, MovedModules(__path__))

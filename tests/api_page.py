@@ -32,10 +32,10 @@ the objects that these return. A `target` is as on [the command line](command-li
 RETURNED = [
     "bloomish.analysis.result:Report",
     "bloomish.analysis.result:Verdict",
-    "bloomish.runtime.cluster.cluster:RunningCluster",
+    "bloomish.runtime.operate.cluster.cluster:RunningCluster",
     "bloomish.runtime.simulation.random.testing:SimulatedRun",
     *(
-        f"bloomish.runtime.state.{name}"
+        f"bloomish.runtime.client.state.{name}"
         for name in [
             "map:Map",
             "lock:Lock",

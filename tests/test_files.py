@@ -10,7 +10,7 @@ import pytest
 
 from bloomish.cli.main import run
 from bloomish.cli.terminal import filter_streams, unfiltered
-from bloomish.runtime.input import feeds
+from bloomish.runtime.operate import feeds
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 

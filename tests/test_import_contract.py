@@ -34,6 +34,10 @@ ROOMS = (
     "programs.serving",
     "analysis",
     "runtime",
+    *(
+        f"runtime.{room}"
+        for room in "evaluate trace input network store client node inspect operate web".split()
+    ),
     "runtime.simulation",
     "cli",
 )
@@ -47,15 +51,15 @@ MEASUREMENTS = "programs.book measurements"
 EXCEPTIONS = {
     # The public names of the runtime and the analysis are imported when they are asked for.
     ("bloomish/__init__.py", "bloomish.analysis.coordinate"),
-    ("bloomish/__init__.py", "bloomish.runtime.api.entry"),
+    ("bloomish/__init__.py", "bloomish.runtime.web.api.entry"),
     ("bloomish/__init__.py", "bloomish.runtime.client.client"),
     ("bloomish/__init__.py", "bloomish.runtime.client.errors"),
-    ("bloomish/__init__.py", "bloomish.runtime.cluster.cluster"),
-    ("bloomish/__init__.py", "bloomish.runtime.cluster.launcher"),
+    ("bloomish/__init__.py", "bloomish.runtime.operate.cluster.cluster"),
+    ("bloomish/__init__.py", "bloomish.runtime.operate.cluster.launcher"),
     ("bloomish/__init__.py", "bloomish.runtime.node.join"),
-    ("bloomish/__init__.py", "bloomish.runtime.service.acting"),
-    ("bloomish/__init__.py", "bloomish.runtime.service.answers"),
-    ("bloomish/__init__.py", "bloomish.runtime.service.tokens"),
+    ("bloomish/__init__.py", "bloomish.runtime.client.service.acting"),
+    ("bloomish/__init__.py", "bloomish.runtime.client.service.answers"),
+    ("bloomish/__init__.py", "bloomish.runtime.client.service.tokens"),
     ("bloomish/__init__.py", "bloomish.runtime.simulation.explore.checking"),
     ("bloomish/__init__.py", "bloomish.runtime.simulation.random.testing"),
     ("bloomish/__main__.py", "bloomish.cli.main"),
@@ -88,7 +92,7 @@ EXCEPTIONS = {
     ("programs/__init__.py", "bloomish.deprecated.log"),
     ("programs/serving/__init__.py", "bloomish.deprecated.serving"),
     # Where the package is installed, for processes that are started.
-    ("runtime/cluster/launcher.py", "bloomish"),
+    ("runtime/operate/cluster/launcher.py", "bloomish"),
 }
 
 

@@ -1,7 +1,7 @@
 """Insertion of certain delivery: a channel that keeps each row until its receiver has committed it.
 
 A row that is sent once is lost if its sender dies too early.  No order is needed against this, only
-a channel that does not forget.  `bloomish.runtime.node.durable_delivery` is such a channel.
+a channel that does not forget.  `bloomish.runtime.node.step.durable_delivery` is such a channel.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from benchmarks.embedded import PAUSE, System, say
 from bloomish import join
-from bloomish.runtime.state.map import Map
+from bloomish.runtime.client.state.map import Map
 
 BLOOMISH = System("bloomish", __name__)
 

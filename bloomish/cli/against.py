@@ -9,7 +9,7 @@ from textwrap import indent
 import click
 
 from bloomish.ir.errors import counted
-from bloomish.runtime.node.preview import Preview, preview
+from bloomish.runtime.operate.preview import Preview, preview
 from bloomish.targets.spec import TargetSpec
 
 

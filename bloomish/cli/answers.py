@@ -18,7 +18,7 @@ from bloomish.cli.terminal import write_data
 from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.input.cells import holds_json, is_ambiguous, may_be_empty
-from bloomish.runtime.query.questions import Answer
+from bloomish.runtime.inspect.query.questions import Answer
 
 FORMS = click.option(
     "--format",

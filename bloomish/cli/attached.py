@@ -15,9 +15,9 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import rule_text
 from bloomish.lattices.values import Values
 from bloomish.runtime.input.cells import typed_json
-from bloomish.runtime.query.questions import Question
-from bloomish.runtime.query.rule_text import constant
-from bloomish.runtime.query.source import Source
+from bloomish.runtime.inspect.query.questions import Question
+from bloomish.runtime.inspect.query.rule_text import constant
+from bloomish.runtime.inspect.query.source import Source
 
 HELP = """\
 NAME                  show the first rows of a collection

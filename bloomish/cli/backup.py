@@ -10,7 +10,7 @@ from rich.filesize import decimal
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.backup import Replicas, take_backup
+from bloomish.runtime.operate.backup import Replicas, take_backup
 from bloomish.runtime.store.errors import StoreError
 
 

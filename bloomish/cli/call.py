@@ -20,12 +20,12 @@ from bloomish.ir.text import row_text, type_text, value_text
 from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import Values
 from bloomish.runtime.client.client import OutcomeUnknown, RemoteNode, RowsRejected
+from bloomish.runtime.client.service.answers import Failed, Refused
+from bloomish.runtime.client.service.wire import OWN_COLUMNS, Signature, callable_inputs
 from bloomish.runtime.input.cells import Numbers, cell_parser
 from bloomish.runtime.input.json_values import json_value
-from bloomish.runtime.node.questions import REQUEST
-from bloomish.runtime.query.questions import Answer
-from bloomish.runtime.service.answers import Failed, Refused
-from bloomish.runtime.service.wire import OWN_COLUMNS, Signature, callable_inputs
+from bloomish.runtime.inspect.query.questions import Answer
+from bloomish.runtime.network.framing import REQUEST
 
 REFUSED, UNKNOWN = 1, 3
 TIMEOUT = 10.0

@@ -13,7 +13,7 @@ from rich.table import Table
 
 from bloomish.cli.terminal import unfiltered
 from bloomish.ir.visible import visible
-from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 INTERVAL = 0.25
 COLUMNS = ("node", "state", "tick", "rows in", "rows out", "queued", "refused", "rejected", "lost")

@@ -11,10 +11,10 @@ from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.visible import visible
 from bloomish.readers.text import input_lines
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.durable_delivery import TABLES
-from bloomish.runtime.node.imported import own_rows, signed
+from bloomish.runtime.node.replica.versions import adopt
 from bloomish.runtime.node.start import node_program
-from bloomish.runtime.node.versions import adopt
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.operate.imported import own_rows, signed
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import export_rows, import_rows
 from bloomish.runtime.store.upgrade import is_format_2

@@ -6,8 +6,8 @@ import click
 
 from bloomish.programs.serving.records import EDIT
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
-from bloomish.runtime.service.answers import Failed
-from bloomish.runtime.service.caller import LONGEST
+from bloomish.runtime.client.service.answers import Failed
+from bloomish.runtime.client.service.caller import LONGEST
 
 PATIENCE = click.option(
     "--patience",

@@ -14,10 +14,10 @@ from bloomish.cli.editing import PATIENCE, why_not_done
 from bloomish.cli.sources import CLUSTER, NODE, PROGRAM, Place
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
-from bloomish.runtime.edits.draft import Draft, Pair, summary
-from bloomish.runtime.edits.editor import Editor, note_of
-from bloomish.runtime.query.questions import SECONDS, SQL, Answer
-from bloomish.runtime.service.answers import Refused
+from bloomish.runtime.client.service.answers import Refused
+from bloomish.runtime.inspect.query.questions import SECONDS, SQL, Answer
+from bloomish.runtime.operate.edits.draft import Draft, Pair, summary
+from bloomish.runtime.operate.edits.editor import Editor, note_of
 
 
 @click.command("exec")
@@ -101,14 +101,16 @@ async def _drafted(editor: Editor, texts: Sequence[str]) -> Draft:
     draft = Draft(editor, SECONDS)
     in_sql = [bool(SQL.match(text) or re.match(r"(?i)\s*replace\s+into", text)) for text in texts]
     if all(in_sql):
-        from bloomish.runtime.edits.statements import run_statements  # sqlglot is slow to import
+        from bloomish.runtime.operate.edits.statements import (
+            run_statements,  # sqlglot is slow to import
+        )
 
         for text in texts:
             await run_statements(draft, text)
     elif any(in_sql):
         raise BloomishError("some statements are SQL, and others are not\n  help: use one of them")
     else:
-        from bloomish.runtime.edits.rules import run_rules
+        from bloomish.runtime.operate.edits.rules import run_rules
 
         await run_rules(draft, texts)
     return draft

@@ -25,7 +25,7 @@ from bloomish.cli.options import (
 )
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import row_text
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.coverage import Coverage, coverage, fired_rules
 from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
 from bloomish.runtime.simulation.explore.explorer import explore as explored

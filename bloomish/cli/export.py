@@ -12,11 +12,11 @@ import click
 from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_text
-from bloomish.runtime.export.kubernetes import APPLY, kubernetes_files
-from bloomish.runtime.export.placement import crowded, placed
-from bloomish.runtime.export.systemd import systemd_units
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text
+from bloomish.runtime.operate.export.kubernetes import APPLY, kubernetes_files
+from bloomish.runtime.operate.export.placement import crowded, placed
+from bloomish.runtime.operate.export.systemd import systemd_units
 from bloomish.targets.roles import roles
 from bloomish.version import __version__
 

@@ -19,10 +19,10 @@ from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.service import GROUPS, Written
 from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.edits.editor import Editor
-from bloomish.runtime.edits.loading import Load, LoadRefused, read_files
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.garbage import collector_paused
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.garbage import collector_paused
+from bloomish.runtime.operate.edits.editor import Editor
+from bloomish.runtime.operate.edits.loading import Load, LoadRefused, read_files
 
 REPORT = 5.0
 """Seconds between two lines of progress, if there is no terminal."""

@@ -11,8 +11,8 @@ from typing import Any
 import click
 
 from bloomish.cli.options import EVALUATOR, FORMAT, SEED, TARGET, Number, Seconds, coordinated
-from bloomish.runtime.maelstrom.process import serve
-from bloomish.runtime.maelstrom.program import program_of
+from bloomish.runtime.simulation.maelstrom.process import serve
+from bloomish.runtime.simulation.maelstrom.program import program_of
 from bloomish.targets.spec import TargetSpec
 
 

@@ -111,7 +111,7 @@ class Commands(click.Group):
 def _version(context: click.Context, parameter: click.Parameter, wanted: bool) -> None:
     if not wanted or context.resilient_parsing:
         return
-    from bloomish.runtime.evaluators import engine_built
+    from bloomish.runtime.evaluate.evaluators import engine_built
     from bloomish.version import __version__
 
     if engine_built():

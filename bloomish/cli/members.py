@@ -29,10 +29,10 @@ from bloomish.runtime.client.client import (
     RequestFailed,
     connect,
 )
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
-from bloomish.runtime.node.health import foreign_disk_cure, stale_disk_cure
+from bloomish.runtime.node.status.health import foreign_disk_cure, stale_disk_cure
 
 POLL = 0.1
 """Seconds between two looks at the members."""

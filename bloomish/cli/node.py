@@ -16,9 +16,9 @@ import click
 from bloomish.cli.options import EVALUATOR, SEED
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import HostPort, parse_host_port
-from bloomish.runtime.node import event_loop
 from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.start import NodeOptions, serve
+from bloomish.runtime.node.step import event_loop
 
 
 class HostPortType(click.ParamType[HostPort]):

@@ -12,8 +12,8 @@ from bloomish.ir.errors import counted
 from bloomish.ir.text import row_text
 from bloomish.ir.visible import visible
 from bloomish.runtime.client.client import Change
-from bloomish.runtime.cluster.cluster import RunningCluster
 from bloomish.runtime.input.row_text import row_json
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.targets.roles import Roles
 
 COUNTERS = {

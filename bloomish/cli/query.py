@@ -13,8 +13,8 @@ from bloomish.cli.progress import ProgressLine
 from bloomish.cli.sources import Place, placed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import type_text
-from bloomish.runtime.query.questions import SECONDS, Answer, Question
-from bloomish.runtime.query.source import Source
+from bloomish.runtime.inspect.query.questions import SECONDS, Answer, Question
+from bloomish.runtime.inspect.query.source import Source
 
 
 @click.command()

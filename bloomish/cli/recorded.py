@@ -10,13 +10,13 @@ from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import Compiled
 from bloomish.readers.text import lines
+from bloomish.runtime.inspect.why.run import Run
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
 from bloomish.runtime.simulation.world.fault_schedule import FaultSchedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.trace.trace import Record, RunRecord, read
-from bloomish.runtime.why.run import Run
 from bloomish.targets.spec import TargetSpec
 
 _SPEC = re.compile(r"(.*?)( --coordinate)?(?: --with (\w+))?(?: --shards (\d+))?", re.DOTALL)

@@ -12,8 +12,8 @@ from bloomish.cli.status import in_log
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
 from bloomish.runtime.client.client import RequestFailed, connect
-from bloomish.runtime.cluster.statuses import answering
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.cluster.statuses import answering
 
 POLL = 0.1
 """Seconds between two looks at a replica."""

@@ -23,8 +23,8 @@ from bloomish.cli.sources import Place, placed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import Writer, row_text, type_text
 from bloomish.readers.text import input_lines
-from bloomish.runtime.evaluator import Evaluator, Row, RowRefused, Tick, TickFailed
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused, Tick, TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 

@@ -12,10 +12,10 @@ from bloomish.cli.options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
 from bloomish.runtime.client.client import RequestFailed, connect
-from bloomish.runtime.cluster.statuses import answering
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
-from bloomish.runtime.node.clocks import CORRECT_CLOCK, NOTICED, duration, wrong_clocks
+from bloomish.runtime.node.status.clocks import CORRECT_CLOCK, NOTICED, duration, wrong_clocks
+from bloomish.runtime.operate.cluster.statuses import answering
 
 SET_TIME_BACK, SETBACKS, GROUPS = (
     f"{SERVING}.{name}" for name in ("set_time_back", "setbacks", "groups")

@@ -8,7 +8,7 @@ import click
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.backup import Replicas, restore_backup
+from bloomish.runtime.operate.backup import Replicas, restore_backup
 from bloomish.runtime.store.errors import StoreError
 
 

@@ -23,18 +23,18 @@ from bloomish.cli.web import web_server
 from bloomish.deprecated.running import directory_option
 from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
-from bloomish.runtime.cluster.cluster import Restart, RunningCluster, launch
-from bloomish.runtime.cluster.launcher import Launcher, LocalProcesses, StartFailed
-from bloomish.runtime.evaluators import chosen
+from bloomish.runtime.evaluate.evaluators import chosen
 from bloomish.runtime.input.end_of_input import EndOfInput
-from bloomish.runtime.input.feeds import BadOption, Feed, Selection, feed, parse_feed, select
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
-from bloomish.runtime.node.membership import membership_inputs
+from bloomish.runtime.node.replica.membership import membership_inputs
+from bloomish.runtime.operate.cluster.cluster import Restart, RunningCluster, launch
+from bloomish.runtime.operate.cluster.launcher import Launcher, LocalProcesses, StartFailed
+from bloomish.runtime.operate.feeds import BadOption, Feed, Selection, feed, parse_feed, select
 from bloomish.targets.roles import Roles, roles
 from bloomish.targets.spec import TargetSpec
 
 if TYPE_CHECKING:
-    from bloomish.runtime.api.server import WebServer
+    from bloomish.runtime.web.api.server import WebServer
 
 WATCHABLE = ("output", "invariant")
 API = "127.0.0.1:8000"
@@ -232,7 +232,7 @@ def _ray(trace: str | None, tls: str | None, insecure: bool) -> Launcher:
             "  help: create some with `bloomish certificates DIR NODE...`, and add `--tls DIR`. Or "
             "add `--insecure`: then everybody who reaches a port can read and write"
         )
-    from bloomish.runtime.cluster.on_ray import RayMachines
+    from bloomish.runtime.operate.cluster.on_ray import RayMachines
 
     return RayMachines()
 
@@ -297,7 +297,7 @@ class _Session:
                 if self.cluster is not None:
                     self.output.started(self.cluster, time.monotonic() - started, keeps_data)
                     if self.web is not None:
-                        from bloomish.runtime.console.serving import console_and_apis
+                        from bloomish.runtime.web.console.serving import console_and_apis
 
                         serving = console_and_apis(self.web, self.cluster, self.output.message)
                         await stack.enter_async_context(serving)

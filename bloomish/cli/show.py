@@ -41,7 +41,7 @@ def show(target: str, form: str) -> None:
     for warning in loaded.warnings:
         click.echo(f"bloomish: {warning}", err=True)
     if form == "plan":
-        from bloomish.runtime.plan.text import plans_text
+        from bloomish.runtime.evaluate.plan.text import plans_text
 
         click.echo(plans_text(roles(loaded)), nl=False)
         return

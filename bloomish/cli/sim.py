@@ -30,6 +30,7 @@ from bloomish.cli.recorded import recording, run_of
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import row_text
+from bloomish.runtime.inspect.why.steps import lines
 from bloomish.runtime.simulation.coverage import Coverage, Fired, coverage, with_operations
 from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
@@ -58,7 +59,6 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
 )
 from bloomish.runtime.simulation.world.workload import Insert, inserts_from_feeds
 from bloomish.runtime.trace.trace import to_line
-from bloomish.runtime.why.steps import lines
 from bloomish.targets.spec import TargetSpec
 
 DERIVATION_LINES = 40

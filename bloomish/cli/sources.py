@@ -16,8 +16,8 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.runtime.client.client import connect
 from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.inspect.query.source import Source, externals_in
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.query.source import Source, externals_in
 from bloomish.targets.load import Target, load
 from bloomish.targets.roles import roles
 
@@ -102,7 +102,7 @@ class Place:
             return
         if self.node:
             raise BloomishError("a store belongs to one node\n  help: leave out `--node`")
-        from bloomish.runtime.query.stored import stored  # a running node does not need it
+        from bloomish.runtime.inspect.query.stored import stored  # a running node does not need it
 
         source: Source = stored(
             self.store, lambda: self._externals(source.program.name), self._rosters

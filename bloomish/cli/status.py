@@ -19,16 +19,16 @@ from bloomish.cli.terminal import unfiltered
 from bloomish.cli.web import CONSOLE, until_signalled, web_server
 from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
-from bloomish.runtime.cluster.statuses import (
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.status.health import Statuses, health
+from bloomish.runtime.operate.cluster.statuses import (
     escrow_rights,
     led_services,
     state_of,
     statuses_of,
     upgrades,
 )
-from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
-from bloomish.runtime.node.health import Statuses, health
 
 COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "disk left", "memory")
 
@@ -110,7 +110,7 @@ def status(
 def _serve(cluster_file: str, writes: bool, address: str, *options: str | None) -> int:
     """Serve the console until a signal comes."""
     server = web_server("--web", address, *options)
-    from bloomish.runtime.console.serving import console_of_file
+    from bloomish.runtime.web.console.serving import console_of_file
 
     async def serve() -> int:
         async with console_of_file(server, cluster_file, writes, partial(click.echo, err=True)):

@@ -6,10 +6,10 @@ import asyncio
 import signal
 from typing import TYPE_CHECKING, Any
 
-from bloomish.runtime.api.entry import require
+from bloomish.runtime.web.api.entry import require
 
 if TYPE_CHECKING:
-    from bloomish.runtime.api.server import WebServer
+    from bloomish.runtime.web.api.server import WebServer
 
 CONSOLE = "127.0.0.1:8080"
 """Where `--web` listens by default."""
@@ -18,7 +18,7 @@ CONSOLE = "127.0.0.1:8080"
 def web_server(option: str, address: str, *options: str | None, **more: Any) -> WebServer:
     """Return the server that an option asks for, or raise BloomishError."""
     require("starlette", "uvicorn")
-    from bloomish.runtime.api.server import WebServer
+    from bloomish.runtime.web.api.server import WebServer
 
     return WebServer(option, address, *options, **more)
 

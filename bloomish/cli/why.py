@@ -14,11 +14,11 @@ import click
 from bloomish.cli.options import FORMAT, Number
 from bloomish.cli.sources import Place, placed
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.why.explain import Explainer
-from bloomish.runtime.why.live import state_of
-from bloomish.runtime.why.question import Answer, answer, question
-from bloomish.runtime.why.state import State
-from bloomish.runtime.why.steps import LINES, lines
+from bloomish.runtime.inspect.why.explain import Explainer
+from bloomish.runtime.inspect.why.live import state_of
+from bloomish.runtime.inspect.why.question import Answer, answer, question
+from bloomish.runtime.inspect.why.state import State
+from bloomish.runtime.inspect.why.steps import LINES, lines
 
 _OPTIONS = (
     click.argument("row", metavar="ROW"),

@@ -3,6 +3,7 @@
 All shims are in this package.  The code that they stand for has a hook of one line:
 
 - `runtime/`: modules that have moved.  `bloomish.runtime` looks for its modules there, too.
+- `rooms.py`: the same for modules that are unchanged, and in another folder.
 - `log/`: the same for `bloomish.programs`.
 - `running.py`, `files.py`: arguments and files of `launch`, `connect` and `bloomish run`.
 - `json_keys.py`: keys that reports have beside their present ones.  These cannot warn.
@@ -25,11 +26,12 @@ from typing import Any, TypeVar, cast
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 
+_CLUSTER = "bloomish.runtime.operate.cluster"
 MOVED = {
     "bloomish.analysis.Mend": "bloomish.analysis.Fix",
-    "bloomish.runtime.cluster.RunningCluster": "bloomish.runtime.cluster.cluster.RunningCluster",
-    "bloomish.runtime.cluster.StartFailed": "bloomish.StartFailed",
-    "bloomish.runtime.cluster.launch": "bloomish.launch",
+    f"{_CLUSTER}.RunningCluster": f"{_CLUSTER}.cluster.RunningCluster",
+    f"{_CLUSTER}.StartFailed": "bloomish.StartFailed",
+    f"{_CLUSTER}.launch": "bloomish.launch",
     "bloomish.runtime.trace.Happening": "bloomish.runtime.trace.trace.EventRecord",
     **{
         f"bloomish.runtime.trace.{name}": f"bloomish.runtime.trace.trace.{name}"

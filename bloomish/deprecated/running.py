@@ -32,7 +32,7 @@ def former_simulate(simulate: Function) -> Function:
 
 
 def _launch(arguments: list[Any], keywords: dict[str, Any]) -> None:
-    from bloomish.runtime.cluster.launcher import LocalProcesses
+    from bloomish.runtime.operate.cluster.launcher import LocalProcesses
 
     _split_target(arguments, keywords, 1)
     if (directory := keywords.pop("directory", None)) is not None:

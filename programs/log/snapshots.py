@@ -5,8 +5,8 @@
   block.
 - Rows travel with marks, so that a set in a column of `Any` is still a set at the taker.
 - These rules derive and sort all rows at once. A real node only copies its tables, and derives a
-  block when it is asked for: see `runtime/node/snapshots.py`. Two such *copies* of the same state
-  may differ in their order, so a taker never mixes them.
+  block when it is asked for: see `runtime/node/replica/snapshots.py`. Two such *copies* of the
+  same state may differ in their order, so a taker never mixes them.
 - While it takes a snapshot, a replica tells the others from which slot on it will need the log.
   They keep the log from there on.
 - If the giver is silent for too long, the taker begins again with another one.

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from bloomish.runtime.client.collection import CollectionInfo
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 
 
 class Answer(tuple[Any, ...]):

@@ -33,21 +33,20 @@ from bloomish.runtime.client.errors import (
 from bloomish.runtime.client.opening import Opening
 from bloomish.runtime.client.requests import USUAL, Request, unsendable
 from bloomish.runtime.client.session import Dial, Session
+from bloomish.runtime.client.state.objects import SharedState
 from bloomish.runtime.client.watch import Change, Item, Watch
-from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row
-from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row
+from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection, in_order
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import pack
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import Credentials
-from bloomish.runtime.node.rejected_rows import RejectedRow
-from bloomish.runtime.selection import LIMIT, Comparison, Selection, in_order
-from bloomish.runtime.state.objects import SharedState
 
 if TYPE_CHECKING:
-    from bloomish.runtime.service.acting import Acting
-    from bloomish.runtime.service.answers import FeedSnapshot, RowChange
-    from bloomish.runtime.service.caller import Caller
+    from bloomish.runtime.client.service.acting import Acting
+    from bloomish.runtime.client.service.answers import FeedSnapshot, RowChange
+    from bloomish.runtime.client.service.caller import Caller
 
 __all__ = [
     "Answer",
@@ -83,7 +82,7 @@ class RemoteNode(SharedState):
     @cached_property
     def calls(self) -> Caller:
         """The calls of this connection, if the node runs a service."""
-        from bloomish.runtime.service.caller import Caller  # most clients never need it
+        from bloomish.runtime.client.service.caller import Caller  # most clients never need it
 
         return Caller(self._session, lambda: self.collections, self._dial)
 
@@ -218,7 +217,7 @@ class RemoteNode(SharedState):
 
     def acting_as(self, caller: str) -> Acting:
         """Return an object whose `ask` and `watch` call a service as this user: see `caller()`."""
-        from bloomish.runtime.service.acting import Acting  # most clients never need it
+        from bloomish.runtime.client.service.acting import Acting  # most clients never need it
 
         if REPLY not in self.collections:
             raise RequestFailed(f"{self.program} is a program, and only a service has callers")
@@ -314,7 +313,9 @@ class RemoteNode(SharedState):
         `CursorExpired` if the service lacks some of these changes.
         """
         if collection is None:
-            from bloomish.runtime.service import changes as feed  # most clients never need it
+            from bloomish.runtime.client.service import (
+                changes as feed,  # most clients never need it
+            )
 
             return feed.changes(self, after)
         if after is not None:
@@ -331,7 +332,7 @@ class RemoteNode(SharedState):
 
     async def snapshot(self) -> FeedSnapshot:
         """Return the rows of all tables in the `change_feed` of a service, with a cursor."""
-        from bloomish.runtime.service import changes as feed  # most clients never need it
+        from bloomish.runtime.client.service import changes as feed  # most clients never need it
 
         return await feed.snapshot(self)
 
@@ -420,7 +421,7 @@ class RemoteNode(SharedState):
         return int(await self._session.request("replay", numbers))
 
     async def introduce(self, replica: str, disk: str) -> tuple[str, bool, str]:
-        """Tell the node the disk of another replica.  `runtime/node/founding.py` explains it."""
+        """Tell the node the disk of another replica: see `runtime/node/replica/founding.py`."""
         answer = await self._session.request("introduce", replica, disk)
         return str(answer[0]), bool(answer[1]), str(answer[2])
 
@@ -429,7 +430,7 @@ class RemoteNode(SharedState):
         return dict(await self._session.request("checksums"))
 
     async def _pause_logs(self, goal: Sequence[int] | None = None) -> list[int]:
-        """Pause the node's logs for a checksum.  `runtime/node/checksums.py` explains it."""
+        """Pause the node's logs for a checksum: see `runtime/node/replica/checksums.py`."""
         return [*await self._session.request("pause_logs", goal)]
 
     async def why_unreachable(self, other: str) -> str:

@@ -17,8 +17,8 @@ from bloomish.ir.service import ANSWER, SERVING
 from bloomish.lattices.records import named_tuple_of, naming
 from bloomish.lattices.structure import structure
 from bloomish.lattices.values import Conform, Values
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.node.questions import REQUEST
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.network.framing import REQUEST
 
 _SETS = ("SetUnion", "Antichain")
 """The lattices whose values arrive as arrays, and are sets."""

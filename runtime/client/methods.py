@@ -18,7 +18,7 @@ from bloomish.ir.service import ANSWER, Written, part
 from bloomish.ir.text import plain_type_text, value_text
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.structure import structure
-from bloomish.runtime.node.questions import REQUEST
+from bloomish.runtime.network.framing import REQUEST
 
 PLAIN = {"Address": "str", "Any": "Any"}
 """Types of columns that have another name in Python."""

@@ -9,7 +9,7 @@ from math import inf
 from typing import Any
 
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
-from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB
 from bloomish.runtime.network.framing import EFFECTS, Kind, pack
 
 USUAL = 10.0

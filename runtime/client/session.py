@@ -44,7 +44,7 @@ from bloomish.runtime.client.requests import (
 )
 from bloomish.runtime.client.waking import set_results
 from bloomish.runtime.client.watch import ToItems, Watch
-from bloomish.runtime.evaluator import MIB, Row
+from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.network.framing import EFFECTS
 from bloomish.runtime.network.origin import Origin
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 
 log = logging.getLogger("bloomish.client")
 

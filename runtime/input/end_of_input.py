@@ -15,7 +15,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.order import order_key
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 
 FILLING: dict[str, object] = {"bool": True, "int": 0, "float": 0.0, "str": ""}
 """Values for the columns that do not name the part that is complete."""

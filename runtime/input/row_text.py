@@ -22,7 +22,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Conform, Values, are_simple, shortened
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cells import (
     Ambiguous,
     Numbers,

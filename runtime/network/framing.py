@@ -4,7 +4,7 @@ TCP delivers a stream without boundaries.  So each message travels as a frame: i
 length in four bytes, big-endian, then the message in MessagePack.  A message is an
 array, and its first element says what kind it is.  The evaluators read and write
 messages with rows; all others are read and written by `runtime/network`,
-`runtime/node/clients.py` and `runtime/client`.  docs/reference/wire.md describes the
+`runtime/node/clients/requests.py` and `runtime/client`.  docs/reference/wire.md describes the
 protocol for other languages.
 """
 
@@ -23,9 +23,11 @@ import msgpack
 
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.scalars import from_extension, to_extension
-from bloomish.runtime.evaluator import FRAME_MAXIMUM, MIB
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB
 from bloomish.runtime.network.records import Records
 
+REQUEST = "request"
+"""The column that connects a question with its answer."""
 PROTOCOL = 1
 """Version of the protocol.  Both sides of a connection must use the same one."""
 

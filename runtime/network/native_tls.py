@@ -21,7 +21,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.network.tls import Credentials
 
 if TYPE_CHECKING:

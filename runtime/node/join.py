@@ -31,10 +31,10 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import parse_host_port
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.event_loop import EventLoop
 from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.start import NodeOptions, keep_running, node_program
+from bloomish.runtime.node.step.event_loop import EventLoop
 
 
 class JoinedNode(RemoteNode):

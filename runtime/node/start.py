@@ -35,29 +35,33 @@ from bloomish.programs.log.interface import (
     RUNS,
     SUGGESTED,
 )
-from bloomish.runtime.evaluator import Evaluator
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.evaluate.plan.shared import SharedPlans
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.context import Context, Limits
 from bloomish.runtime.network.directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.added_rules import rules_of_node
-from bloomish.runtime.node.clock_watch import ClockWatch, timekeepers
-from bloomish.runtime.node.comparing import compare_for_ever
-from bloomish.runtime.node.founding import RETRY, Founding
-from bloomish.runtime.node.kept_commands import (
+from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.replica.comparing import compare_for_ever
+from bloomish.runtime.node.replica.founding import RETRY, Founding
+from bloomish.runtime.node.replica.kept_commands import (
     copied_own_tables,
     lost_rows_warning,
 )
-from bloomish.runtime.node.kept_plans import with_kept_plan
-from bloomish.runtime.node.membership import log_prefixes, membership_inputs, present_in_logs
-from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.sessions import insert_start
-from bloomish.runtime.node.suspended import SuspendedViews
-from bloomish.runtime.node.trials import MigrationTrial
-from bloomish.runtime.node.versions import Version, open_version, switch_store, version_of
-from bloomish.runtime.plan.shared import SharedPlans
+from bloomish.runtime.node.replica.kept_plans import with_kept_plan
+from bloomish.runtime.node.replica.membership import (
+    log_prefixes,
+    membership_inputs,
+    present_in_logs,
+)
+from bloomish.runtime.node.replica.sessions import insert_start
+from bloomish.runtime.node.replica.trials import MigrationTrial
+from bloomish.runtime.node.replica.versions import Version, open_version, switch_store, version_of
+from bloomish.runtime.node.status.clock_watch import ClockWatch, timekeepers
+from bloomish.runtime.node.step.added_rules import rules_of_node
+from bloomish.runtime.node.step.suspended import SuspendedViews
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import TraceFile
@@ -397,7 +401,9 @@ async def _run(
     await node.transport.listen(listener.dup())
     watching = None
     if options.http is not None:
-        from bloomish.runtime.node.http import HttpServer  # takes long to import, and few need it
+        from bloomish.runtime.node.status.http import (
+            HttpServer,  # takes long to import, and few need it
+        )
 
         watching = HttpServer(node, *options.http)
     ends = [loop.create_task(event.wait()) for event in (told_to_stop, stopped)]
@@ -431,7 +437,7 @@ async def _run(
 def _native_steps(node: Node) -> AbstractContextManager[None]:
     if node.evaluator.name != "engine" or not node.begun:
         return nullcontext()
-    from bloomish.runtime.node.native_loop import native_steps  # needs the engine
+    from bloomish.runtime.node.step.native_loop import native_steps  # needs the engine
 
     return native_steps(node)
 
@@ -445,7 +451,7 @@ def _start_tasks(
         return []
     # These take long to import, and few need them.
     from bloomish.runtime.client.local import in_loop, local_connection
-    from bloomish.runtime.service.tasks import run_tasks
+    from bloomish.runtime.client.service.tasks import run_tasks
 
     assert isinstance(node.transport, Transport)
     functions, running = newest.externals.functions, node.administration.running_tasks

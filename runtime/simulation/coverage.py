@@ -12,7 +12,7 @@ from typing import Protocol
 
 from bloomish import ir
 from bloomish.ir.binding import is_positive
-from bloomish.runtime.evaluator import Evaluator
+from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.simulation.ldfi.specification import judged_by
 from bloomish.runtime.simulation.world.agreement import replicated
 from bloomish.runtime.simulation.world.probes import (

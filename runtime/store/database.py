@@ -24,7 +24,7 @@ from typing import IO, TYPE_CHECKING, NamedTuple
 from bloomish import ir
 from bloomish.ir.json import stored_text
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store import erasing
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.errors import StoreError, store_error

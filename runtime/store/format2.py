@@ -26,7 +26,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.commit_marker import (
     CHECKSUM_BYTES,
     CommitId,

@@ -20,7 +20,7 @@ from pathlib import Path
 from struct import Struct
 from zlib import crc32
 
-from bloomish.runtime.store.changes import TUPLE, Place, split_changes
+from bloomish.runtime.evaluate.changes import TUPLE, Place, split_changes
 from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.tables import ENGINE

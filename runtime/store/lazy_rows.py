@@ -9,8 +9,8 @@ from operator import itemgetter
 from sys import maxsize
 
 from bloomish import ir
-from bloomish.runtime.evaluator import Evaluator, Held, Row
-from bloomish.runtime.selection import Selection
+from bloomish.runtime.evaluate.evaluator import Evaluator, Held, Row
+from bloomish.runtime.evaluate.selection import Selection
 
 
 @dataclass(frozen=True, eq=False)

@@ -28,8 +28,8 @@ from bloomish.ir.migrations import (
 from bloomish.ir.service import FEED_ORIGIN, Written, keeps_first_column
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Row, TickFailed
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.shapes import (
     UpgradeRefused,

@@ -17,7 +17,7 @@ from concurrent.futures import Future
 from functools import partial
 from itertools import count
 
-from bloomish.runtime.store.changes import TUPLE, turned_removals
+from bloomish.runtime.evaluate.changes import TUPLE, turned_removals
 from bloomish.runtime.store.commit_marker import CommitId
 from bloomish.runtime.store.database import Database, Omitted
 from bloomish.runtime.store.journal import Journal

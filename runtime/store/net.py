@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from functools import partial
 
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.store.changes import Find, join_changes, pack_changes, unpack_changes
+from bloomish.runtime.evaluate.changes import Find, join_changes, pack_changes, unpack_changes
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.tables import ENGINE, StoredTable
 from bloomish.runtime.store.translating import SqlChanges, Translator
 

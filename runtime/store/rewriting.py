@@ -18,7 +18,7 @@ from itertools import islice
 
 from bloomish import ir
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.commit_marker import CommitId
 from bloomish.runtime.store.database import (
     MANY,

@@ -12,7 +12,7 @@ from bloomish.ir.differences import columns_text
 from bloomish.ir.meaning import converts, fits, former_names, misread, without_none
 from bloomish.ir.text import type_text, value_text
 from bloomish.lattices.values import Misfit, Values
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.lazy_rows import Rearranged
 from bloomish.runtime.store.tables import row_key

@@ -34,9 +34,9 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.ir.json import stored_text
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.changes import LongValues, join_changes
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store import shrinking
-from bloomish.runtime.store.changes import LongValues, join_changes
 from bloomish.runtime.store.commit_marker import (
     CHECKSUM_BYTES,
     CommitId,

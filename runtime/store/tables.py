@@ -29,8 +29,8 @@ from bloomish.ir.scalars import TABLE, from_tagged, to_tagged
 from bloomish.ir.sets import set_of
 from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.store.pages import PageReader
 
 ENGINE = engine_built()

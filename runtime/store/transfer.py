@@ -24,7 +24,7 @@ from bloomish.ir.migrations import FINISHED, migrations_of
 from bloomish.ir.service import FEATURE_TABLES, FEED_ORIGIN, PENDING_CALLS, SERVING, VERSION
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Misfit, Values
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.records import json_records
 from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.migrations import Tables

@@ -10,8 +10,8 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.store.changes import Find, join_changes, referred_to, unpack_changes
+from bloomish.runtime.evaluate.changes import Find, join_changes, referred_to, unpack_changes
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.tables import DIGESTS, ENGINE, SqlRow, StoredTable
 
 if ENGINE:

@@ -26,8 +26,8 @@ from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS, SERVING, moved_ro
 from bloomish.ir.signatures import EARLIER, changed_signatures, forgotten_keys
 from bloomish.ir.upgraded_calls import misread_calls, misread_state
 from bloomish.lattices.values import Misfit, Values
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.store.changes import pack_changes
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.database import FORMAT, META, NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.disk import sync_folder
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error

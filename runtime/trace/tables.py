@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from bloomish import ir
 from bloomish.programs.log.interface import INPUTS
-from bloomish.runtime.evaluator import Evaluator, Row
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.trace.trace import Columns, Replicas, Rows
 
 ROWS = 2_000

@@ -19,7 +19,7 @@ from bloomish.checks.type_relations import ANY
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import walk
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from tests.programs.micro.expected import EXPECTED
 from tests.programs.micro.shapes import SHAPES
 

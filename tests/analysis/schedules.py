@@ -19,8 +19,8 @@ from bloomish.analysis.modes import CONST, DET, EVENT, FLUX, GROW, PART
 from bloomish.ir.externals import Externals
 from bloomish.lattices.operations import Operations
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Row, TickFailed
-from bloomish.runtime.reference.evaluator import ReferenceEvaluator
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 
 Arrival = tuple[str, Row]
 Schedule = Sequence[Sequence[Arrival]]

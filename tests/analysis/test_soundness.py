@@ -20,7 +20,7 @@ from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import NONDET, SEQ
 from bloomish.ir.externals import Externals
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from tests.analysis.alarms import CEILING, ROSTERS, SAMPLE, false_alarms
 from tests.analysis.mutants import MORE_CHANGES, NODES, Change, arrivals, mutant
 from tests.analysis.schedules import NODE, Judge, Run, disturbed, partitions, run

@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from bloomish.cli.main import run
-from bloomish.runtime.api.server import _listen
+from bloomish.runtime.web.api.server import _listen
 from tests.api.served import served
 
 NOTES = """
@@ -87,7 +87,7 @@ def test_where_it_listens_and_what_it_refuses(folder, monkeypatch, capsys, optio
     def open_listener(host, port):
         raise OSError(f"would listen on {host} {port}")
 
-    monkeypatch.setattr("bloomish.runtime.api.server.open_listener", open_listener)
+    monkeypatch.setattr("bloomish.runtime.web.api.server.open_listener", open_listener)
     monkeypatch.setattr("sys.path", [*sys.path])
     monkeypatch.chdir(folder)
     assert run(["run", *options.split()]) == 2

@@ -5,11 +5,11 @@ from collections import Counter
 
 import pytest
 
-from bloomish.runtime.console.history import History, quantile
-from bloomish.runtime.console.overview import _failed_calls, _finding
-from bloomish.runtime.node import clocks
-from bloomish.runtime.node.health import HELP, NoAnswer, health
-from bloomish.runtime.node.latencies import BOUNDS, Histogram
+from bloomish.runtime.node.status import clocks
+from bloomish.runtime.node.status.health import HELP, NoAnswer, health
+from bloomish.runtime.node.status.latencies import BOUNDS, Histogram
+from bloomish.runtime.web.console.history import History, quantile
+from bloomish.runtime.web.console.overview import _failed_calls, _finding
 from tests.operations.test_commands import Site
 from tests.operations.test_health import A, B, C, status
 from tests.partitions.simulated import keys_in
@@ -46,7 +46,7 @@ async def test_it_names_a_wrong_clock(tmp_path, capsys, monkeypatch):
     def clock_status(program, evaluator, now):
         return clocks.clock_status(program, evaluator, now + 7200.4 * (evaluator.node == B))
 
-    monkeypatch.setattr("bloomish.runtime.node.administration.clock_status", clock_status)
+    monkeypatch.setattr("bloomish.runtime.node.clients.administration.clock_status", clock_status)
     site = Site(tmp_path, capsys)
     site.file = site.write("one.toml", B)
     async with site.stack:

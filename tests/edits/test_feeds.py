@@ -21,9 +21,9 @@ import pytest
 from benchmarks import postgres
 from bloomish import CursorExpired, Key, Program, RequestFailed, connect, remember, table
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.node import upkeep
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.node.step import upkeep
 from bloomish.runtime.simulation.random.runs import run_seed
-from bloomish.runtime.store.changes import pack_changes
 from tests.edits.sites import site_of
 from tests.operations.notes import Notes
 from tests.pages import ROOT, blocks

@@ -11,7 +11,7 @@ from decimal import Decimal
 
 import pytest
 
-from bloomish.runtime.edits import editor, loading
+from bloomish.runtime.operate.edits import editor, loading
 from tests.edits.sites import site_of
 
 pytestmark = pytest.mark.slow

@@ -10,8 +10,8 @@ from bloomish import Any, Program, input, scratch, variables
 from bloomish.ir.order import order_key
 from bloomish.notation.program import compile
 from bloomish.programs.serving.functions import edited_rows
-from bloomish.runtime.evaluator import TickFailed
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import pack
 
 (x,) = variables("x")

@@ -9,10 +9,10 @@ from bloomish import Refused, compile
 from bloomish.analysis.services.compiler.edits import early_tables
 from bloomish.ir.service import Written
 from bloomish.programs.serving.records import EDIT, WRITE, Edit, Note, TableChange
-from bloomish.runtime.node.health import health
-from bloomish.runtime.node.service_status import service_status
-from bloomish.runtime.service.tokens import NEW
-from bloomish.runtime.service.wire import packed
+from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.wire import packed
+from bloomish.runtime.node.status.health import health
+from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.simulation.random.runs import run_seed
 from tests.operations.mistakes import Careless
 from tests.operations.runs import software

@@ -17,7 +17,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.readers.text import lines
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.input.row_text import RowReader
 from bloomish.runtime.network.framing import Malformed, rows_in_frame
 from bloomish.runtime.simulation.linearizability.history import parse_history

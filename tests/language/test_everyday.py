@@ -40,7 +40,7 @@ from bloomish import (
 from bloomish.analysis.services.plan import free_operations
 from bloomish.ir.json import from_json, to_json
 from bloomish.notation.printer import program_text
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.targets.load import load
 
 e, m, n, s, t, x = variables("e m n s t x")

@@ -16,9 +16,9 @@ from bloomish import Any as Anything
 from bloomish import Key, MapUnion, Max, Program, SetUnion, _, input, output, table, variables
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.program import compile
-from bloomish.runtime.maelstrom.bodies import ABORTED, MALFORMED, NOT_SUPPORTED, Bodies
-from bloomish.runtime.maelstrom.program import program_of
+from bloomish.runtime.simulation.maelstrom.bodies import ABORTED, MALFORMED, NOT_SUPPORTED, Bodies
 from bloomish.runtime.simulation.maelstrom.network import Network, RequestFailed
+from bloomish.runtime.simulation.maelstrom.program import program_of
 from bloomish.runtime.simulation.maelstrom.virtual_time import run_in_virtual_time
 from bloomish.targets.spec import TargetSpec
 from tests.maelstrom.processes import Processes

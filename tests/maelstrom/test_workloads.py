@@ -10,7 +10,7 @@ import pytest
 
 from bloomish.analysis.checking import check
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.maelstrom.program import program_of
+from bloomish.runtime.simulation.maelstrom.program import program_of
 from bloomish.runtime.simulation.maelstrom.report import (
     phase_reports,
     problems,

@@ -10,9 +10,9 @@ from typing import Any
 from bloomish.analysis.load import load_target
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
-from bloomish.runtime.node.versions import Version, version_of
-from bloomish.runtime.service.tokens import NEW
-from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.wire import Attempts, Signature
+from bloomish.runtime.node.replica.versions import Version, version_of
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
 from tests.operations.workloads import Write, ends_as

@@ -23,29 +23,30 @@ from typing import Any
 
 from bloomish.ir.migrations import VOID
 from bloomish.programs.log import interface
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.evaluators import make_evaluator
-from bloomish.runtime.machine_faults import NOTE_BYTES
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES
+from bloomish.runtime.evaluate.plan.shared import SharedPlans
 from bloomish.runtime.network.framing import START_OF_DURABLE, rows_in_frame
 from bloomish.runtime.network.origin import Origin
-from bloomish.runtime.node import added_rules, logs, membership
-from bloomish.runtime.node.checksums import PERIOD
-from bloomish.runtime.node.clock_watch import SOON
-from bloomish.runtime.node.clocks import TrustedClock, clock_status
-from bloomish.runtime.node.commit_schedule import COMMIT_DELAY
-from bloomish.runtime.node.core import Core, Sync
-from bloomish.runtime.node.durable_delivery import Frames
-from bloomish.runtime.node.repairs import Repaired
-from bloomish.runtime.node.sessions import insert_start
-from bloomish.runtime.node.trials import MigrationTrial
-from bloomish.runtime.node.versions import Version
-from bloomish.runtime.plan.shared import SharedPlans
+from bloomish.runtime.node.replica import logs, membership
+from bloomish.runtime.node.replica.checksums import PERIOD
+from bloomish.runtime.node.replica.repairs import Repaired
+from bloomish.runtime.node.replica.sessions import insert_start
+from bloomish.runtime.node.replica.trials import MigrationTrial
+from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.node.status.clock_watch import SOON
+from bloomish.runtime.node.status.clocks import TrustedClock, clock_status
+from bloomish.runtime.node.step import added_rules
+from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
+from bloomish.runtime.node.step.core import Core, Sync
+from bloomish.runtime.node.step.durable_delivery import Frames
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
-from bloomish.runtime.store.changes import pack_changes
 from bloomish.runtime.store.upgrade import upgraded
 from tests.operations import troubles
 

@@ -20,8 +20,8 @@ from functools import cache
 from typing import Any
 
 from bloomish.programs.log.interface import ADD, REMOVE
-from bloomish.runtime.node import restoring
-from bloomish.runtime.node.health import Health, health
+from bloomish.runtime.node.status.health import Health, health
+from bloomish.runtime.operate import restoring
 from bloomish.runtime.simulation.world.simulated_node import EPOCH
 from tests.operations.machines import Machine, Machines, Software
 from tests.operations.workloads import WORKLOADS, Workload, Write

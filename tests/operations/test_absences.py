@@ -2,7 +2,7 @@
 
 import pytest
 
-from bloomish.runtime.node import absences
+from bloomish.runtime.node.replica import absences
 from tests.operations.runs import Run, play, software
 from tests.operations.workloads import service
 

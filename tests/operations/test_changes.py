@@ -21,9 +21,9 @@ from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir.migrations import CLOSING
 from bloomish.ir.signatures import forgotten_keys
 from bloomish.runtime.client.collection import CollectionInfo
-from bloomish.runtime.node.versions import version_of
-from bloomish.runtime.service.tokens import NEW
-from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.wire import Attempts, Signature
+from bloomish.runtime.node.replica.versions import version_of
 from bloomish.runtime.store.migrations import needs_trial
 from bloomish.runtime.store.upgrade import check_upgrade, upgraded
 from bloomish.targets.load import load

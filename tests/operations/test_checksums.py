@@ -13,11 +13,11 @@ from types import SimpleNamespace
 import pytest
 
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.node import checksums, comparing
-from bloomish.runtime.node.health import health
-from bloomish.runtime.node.repairs import Repairs
-from bloomish.runtime.node.table_digests import TableDigests
-from bloomish.runtime.store.changes import pack_changes
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.node.replica import checksums, comparing
+from bloomish.runtime.node.replica.repairs import Repairs
+from bloomish.runtime.node.replica.table_digests import TableDigests
+from bloomish.runtime.node.status.health import health
 from tests.operations import troubles
 from tests.operations.machines import Machine
 from tests.operations.runs import Run, software

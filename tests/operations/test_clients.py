@@ -12,11 +12,11 @@ import pytest
 
 from bloomish import LeaseLost, RequestFailed, connect, join
 from bloomish.runtime.client import keepalive
+from bloomish.runtime.client.state.lease import leased
 from bloomish.runtime.client.watch import Watch
 from bloomish.runtime.network import reachability
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node import listener
-from bloomish.runtime.state.lease import leased
 from tests.operations.test_commands import Site
 from tests.runtime.nodes.replicas import REPLICAS, free_port
 from tests.runtime.nodes.support import HERE, async_test, in_virtual_time, now, until

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.node.clocks import TrustedClock, inserted_clocks
+from bloomish.runtime.node.status.clocks import TrustedClock, inserted_clocks
 from tests.operations.test_commands import Site
 from tests.operations.test_health import A, B, C
 from tests.operations.workloads import coordinated_with_time

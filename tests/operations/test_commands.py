@@ -15,9 +15,9 @@ import pytest
 
 from bloomish import NodeUnavailable, connect, join
 from bloomish.cli.main import run
-from bloomish.runtime.console.monitor import Monitor
 from bloomish.runtime.network import certificates
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.web.console.monitor import Monitor
 from tests.runtime.nodes.replicas import REPLICAS, free_port
 from tests.runtime.nodes.support import async_test, until
 
@@ -179,7 +179,7 @@ async def test_no_change_of_the_members_stops_the_cluster(tmp_path, capsys, monk
         assert status == 2 and "no majority would be alive" in said
 
         await site.stop("replica-2")
-        monkeypatch.setattr("bloomish.runtime.node.health.STUCK", 0.2)
+        monkeypatch.setattr("bloomish.runtime.node.status.health.STUCK", 0.2)
         await site.nodes["replica-0"].insert("take", [("request", "stuck")])
         await site.says("replica-0: none of its commands has got through")
 

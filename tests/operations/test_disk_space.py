@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from bloomish import Key, Program, table
+from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.store import shrinking
-from bloomish.runtime.store.changes import pack_changes
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.test_requests import stored
 

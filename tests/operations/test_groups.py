@@ -16,8 +16,8 @@ import pytest
 
 from bloomish.programs.serving.partitions import cuts
 from bloomish.programs.sharding import shard_of
-from bloomish.runtime.node.durable_delivery import Frames
-from bloomish.runtime.store.changes import pack_changes
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.node.step.durable_delivery import Frames
 from tests.operations.calls import call_of, campaign, versions_in
 from tests.operations.machines import Machine, Machines, Software
 from tests.operations.runs import STEPS, Run

@@ -8,10 +8,10 @@ from dataclasses import asdict
 from types import SimpleNamespace
 
 from bloomish.cli.main import run
-from bloomish.runtime.evaluator import LeftOut
-from bloomish.runtime.node.health import HELP, health
-from bloomish.runtime.node.logs import LogState
-from bloomish.runtime.node.service_status import service_status
+from bloomish.runtime.evaluate.evaluator import LeftOut
+from bloomish.runtime.node.replica.logs import LogState
+from bloomish.runtime.node.status.health import HELP, health
+from bloomish.runtime.node.status.service_status import service_status
 from tests.runtime.nodes.replicas import free_port
 
 A, B, C, D = (f"replica-{number}" for number in range(4))
@@ -69,7 +69,7 @@ def test_a_new_machine_with_another_version_is_named() -> None:
 
 
 def test_a_slow_node_is_told_from_a_dead_one(tmp_path, capsys, monkeypatch) -> None:
-    monkeypatch.setattr("bloomish.runtime.cluster.statuses.PATIENCE", 0.2)
+    monkeypatch.setattr("bloomish.runtime.operate.cluster.statuses.PATIENCE", 0.2)
     file = tmp_path / "cluster.toml"
     with socket.create_server(("127.0.0.1", 0)) as mute:
         ports = {A: mute.getsockname()[1], B: free_port()}

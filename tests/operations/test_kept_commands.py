@@ -12,10 +12,10 @@ from bloomish import coordinate
 from bloomish.analysis.coordination.log import order
 from bloomish.checks.behind_logs import behind_logs
 from bloomish.programs.log.interface import ADD
-from bloomish.runtime.node import kept_commands
-from bloomish.runtime.node.health import health
-from bloomish.runtime.node.versions import version_of
-from bloomish.runtime.store.changes import pack_changes
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.node.replica import kept_commands
+from bloomish.runtime.node.replica.versions import version_of
+from bloomish.runtime.node.status.health import health
 from tests.operations.machines import Machine, Machines, Software
 from tests.operations.test_commands import HERE, Site
 from tests.operations.test_health import A, B, C

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bloomish.programs.log.interface import GIVE_UP
-from bloomish.runtime.node import stalls
+from bloomish.runtime.node.replica import stalls
 from tests.operations.machines import Software
 from tests.operations.runs import Run
 from tests.operations.workloads import HERE, Workload, Write, _version

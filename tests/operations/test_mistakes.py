@@ -10,13 +10,13 @@ from dataclasses import replace
 import pytest
 
 from bloomish import ir
-from bloomish.runtime.machine_faults import FunctionWatch
+from bloomish.runtime.evaluate.machine_faults import FunctionWatch
 from bloomish.runtime.network.origin import Origin
-from bloomish.runtime.node.checksums import Checksums
-from bloomish.runtime.node.clocks import TrustedClock
-from bloomish.runtime.node.health import health
-from bloomish.runtime.node.service_status import service_status
-from bloomish.runtime.node.stalls import Stalls
+from bloomish.runtime.node.replica.checksums import Checksums
+from bloomish.runtime.node.replica.stalls import Stalls
+from bloomish.runtime.node.status.clocks import TrustedClock
+from bloomish.runtime.node.status.health import health
+from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from tests.operations import runs
 from tests.operations.__main__ import main

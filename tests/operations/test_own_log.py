@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 from bloomish import Address, Max, Program, _, channel, here, input, notin, table, use, variables
 from bloomish.programs.log.status import LogStatus
-from bloomish.runtime.node import loop
+from bloomish.runtime.node.step import loop
 from tests.runtime.nodes.support import in_virtual_time, now
 from tests.runtime.nodes.test_requests import Caller, started
 from tests.runtime.nodes.test_ticks import insert

@@ -9,17 +9,11 @@ import pytest
 
 from bloomish import ir
 from bloomish.programs.log.interface import ADD, REMOVE
-from bloomish.runtime.evaluators import engine_built
-from bloomish.runtime.node import (
-    added_rules,
-    core,
-    durable_delivery,
-    logs,
-    restoring,
-    sessions,
-    suspended,
-)
-from bloomish.runtime.node.rejected_rows import UnrecoverableTick
+from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.node.replica import logs, sessions
+from bloomish.runtime.node.step import added_rules, core, durable_delivery, suspended
+from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick
+from bloomish.runtime.operate import restoring
 from tests.operations.__main__ import main
 from tests.operations.machines import Machine, Software
 from tests.operations.runs import STEPS, Run, play, software

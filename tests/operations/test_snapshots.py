@@ -10,10 +10,10 @@ from bloomish import _, variables
 from bloomish.notation.program import compile
 from bloomish.programs.log.interface import BLOCK
 from bloomish.programs.multipaxos import Replica
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import rows_in_frame
-from bloomish.runtime.node.added_rules import rules_of_node
-from bloomish.runtime.node.core import Core
+from bloomish.runtime.node.step.added_rules import rules_of_node
+from bloomish.runtime.node.step.core import Core
 from tests.programs.scripted import Scripted
 
 A, B, C = REPLICAS = ("replica-0", "replica-1", "replica-2")

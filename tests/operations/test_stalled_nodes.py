@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from bloomish import connect
-from bloomish.runtime.node import stalls
+from bloomish.runtime.node.replica import stalls
 from tests.operations import troubles
 from tests.operations.test_commands import Site, quiet_log
 from tests.operations.test_health import A, B, C

@@ -8,8 +8,8 @@ from bloomish import Cluster, compile
 from bloomish.programs.sharding import shard_of
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.service.tokens import NEW
-from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.wire import Attempts, Signature
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target

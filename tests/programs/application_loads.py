@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Sequence
 
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 
 Act = tuple[str, str, Row]  # node, input, row
 Load = Callable[[random.Random], Sequence[Act]]

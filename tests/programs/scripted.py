@@ -9,10 +9,10 @@ from typing import Any
 
 from bloomish.checks.regained import regained_tables
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Tick
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Tick
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.evaluate.plan.shared import SharedPlans
 from bloomish.runtime.network.framing import rows_in_frame
-from bloomish.runtime.plan.shared import SharedPlans
 
 Row = tuple[Any, ...]
 Said = dict[str, list[Row]]

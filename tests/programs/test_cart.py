@@ -15,7 +15,7 @@ import pytest
 from bloomish import Program
 from bloomish.cli.demo import carts as demo
 from bloomish.programs.cart import DestructiveCart, DisorderlyCart, LatticeCart
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.programs import record_cart_actions
 
 Row = tuple[object, ...]

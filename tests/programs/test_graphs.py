@@ -9,7 +9,7 @@ import networkx as nx
 import pytest
 
 from bloomish import launch
-from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 
 SECONDS = 90
 

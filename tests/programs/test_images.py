@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from bloomish.programs.log.snapshots import BLOCK, PATIENCE
-from bloomish.runtime.evaluator import Evaluator, Row
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from tests.programs.scripted import Scripted
 from tests.programs.test_multipaxos import FIRST_EPOCH, at_rest, one_replica
 from tests.programs.test_multipaxos_scripts import (

@@ -14,8 +14,8 @@ import pytest
 from bloomish import check, input, launch
 from bloomish.notation.program import compile
 from bloomish.programs.multipaxos import NEVER, NO_OP, Log, Replica
-from bloomish.runtime.evaluator import Evaluator
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster

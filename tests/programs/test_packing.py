@@ -18,9 +18,9 @@ from bloomish.programs.log.packing import (
     with_set_marks,
     without_set_marks,
 )
-from bloomish.runtime.evaluator import FRAME_MAXIMUM
-from bloomish.runtime.evaluators import make_evaluator
-from bloomish.runtime.reference.expressions import pack
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.evaluate.reference.expressions import pack
 from tests.operations.test_snapshots import ROSTERS, Giver
 from tests.programs import test_multipaxos_scripts as five
 from tests.programs.planted import Bug, found, planted

@@ -9,7 +9,7 @@ import pytest
 from bloomish import check
 from bloomish.notation.program import compile
 from bloomish.programs.paxos import NEVER, Acceptor, Learner
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.random.runs import FAULTY_TIME
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule

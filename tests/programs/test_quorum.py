@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import Address, Key, SetUnion, _, output, roster, size, table, variables
 from bloomish.programs.quorum import Poll, Vote
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 ballot, voter, voters = variables("ballot voter voters")
 VOTERS = tuple(f"voter-{n}" for n in range(5))

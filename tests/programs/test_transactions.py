@@ -9,8 +9,8 @@ import pytest
 
 from bloomish import check
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import (

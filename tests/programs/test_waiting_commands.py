@@ -12,10 +12,10 @@ import pytest
 from bloomish import Address, Program, input, table, use, variables
 from bloomish.notation.program import compile
 from bloomish.programs.log.ordering import WINDOW, Windowed
-from bloomish.runtime.evaluator import Evaluator, Row
-from bloomish.runtime.evaluators import engine_built, make_evaluator
-from bloomish.runtime.node.clients import ClientRequests
-from bloomish.runtime.node.logs import Logs
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.replica.logs import Logs
 
 pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
 replica, word = variables("replica word")

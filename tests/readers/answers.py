@@ -6,7 +6,7 @@ from textwrap import dedent
 from typing import Any
 
 from bloomish.readers.pydatalog import read
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 
 def ask(text: str, query: str) -> frozenset[tuple[Any, ...]]:

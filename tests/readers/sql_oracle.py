@@ -10,7 +10,7 @@ import duckdb
 
 from bloomish.readers.sql.builder import ROWID
 from bloomish.readers.sql.reader import read_sql
-from bloomish.runtime.evaluators import Which, engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import Which, engine_built, make_evaluator
 
 Bag = Counter[tuple[Any, ...]]
 

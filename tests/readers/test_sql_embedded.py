@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from bloomish import Key, Max, Program, ProgramError, compile, output, sql, table, variables
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 a, b, n = variables("a b n")
 

@@ -10,7 +10,7 @@ import pytest
 import bloomish
 from bloomish import Program, ir, output, table, variables
 from bloomish.cli.main import run
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.tls import Credentials
 from tests.releases.scenarios import PROGRAMS
 
@@ -56,6 +56,17 @@ def test_histories_traces_and_questions(tmp_path):
     record = trace.Happening("start", "a", 1.0)
     assert [one.node for one in trace.read([trace.to_line(record)])] == ["a"]
     assert queries.ask("+ link('a', 'b')", "link('a', Y)", which="reference") == {("b",)}
+
+
+@pytest.mark.parametrize(
+    ("old", "present"),
+    [("evaluators", "evaluate.evaluators"), ("cluster.cluster", "operate.cluster.cluster")],
+)
+def test_a_module_in_another_folder_keeps_its_old_name(old, present, monkeypatch):
+    monkeypatch.delitem(sys.modules, f"bloomish.runtime.{old}", raising=False)
+    with pytest.warns(DeprecationWarning, match="use `bloomish.runtime.(evaluate|operate)"):
+        found = importlib.import_module(f"bloomish.runtime.{old}")
+    assert found is importlib.import_module(f"bloomish.runtime.{present}")
 
 
 def test_fixes_were_mends(capsys):

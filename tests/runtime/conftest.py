@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Evaluator
-from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 
 Make = Callable[..., Evaluator]
 
@@ -59,5 +59,5 @@ def quiet_log() -> Iterator[None]:
 def unhurried(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let no clock end a series of ticks, because a busy machine may pause a test at any time."""
     for limit in ("SERIES_SECONDS", "WHOLE_SERIES_SECONDS"):
-        monkeypatch.setattr(f"bloomish.runtime.node.core.{limit}", 1e6)
+        monkeypatch.setattr(f"bloomish.runtime.node.step.core.{limit}", 1e6)
     monkeypatch.setattr("bloomish.runtime.store.store.SLOW_SYNC", 1e6)

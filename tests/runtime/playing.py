@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from bloomish.ir.order import order_key
-from bloomish.runtime.evaluator import Evaluator, Tick, TickFailed
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Evaluator, Tick, TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.runtime.randomprograms import NODE, Case, Step, has_random
 
 

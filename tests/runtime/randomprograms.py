@@ -20,7 +20,7 @@ from bloomish.checks.passes import check
 from bloomish.checks.strata import edges, strata
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 
 T = TypeVar("T")
 

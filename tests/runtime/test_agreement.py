@@ -9,7 +9,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import engine_built
 from tests.runtime.playing import difference, permuted, play
 from tests.runtime.randomprograms import Case, Features, case, cases
 from tests.runtime.shrinking import shrunk, text

@@ -35,8 +35,8 @@ from bloomish import (
 )
 from bloomish import Any as AnyValue
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import TickFailed
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.runtime.playing import difference, play
 from tests.runtime.randomprograms import Case, Step
 from tests.runtime.test_agreement import disagreement, needs_engine

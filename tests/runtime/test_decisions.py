@@ -52,7 +52,7 @@ from bloomish import (
     variables,
 )
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Evaluator, RowRefused, TickFailed
+from bloomish.runtime.evaluate.evaluator import Evaluator, RowRefused, TickFailed
 from tests.runtime.conftest import Make
 
 a, b, c, k, n, p, v, w, x, y, z = variables("a b c k n p v w x y z")
@@ -311,7 +311,7 @@ SCRIPT = """
 import sys
 from tests.runtime.test_decisions import Hashed
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 compiled = compile(Hashed)
 node = make_evaluator(compiled.program, compiled.externals, which=sys.argv[1])
 words = "the quick brown fox".split()

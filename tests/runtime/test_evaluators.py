@@ -7,8 +7,8 @@ import pytest
 from bloomish import Program, input, table
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.program import compile
-from bloomish.runtime import evaluators
-from bloomish.runtime.evaluators import VARIABLE, chosen, engine_built, make_evaluator
+from bloomish.runtime.evaluate import evaluators
+from bloomish.runtime.evaluate.evaluators import VARIABLE, chosen, engine_built, make_evaluator
 
 
 class Small(Program):

@@ -23,7 +23,7 @@ from bloomish import (
     variables,
 )
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import FRAME_MAXIMUM
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from tests.runtime.conftest import Make
 
 p, v, w, x, y, z = variables("p v w x y z")

@@ -25,8 +25,8 @@ from bloomish.ir.errors import ProgramError
 from bloomish.lattices.values import DEPTH, Values
 from bloomish.notation.program import compile
 from bloomish.readers.dedalus import read_dedalus_text
-from bloomish.runtime.evaluator import FRAME_MAXIMUM, TickFailed
-from bloomish.runtime.node.rejected_rows import RejectedRows, UnrecoverableTick, recover
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, TickFailed
+from bloomish.runtime.node.step.rejected_rows import RejectedRows, UnrecoverableTick, recover
 from bloomish.runtime.store.store import Store
 from tests.pages import ROOT
 

@@ -6,8 +6,8 @@ import pytest
 
 from bloomish import Key, Program, _, function, input, now, output, scratch, table, variables
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import TickFailed
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 calls: list[int] = []
 at, x = variables("at x")

@@ -25,9 +25,9 @@ from bloomish import (
 )
 from bloomish.ir.order import order_key
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Evaluator, Row, Series, Tick, TickFailed
-from bloomish.runtime.evaluators import engine_built, make_evaluator
-from bloomish.runtime.store.changes import Changes, join_changes, unpack_changes
+from bloomish.runtime.evaluate.changes import Changes, join_changes, unpack_changes
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Series, Tick, TickFailed
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 from tests.runtime.playing import evaluator
 from tests.runtime.randomprograms import Case, Features, case
 

@@ -13,8 +13,8 @@ from bloomish import Any as AnyValue
 from bloomish import Program, input, scratch, variables
 from bloomish.notation.program import compile
 from bloomish.programs.log.rounds import LARGEST, batched
-from bloomish.runtime.native import NativeEvaluator
-from bloomish.runtime.reference.evaluator import ReferenceEvaluator
+from bloomish.runtime.evaluate.native import NativeEvaluator
+from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 
 Queue = tuple[tuple[Any, Any], ...]
 

@@ -4,7 +4,7 @@ import pytest
 
 from bloomish import Key, Max, Program, _, count, input, notin, scratch, table, variables
 from bloomish.checks.waking import waiting_rules
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 k, n = variables("k n")
 

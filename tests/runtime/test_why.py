@@ -24,14 +24,14 @@ from bloomish import (
 )
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.elaborate import compiled
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.why import patterns
-from bloomish.runtime.why.explain import Explainer
-from bloomish.runtime.why.matching import Rules
-from bloomish.runtime.why.patterns import Budget, Fetched, Select, TooMuchWork
-from bloomish.runtime.why.question import answer, question
-from bloomish.runtime.why.state import State
-from bloomish.runtime.why.steps import Line, lines
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.why import patterns
+from bloomish.runtime.inspect.why.explain import Explainer
+from bloomish.runtime.inspect.why.matching import Rules
+from bloomish.runtime.inspect.why.patterns import Budget, Fetched, Select, TooMuchWork
+from bloomish.runtime.inspect.why.question import answer, question
+from bloomish.runtime.inspect.why.state import State
+from bloomish.runtime.inspect.why.steps import Line, lines
 
 a, b, c, d, n, s = variables("a b c d n s")
 

@@ -10,13 +10,13 @@ import pytest
 from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.inspect.why.patterns import OPEN
+from bloomish.runtime.inspect.why.run import Run
+from bloomish.runtime.inspect.why.state import State
+from bloomish.runtime.inspect.why.steps import Step, lines
 from bloomish.runtime.trace.tables import TableChanges
 from bloomish.runtime.trace.trace import Receive, Record, Send, TickRecord
-from bloomish.runtime.why.patterns import OPEN
-from bloomish.runtime.why.run import Run
-from bloomish.runtime.why.state import State
-from bloomish.runtime.why.steps import Step, lines
 from tests.runtime.playing import evaluator
 from tests.runtime.randomprograms import NODE, Case, Features, case
 

@@ -6,14 +6,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.client.service.wire import Attempts
+from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.network.framing import Kind, pack, unpack
-from bloomish.runtime.service.wire import Attempts
 
 
 def twin_of(attempts, reply, loop):
     """Return what the engine makes of a reply: an `Ok`, or None if it leaves that to Python."""
-    from bloomish.runtime.service.plain_calls import PlainCalls
+    from bloomish.runtime.client.service.plain_calls import PlainCalls
 
     signature, caller = attempts.signature, SimpleNamespace(token=attempts.token, go_on=print)
     calls = PlainCalls(caller, loop)

@@ -6,8 +6,8 @@ from bloomish import compile
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.checks.origins import accesses, checked_rows, values_at
 from bloomish.ir.service import Written
-from bloomish.runtime.why.calls import After, Call
-from bloomish.runtime.why.matching import Rules
+from bloomish.runtime.inspect.why.calls import After, Call
+from bloomish.runtime.inspect.why.matching import Rules
 from tests.services.random_services import machine_of
 from tests.services.test_typed_services import bursts_of
 from tests.services.test_why import state_of

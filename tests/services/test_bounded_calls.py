@@ -13,7 +13,7 @@ from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.service import Written
 from bloomish.programs.services.shop import Shop
 from bloomish.runtime.client.keepalive import MOVE, keep_watch
-from bloomish.runtime.node.health import _warnings_of
+from bloomish.runtime.node.status.health import _warnings_of
 from tests.services.programs import slow
 from tests.services.test_calls import until
 

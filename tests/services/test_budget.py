@@ -6,9 +6,9 @@ from bloomish import Service, SetUnion, compile, count, each, operation, table, 
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir import limits
 from bloomish.programs.log.interface import OFFERS, RUNS
-from bloomish.runtime.evaluators import engine_built, make_evaluator
-from bloomish.runtime.node.core import Core
-from bloomish.runtime.node.membership import membership_inputs
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.node.replica.membership import membership_inputs
+from bloomish.runtime.node.step.core import Core
 
 x, xs, y, ys = variables("x xs y ys")
 

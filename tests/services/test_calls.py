@@ -33,7 +33,7 @@ from bloomish import (
 from bloomish.analysis.services.compiler.scans import scans
 from bloomish.ir.service import Written
 from bloomish.runtime.client.methods import methods
-from bloomish.runtime.plan.planner import plan
+from bloomish.runtime.evaluate.plan.planner import plan
 from tests.services.programs import desk as program
 
 TARGET = "tests.services.programs.desk"

@@ -38,7 +38,7 @@ from bloomish.ir.service import Written
 from bloomish.ir.text import rule_text
 from bloomish.lattices.values import Values
 from bloomish.notation.printer import program_text
-from bloomish.runtime.query.pending import with_pending
+from bloomish.runtime.inspect.query.pending import with_pending
 from bloomish.runtime.simulation.random.testing import SimulatedRun
 from bloomish.runtime.simulation.services.machine import Call
 from bloomish.runtime.simulation.services.world import ServiceWorld

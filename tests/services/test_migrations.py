@@ -12,12 +12,12 @@ import pytest
 from bloomish import Key, Program, ProgramError, compile, ir, join, table, variables
 from bloomish.cli.main import run
 from bloomish.ir.migrations import CLOSING, FINISHED, OUTCOME, VOID, mark_of
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node import upkeep
-from bloomish.runtime.node.backup import Replicas, restore_backup
-from bloomish.runtime.node.durable_delivery import TABLES
-from bloomish.runtime.node.versions import Version
+from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.node.step import upkeep
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.operate.backup import Replicas, restore_backup
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.store import Store
@@ -264,7 +264,9 @@ def test_a_number_that_is_written_during_an_upgrade_calls_it_off(tmp_path):
         site.nodes["till-0"].ask("visit", 1)
         install(WIDER, "till-0")
         site.nodes["till-0"].ask("visit", 2**53 + 1)
-        with patch("bloomish.runtime.node.versions.check_rows"):  # as if it had not got the row yet
+        with patch(
+            "bloomish.runtime.node.replica.versions.check_rows"
+        ):  # as if it had not got the row yet
             install(WIDER, "till-1")
         until(lambda: ROUNDS in site.run("status")[1])
         assert site.rows("visits") == [(0, 1), (0, 2**53 + 1)]

@@ -29,8 +29,8 @@ ACCOUNTS = range(8)
 def patient(caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch) -> None:
     caplog.set_level("CRITICAL", "bloomish")
     for name, seconds in (("ANSWER", 30.0), ("CATCH_UP", 30.0), ("PAUSED", 90.0)):
-        monkeypatch.setattr(f"bloomish.runtime.node.backup.{name}", seconds)
-    monkeypatch.setattr("bloomish.runtime.cluster.statuses.PATIENCE", 30.0)
+        monkeypatch.setattr(f"bloomish.runtime.operate.backup.{name}", seconds)
+    monkeypatch.setattr("bloomish.runtime.operate.cluster.statuses.PATIENCE", 30.0)
 
 
 def cluster_file(path: Path, program: object, *names: str) -> Path:

@@ -5,7 +5,7 @@ import pytest
 from bloomish import ProgramError, Refused, Service, compile, simulate, table
 from bloomish.analysis.services.plan import plan_of
 from bloomish.programs.services.tracker import Tracker
-from bloomish.runtime.node.clocks import ClockSteps
+from bloomish.runtime.node.status.clocks import ClockSteps
 from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from tests.services.programs import club

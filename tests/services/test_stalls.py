@@ -1,7 +1,7 @@
 """A replica that has stood still does not run a request that may have lain unread."""
 
 from bloomish.programs.services.bank import Bank
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.services.simulated import cluster_of
 
 

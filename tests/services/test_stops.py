@@ -9,7 +9,7 @@ from bloomish import compile
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import from_json, to_json
-from bloomish.runtime.plan.planner import plan
+from bloomish.runtime.evaluate.plan.planner import plan
 from tests.edits.sites import site_of
 from tests.services.programs import box_office
 

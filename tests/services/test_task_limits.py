@@ -22,8 +22,8 @@ from bloomish import (
     variables,
 )
 from bloomish.cli.status import _scheduled
-from bloomish.runtime.node.service_status import service_status
-from bloomish.runtime.service.tasks import AT_ONCE
+from bloomish.runtime.client.service.tasks import AT_ONCE
+from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.simulation.random.testing import SimulatedRun
 from bloomish.runtime.simulation.services.clients import Clients
 from bloomish.runtime.simulation.services.world import ServiceWorld

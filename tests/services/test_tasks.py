@@ -6,8 +6,8 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import join
-from bloomish.runtime.node.health import _warnings_of
-from bloomish.runtime.service.tasks import AT_ONCE
+from bloomish.runtime.client.service.tasks import AT_ONCE
+from bloomish.runtime.node.status.health import _warnings_of
 from tests.services.programs import chores
 from tests.services.test_calls import until
 

@@ -14,9 +14,9 @@ from bloomish.ir.signatures import EARLIER, forgotten_keys
 from bloomish.ir.upgraded_calls import misread_calls
 from bloomish.programs.serving.functions import key_of
 from bloomish.runtime.client.collection import collections_in
+from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.wire import SORTED, Attempts, Signature
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.service.tokens import NEW
-from bloomish.runtime.service.wire import SORTED, Attempts, Signature
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from bloomish.targets.load import load
 from tests.edits.sites import site_of

@@ -33,15 +33,15 @@ from bloomish import (
 from bloomish.cli.main import run
 from bloomish.notation.elaborate import compiled
 from bloomish.programs.services import bank, feed, scheduler, shop, tickets
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.why.calls import After, Call
+from bloomish.runtime.inspect.why.explain import Explainer
+from bloomish.runtime.inspect.why.matching import Rules
+from bloomish.runtime.inspect.why.patterns import Budget, Fetched
+from bloomish.runtime.inspect.why.question import answer, question
+from bloomish.runtime.inspect.why.state import State
+from bloomish.runtime.inspect.why.steps import lines
 from bloomish.runtime.simulation.services import machine
-from bloomish.runtime.why.calls import After, Call
-from bloomish.runtime.why.explain import Explainer
-from bloomish.runtime.why.matching import Rules
-from bloomish.runtime.why.patterns import Budget, Fetched
-from bloomish.runtime.why.question import answer, question
-from bloomish.runtime.why.state import State
-from bloomish.runtime.why.steps import lines
 from tests.services.random_services import service as random_service
 from tests.services.test_columns import Cells
 

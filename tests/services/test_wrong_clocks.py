@@ -27,8 +27,8 @@ from bloomish import (
     variables,
 )
 from bloomish.cli import main
-from bloomish.runtime.node.clocks import clock_status, times_ahead, wrong_clocks
-from bloomish.runtime.node.restoring import restored
+from bloomish.runtime.node.status.clocks import clock_status, times_ahead, wrong_clocks
+from bloomish.runtime.operate.restoring import restored
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import SimulationSettings, run_seed
 from bloomish.runtime.simulation.random.testing import _cluster
@@ -125,8 +125,8 @@ def test_status_reports_the_time_and_names_the_command_that_cures_it(tmp_path, m
 
     file, (port,), clock = tmp_path / "cluster.toml", free_ports(1), time.time
     file.write_text(f'program = "{__name__}"\n[nodes]\nholds-0 = "127.0.0.1:{port}"\n')
-    monkeypatch.setattr("bloomish.runtime.cluster.statuses.PATIENCE", 60)
-    monkeypatch.setattr("bloomish.runtime.node.clocks.NOTICED", 600)
+    monkeypatch.setattr("bloomish.runtime.operate.cluster.statuses.PATIENCE", 60)
+    monkeypatch.setattr("bloomish.runtime.node.status.clocks.NOTICED", 600)
     with ExitStack() as stack:
         with monkeypatch.context() as patch:
             patch.setattr(time, "time", lambda: clock() + HOURS)

@@ -12,7 +12,7 @@ import pytest
 
 from bloomish import Address, Any, Cluster, Program, assume, input, launch, output, table, variables
 from bloomish.notation.elaborate import Compiled, compiled
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndOfInput, end_inputs
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes

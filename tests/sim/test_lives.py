@@ -22,7 +22,7 @@ from bloomish import (
     use,
     variables,
 )
-from bloomish.runtime.evaluator import FRAME_MAXIMUM
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, parse_schedule
 from bloomish.runtime.simulation.world.world import TICK_DELAY, World
 from tests.sim.small import nodes

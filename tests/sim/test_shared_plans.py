@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from bloomish import Program, compile, input, output, random, variables
-from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import engine_built
 
 if not engine_built():
     pytest.skip("the reference evaluator has no plans", allow_module_level=True)
 
-from bloomish.runtime.native import NativeEvaluator
+from bloomish.runtime.evaluate.native import NativeEvaluator
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 
 x, y = variables("x y")

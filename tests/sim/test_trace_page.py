@@ -14,7 +14,7 @@ from selenium.webdriver import ActionChains, Keys
 from bloomish import ir
 from bloomish.cli.book.systems import cluster_of, find_system
 from bloomish.cli.main import run
-from bloomish.runtime.evaluator import Evaluator
+from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.simulation.story.play import play
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault, NodeKind
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder

@@ -37,10 +37,10 @@ from bloomish.ir import scalars
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column, column_type
 from bloomish.runtime.client.methods import methods
+from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.input.cells import parse_json, typed_json
 from bloomish.runtime.input.json_values import json_schema, json_value
 from bloomish.runtime.input.row_text import BadRow, RowReader
-from bloomish.runtime.store.changes import pack_changes
 from bloomish.runtime.store.upgrade import UpgradeRefused, open_store
 from tests.values.shop import Line, Shop, Status, cluster
 

@@ -49,8 +49,8 @@ from bloomish import (
 from bloomish.ir import scalars
 from bloomish.ir.json import from_json, to_json
 from bloomish.notation.printer import program_text
-from bloomish.runtime.evaluator import RowRefused, TickFailed
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import RowRefused, TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 a, b, k, x = variables("a b k x")
 both = pytest.mark.parametrize("which", ["reference", "auto"])

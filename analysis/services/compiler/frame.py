@@ -200,7 +200,7 @@ def add_facts(
     out.state("finished_migration", *((m.name, mark_of(m)) for m in service.service.migrations))
     out.state("lifetime", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
-    # The rest of a tick's limit is for the copies of the writes: see `runtime/budget.py`.
+    # The rest of a tick's limit is for the copies of the writes: see `runtime/evaluate/budget.py`.
     out.declare(ir.Collection(BUDGET, "const", (ir.Column("values", INT),)))
     out.facts.append(ir.Facts(BUDGET, ((max(limits.TICK_VALUES, limits.tick_values()) // 3,),)))
 

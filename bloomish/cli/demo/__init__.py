@@ -40,7 +40,7 @@ from bloomish.cli.demo.story import Story
 from bloomish.cli.options import EVALUATOR, FORMAT, Number
 from bloomish.cli.terminal import unfiltered
 from bloomish.cli.web import CONSOLE, web_server
-from bloomish.runtime.evaluators import chosen
+from bloomish.runtime.evaluate.evaluators import chosen
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
 from bloomish.runtime.simulation.explore.witness import Witness, find_witness

@@ -8,10 +8,10 @@ from contextlib import suppress
 from random import Random
 
 from bloomish.cli.web import until_signalled
-from bloomish.runtime.api.server import WebServer
 from bloomish.runtime.client.client import RequestFailed
-from bloomish.runtime.cluster.cluster import RunningCluster
-from bloomish.runtime.console.serving import console_and_apis
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
+from bloomish.runtime.web.api.server import WebServer
+from bloomish.runtime.web.console.serving import console_and_apis
 
 USERS, ITEMS = ("ada", "bo", "cy", "di", "ed"), ("tea", "cup", "spoon", "teapot")
 CALLS = 10

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from tempfile import TemporaryDirectory
 
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode
-from bloomish.runtime.cluster.cluster import RunningCluster, launch
-from bloomish.runtime.service.answers import Refused
+from bloomish.runtime.client.service.answers import Refused
+from bloomish.runtime.operate.cluster.cluster import RunningCluster, launch
 from bloomish.runtime.simulation.torture.proxy_network import ProxyNetwork
 from bloomish.runtime.simulation.world.fault_schedule import LinkFault
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from bloomish.deprecated import warn
 from bloomish.readers.pydatalog import read
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 
 warn(
     "`bloomish.runtime.queries`",

@@ -35,7 +35,7 @@ class Forwarding(Program):
 
     client_request = scratch(request=str, call=Call)    # a client of this node has just made it
     route = use(Keys)
-    # How a client finds a key in the arguments of an operation: see `runtime/service/routes.py`.
+    # How a client finds a key in an operation's arguments: see `runtime/client/service/routes.py`.
     client_route = known_as("routes", const(operation=str, route=Any))
 
 

@@ -1,4 +1,4 @@
-//! The engine: it runs the join plans that `bloomish.runtime.plan.planner` makes.
+//! The engine: it runs the join plans that `bloomish.runtime.evaluate.plan.planner` makes.
 //!
 //! The engine knows nothing of syntax or analysis. Its folders are layers. A file imports only
 //! from the layers before its own, and no files import each other in a circle.
@@ -9,13 +9,13 @@
 //!
 //! | work | here | in Python |
 //! |---|---|---|
-//! | take a step | `node/steps.rs` | `runtime/node/loop.py` |
-//! | decide what may leave before a sync | `node/core.rs` | `runtime/node/core.py` |
+//! | take a step | `node/steps.rs` | `runtime/node/step/loop.py` |
+//! | decide what may leave before a sync | `node/core.rs` | `runtime/node/step/core.py` |
 //! | encrypt | `node/tls.rs` | `ssl` |
 //! | write a commit | `store/journal.rs` | `runtime/store/journal.py` |
-//! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/questions.py` |
-//! | check the arguments of a call | `python/arguments.rs` | `runtime/service/wire.py` |
-//! | read and write frames | `values/wire.rs` | `runtime/reference/frames.py` |
+//! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/clients/questions.py` |
+//! | check the arguments of a call | `python/arguments.rs` | `runtime/client/service/wire.py` |
+//! | read and write frames | `values/wire.rs` | `runtime/evaluate/reference/frames.py` |
 //! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
 //! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/tables.py` |
 //! | read a store | `store/pages.rs` | `sqlite3` |

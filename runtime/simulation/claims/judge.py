@@ -13,8 +13,8 @@ from bloomish.ir.order import order_key
 from bloomish.lattices.values import Values
 from bloomish.notation.claims import CompiledClaims, Observed
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.evaluator import Row, TickFailed
-from bloomish.runtime.reference.relation import CollectionSchema, Relation
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Relation
 from bloomish.runtime.simulation.claims.observing import Crashed, ObservingEvaluator, Rows, Ticked
 from bloomish.runtime.simulation.world.probes import with_probes
 

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from bloomish.notation.claims import Observed
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.evaluator import Evaluator, Row, Tick
-from bloomish.runtime.reference.evaluator import ReferenceEvaluator
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
+from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 
 Rows = frozenset[Row]
 

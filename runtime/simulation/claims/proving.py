@@ -11,7 +11,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.order import order_key
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.evaluator import RowRefused, TickFailed
+from bloomish.runtime.evaluate.evaluator import RowRefused, TickFailed
 from bloomish.runtime.simulation.claims.judge import Judge, State, loadable
 from bloomish.runtime.simulation.claims.observing import Crashed, ObservingEvaluator
 from bloomish.targets.load import Target

@@ -11,7 +11,7 @@ from bloomish.analysis.services.prover import Condition
 from bloomish.ir.text import value_text
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Misfit
-from bloomish.runtime.reference.relation import Conflict
+from bloomish.runtime.evaluate.reference.relation import Conflict
 from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
 
 

@@ -17,7 +17,7 @@ from bloomish.analysis.services.examples import Example, Invocation, Row, names
 from bloomish.ir.walk import walk
 from bloomish.lattices.structure import item_of
 from bloomish.lattices.values import Misfit
-from bloomish.runtime.reference.relation import Conflict
+from bloomish.runtime.evaluate.reference.relation import Conflict
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 

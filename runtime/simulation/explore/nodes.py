@@ -26,9 +26,9 @@ from bloomish.checks.ephemeral import (
 )
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
-from bloomish.runtime.evaluator import Arrival, Row, Tick, TickFailed
-from bloomish.runtime.node.durable_delivery import fifo_channels
-from bloomish.runtime.node.rejected_rows import (
+from bloomish.runtime.evaluate.evaluator import Arrival, Row, Tick, TickFailed
+from bloomish.runtime.node.step.durable_delivery import fifo_channels
+from bloomish.runtime.node.step.rejected_rows import (
     RejectedRows,
     UnrecoverableTick,
     recover,

@@ -11,7 +11,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.order import order_key
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.nodes import FAILING, REJECTED
 from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome
 from bloomish.runtime.simulation.explore.space import StateSpace

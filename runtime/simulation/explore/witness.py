@@ -16,7 +16,7 @@ from typing import Any
 from bloomish.ir.errors import counted
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.nodes import explored_nodes
 from bloomish.runtime.simulation.explore.outcomes import (

@@ -27,7 +27,7 @@ import networkx as nx
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.order import order_key
-from bloomish.runtime.reference.evaluator import NAIVE_ROUNDS
+from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS
 from bloomish.runtime.simulation.ldfi.compiled_program import CompiledProgram, Stratum, head_of
 from bloomish.runtime.simulation.ldfi.content import TickContent
 from bloomish.runtime.simulation.ldfi.execution import LOST, arithmetic_error

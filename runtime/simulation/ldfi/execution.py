@@ -20,7 +20,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.order import order_key
-from bloomish.runtime.reference.evaluator import NAIVE_ROUNDS
+from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS
 from bloomish.runtime.simulation.ldfi.compiled_program import CompiledProgram, head_of
 from bloomish.runtime.simulation.ldfi.content import TickContent
 from bloomish.runtime.simulation.ldfi.faults import (

@@ -25,7 +25,7 @@ from bloomish.ir.binding import Names, assigned, is_positive, order, ranges
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.values import INT_MAX, INT_MIN
-from bloomish.runtime.reference.expressions import COMPARISONS
+from bloomish.runtime.evaluate.reference.expressions import COMPARISONS
 
 Row = tuple[Any, ...]
 

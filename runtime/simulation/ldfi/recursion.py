@@ -10,7 +10,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.endless import endless_rules
 from bloomish.ir import limits
-from bloomish.runtime.reference.evaluator import NAIVE_ROUNDS, computes
+from bloomish.runtime.evaluate.reference.evaluator import NAIVE_ROUNDS, computes
 from bloomish.runtime.simulation.ldfi.compiled_program import Stratum
 from bloomish.runtime.simulation.ldfi.content import Mark, TickContent
 from bloomish.runtime.simulation.ldfi.joins import (

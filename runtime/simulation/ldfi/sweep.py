@@ -30,8 +30,8 @@ from dataclasses import dataclass, field
 from itertools import combinations, product
 
 from bloomish import ir
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.node.rejected_rows import UnrecoverableTick
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick
 from bloomish.runtime.simulation.coverage import Coverage, coverage, fired_rules
 from bloomish.runtime.simulation.explore.nodes import (
     ExploredNode,

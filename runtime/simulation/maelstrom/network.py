@@ -16,7 +16,7 @@ from itertools import count
 from typing import Any
 
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.maelstrom.member import Member
+from bloomish.runtime.simulation.maelstrom.member import Member
 
 Message = Mapping[str, Any]
 

@@ -12,7 +12,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.ldfi.compiled_program import compile_program, head_of
 from bloomish.runtime.simulation.ldfi.execution import execute
 from bloomish.runtime.simulation.ldfi.faults import Crash, FaultBounds

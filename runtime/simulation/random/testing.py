@@ -30,7 +30,13 @@ from bloomish.deprecated.running import former_simulate
 from bloomish.notation.cluster import Cluster
 from bloomish.notation.elaborate import compiled
 from bloomish.notation.program import ProgramMeta
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.why.explain import Explainer
+from bloomish.runtime.inspect.why.matching import Rules
+from bloomish.runtime.inspect.why.patterns import Budget
+from bloomish.runtime.inspect.why.question import answer, question
+from bloomish.runtime.inspect.why.state import Given, State
+from bloomish.runtime.inspect.why.steps import lines
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
 from bloomish.runtime.simulation.random.promises import promised_rows
 from bloomish.runtime.simulation.random.properties import (
@@ -56,17 +62,11 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
     with_claims,
 )
 from bloomish.runtime.simulation.world.world import Violation, World
-from bloomish.runtime.why.explain import Explainer
-from bloomish.runtime.why.matching import Rules
-from bloomish.runtime.why.patterns import Budget
-from bloomish.runtime.why.question import answer, question
-from bloomish.runtime.why.state import Given, State
-from bloomish.runtime.why.steps import lines
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 
 if TYPE_CHECKING:
-    from bloomish.runtime.service.answers import Ok
+    from bloomish.runtime.client.service.answers import Ok
     from bloomish.runtime.simulation.services.clients import SimulatedCall
 
 
@@ -100,7 +100,7 @@ class SimulatedRun:
 
     def acting_as(self, caller: str) -> SimulatedRun:
         """Return this run with an `ask` and a `call` that act as this user: see `caller()`."""
-        from bloomish.runtime.service.acting import caller_option  # most tests never need it
+        from bloomish.runtime.client.service.acting import caller_option  # most tests never need it
 
         acting = copy(self)
         acting._caller = caller_option(caller)

@@ -18,9 +18,15 @@ from bloomish.lattices.values import Misfit
 from bloomish.programs.serving.records import EDIT, WRITE, DatedEdit, Edit, Note, TableChange
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
-from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
-from bloomish.runtime.service.tokens import NEW, Token
-from bloomish.runtime.service.wire import CALLER, Attempts, Signature, callable_inputs, packed
+from bloomish.runtime.client.service.answers import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.client.service.tokens import NEW, Token
+from bloomish.runtime.client.service.wire import (
+    CALLER,
+    Attempts,
+    Signature,
+    callable_inputs,
+    packed,
+)
 from bloomish.runtime.simulation.services.history import Answer, Exchange, Finding
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Call, Machine

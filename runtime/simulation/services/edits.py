@@ -9,7 +9,7 @@ from bloomish.ir.service import Written
 from bloomish.lattices.values import Misfit
 from bloomish.programs.serving.partitions.keys import group_of_key
 from bloomish.programs.serving.records import EDIT, TableChange
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.services.clients import Clients
 from bloomish.runtime.simulation.services.invent import SHARE_OF_ANY, TRIES, Inventor
 from bloomish.runtime.simulation.services.machine import Call, State

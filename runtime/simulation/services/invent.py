@@ -18,7 +18,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.scalars import BY_CLASS, beside
 from bloomish.ir.walk import walk
 from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
 from bloomish.runtime.simulation.world.made_up import constants_of_type, drawn_values, made_up
 

@@ -20,7 +20,7 @@ from itertools import chain, pairwise, zip_longest
 from typing import NamedTuple
 
 from bloomish.ir.order import order_key
-from bloomish.runtime.reference.relation import Conflict
+from bloomish.runtime.evaluate.reference.relation import Conflict
 from bloomish.runtime.simulation.linearizability.history import ClientOperation, OperationOutcome
 from bloomish.runtime.simulation.linearizability.linearizable import OrderSearch, SearchBudget
 from bloomish.runtime.simulation.linearizability.models import Effect, ObjectModel

@@ -24,8 +24,8 @@ from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Misfit, Values
 from bloomish.programs.serving.functions import edited_rows
 from bloomish.programs.serving.records import CHANGED, EDIT, DatedEdit, Edit
-from bloomish.runtime.evaluator import Row, TickFailed
-from bloomish.runtime.reference.calls import (
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.reference.calls import (
     COUNTER_LIMIT,
     NOT_DUE,
     REPEATED,
@@ -33,9 +33,9 @@ from bloomish.runtime.reference.calls import (
     amount_of,
     answer_of,
 )
-from bloomish.runtime.reference.expressions import Expressions, Moment
-from bloomish.runtime.reference.relation import CollectionSchema, Conflict, Relation
-from bloomish.runtime.reference.rules import LenientRule, RuleEvaluator
+from bloomish.runtime.evaluate.reference.expressions import Expressions, Moment
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Conflict, Relation
+from bloomish.runtime.evaluate.reference.rules import LenientRule, RuleEvaluator
 
 
 @dataclass(frozen=True)

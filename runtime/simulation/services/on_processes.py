@@ -11,8 +11,8 @@ from functools import partial
 from pathlib import Path
 
 from bloomish.analysis.load import load_target
-from bloomish.runtime.cluster.cluster import RunningCluster
 from bloomish.runtime.network.cluster_file import located
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.services import journal
 from bloomish.runtime.simulation.services.history import ServiceHistory
 from bloomish.runtime.simulation.services.machine import Machine

@@ -14,9 +14,9 @@ from typing import Any
 
 from bloomish.ir.service import SERVING
 from bloomish.runtime.client.errors import NodeUnavailable
-from bloomish.runtime.cluster.cluster import RunningCluster
-from bloomish.runtime.service.answers import Ok
-from bloomish.runtime.service.caller import LONGEST
+from bloomish.runtime.client.service.answers import Ok
+from bloomish.runtime.client.service.caller import LONGEST
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.services import journal
 from bloomish.runtime.simulation.services.groups import UNFINISHED, call_of, whole_bases
 from bloomish.runtime.simulation.services.history import Entry, Exchange, ServiceHistory, Tables

@@ -14,10 +14,10 @@ from typing import Any
 from bloomish.ir.service import SERVING
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
-from bloomish.runtime.cluster.cluster import RunningCluster
-from bloomish.runtime.service.answers import Failed, Ok, Refused, SessionLost
-from bloomish.runtime.service.tokens import NEW, Token
-from bloomish.runtime.service.wire import Attempts, Signature
+from bloomish.runtime.client.service.answers import Failed, Ok, Refused, SessionLost
+from bloomish.runtime.client.service.tokens import NEW, Token
+from bloomish.runtime.client.service.wire import Attempts, Signature
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.services import journal
 from bloomish.runtime.simulation.services.clients import RUSH, answer_of
 from bloomish.runtime.simulation.services.history import Exchange, ServiceHistory, Sight

@@ -15,7 +15,7 @@ from dataclasses import replace
 from functools import cache, partial
 from operator import eq
 
-from bloomish.runtime.reference.relation import Conflict
+from bloomish.runtime.evaluate.reference.relation import Conflict
 from bloomish.runtime.simulation.linearizability.history import ClientOperation, OperationOutcome
 from bloomish.runtime.simulation.linearizability.linearizable import OrderSearch, SearchBudget
 from bloomish.runtime.simulation.linearizability.models import Effect, ObjectModel

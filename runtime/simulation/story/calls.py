@@ -16,7 +16,7 @@ from bloomish.analysis.load import load_target
 from bloomish.analysis.services.plan import plan_of
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import value_text
-from bloomish.runtime.service.answers import Ok, Refused
+from bloomish.runtime.client.service.answers import Ok, Refused
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.services.clients import SimulatedCall
 from bloomish.runtime.simulation.services.world import ServiceWorld

@@ -16,9 +16,9 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from bloomish.runtime.cluster.cluster import RunningCluster, launch
-from bloomish.runtime.cluster.launcher import LocalProcesses
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.operate.cluster.cluster import RunningCluster, launch
+from bloomish.runtime.operate.cluster.launcher import LocalProcesses
 from bloomish.runtime.simulation.story.play import Failure, Played, differs, hands_over
 from bloomish.runtime.simulation.story.story import Step, Story, column_types
 from bloomish.runtime.simulation.torture.process_faults import (

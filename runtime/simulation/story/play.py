@@ -8,7 +8,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.checks.ephemeral import output_views
 from bloomish.ir.text import row_text
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults
 from bloomish.runtime.simulation.random.promises import promised_rows
 from bloomish.runtime.simulation.random.properties import (

@@ -25,7 +25,7 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Misfit, Values
 from bloomish.readers.text import read_text
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,

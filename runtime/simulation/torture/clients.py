@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RowsRejected, Watch
-from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.linearizability.history import EventType, HistoryEvent, HistoryNote
 from bloomish.runtime.simulation.torture.load_generator import LoadGenerator, PlannedOperation
 from bloomish.runtime.simulation.torture.operations import NAMES, OperationsSection

@@ -19,7 +19,7 @@ import signal
 from collections.abc import Callable, Sequence
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.torture.proxy_network import ProxyNetwork
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,

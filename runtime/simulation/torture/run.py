@@ -19,8 +19,8 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from bloomish.runtime.cluster.cluster import RunningCluster, launch
-from bloomish.runtime.cluster.launcher import LocalProcesses, StartFailed
+from bloomish.runtime.operate.cluster.cluster import RunningCluster, launch
+from bloomish.runtime.operate.cluster.launcher import LocalProcesses, StartFailed
 from bloomish.runtime.simulation.linearizability.history import (
     History,
     HistoryEvent,

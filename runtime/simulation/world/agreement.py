@@ -16,7 +16,7 @@ from bloomish.checks.ephemeral import ephemeral_collections
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 
 

@@ -1,4 +1,4 @@
-"""Drives `node/checksums.py` in virtual time, as `node/comparing.py` does on a real machine.
+"""Compares checksums in virtual time, as `node/replica/comparing.py` does on a real machine.
 
 A member answers a question at once, unless it is down, paused or cut off.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
-from bloomish.runtime.node.checksums import PERIOD
+from bloomish.runtime.node.replica.checksums import PERIOD
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from bloomish import ir
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.node.core import Writes
-from bloomish.runtime.store.changes import join_changes, unpack_changes
+from bloomish.runtime.evaluate.changes import join_changes, unpack_changes
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.node.step.core import Writes
 
 Tables = dict[str, dict[Row, None]]
 """The rows of each table that has ever had some."""

@@ -1,4 +1,4 @@
-"""One simulated node: a driver of `node/core.py`, with a virtual clock and a simulated disk.
+"""One simulated node: a driver of `node/step/core.py`, with a virtual clock and a simulated disk.
 
 It takes one tick at a time, so that a trace and a story show each of them.
 """
@@ -9,12 +9,12 @@ from collections.abc import Container, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish.checks.ephemeral import command_steps, has_standing_sends
-from bloomish.runtime.evaluator import Evaluator, Row, Tick, TickFailed
+from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE
-from bloomish.runtime.node.core import Core, Sync
-from bloomish.runtime.node.durable_delivery import Frames
-from bloomish.runtime.node.rejected_rows import RejectedRow, RejectedRows
-from bloomish.runtime.node.suspended import SuspendedViews
+from bloomish.runtime.node.step.core import Core, Sync
+from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.rejected_rows import RejectedRows
+from bloomish.runtime.node.step.suspended import SuspendedViews
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk, Tables

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from bloomish import ir
-from bloomish.runtime.evaluator import Evaluator, Row, Tick
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.virtual_network import VirtualMessage

@@ -19,11 +19,11 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Misfit, Values
 from bloomish.programs.log.interface import INPUTS
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndOfInput, end_inputs
-from bloomish.runtime.input.feeds import parse_feed
-from bloomish.runtime.node.membership import membership_inputs
-from bloomish.runtime.node.rejected_rows import skip_inputs
+from bloomish.runtime.node.replica.membership import membership_inputs
+from bloomish.runtime.node.step.rejected_rows import skip_inputs
+from bloomish.runtime.operate.feeds import parse_feed
 from bloomish.runtime.simulation.world.made_up import (
     PlainValues,
     constants_of_type,

@@ -28,15 +28,15 @@ from typing import Any
 
 from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import NEW_DISK, NEWEST, OFFERS, RUNS, SWITCH, session_of
-from bloomish.runtime.evaluator import FRAME_MAXIMUM, Row, Tick
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, Row, Tick
+from bloomish.runtime.evaluate.reference.series import SERIES_TICKS
 from bloomish.runtime.network.framing import START_OF_DURABLE
-from bloomish.runtime.node.checksums import differences_text
-from bloomish.runtime.node.logs import demanded_version
-from bloomish.runtime.node.membership import membership_inputs
-from bloomish.runtime.node.rejected_rows import UnrecoverableTick
-from bloomish.runtime.node.sessions import NEW_SESSION, session_tables
-from bloomish.runtime.node.suspended import RETRY
-from bloomish.runtime.reference.series import SERIES_TICKS
+from bloomish.runtime.node.replica.checksums import differences_text
+from bloomish.runtime.node.replica.logs import demanded_version
+from bloomish.runtime.node.replica.membership import membership_inputs
+from bloomish.runtime.node.replica.sessions import NEW_SESSION, session_tables
+from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick
+from bloomish.runtime.node.step.suspended import RETRY
 from bloomish.runtime.simulation.claims.judge import State
 from bloomish.runtime.simulation.claims.observing import Crashed, Ticked, observed_ticks
 from bloomish.runtime.simulation.random.fault_rates import FaultRates

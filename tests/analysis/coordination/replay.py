@@ -18,8 +18,8 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.runtime.evaluator import Evaluator, Row, Series, Tick
-from bloomish.runtime.reference.series import series
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Series, Tick
+from bloomish.runtime.evaluate.reference.series import series
 from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.random.properties import run_until_quiet
 from bloomish.runtime.simulation.world.simulated_cluster import (

@@ -7,8 +7,8 @@ import pytest
 
 from bloomish import coordinate
 from bloomish.analysis.coordination.log import order
-from bloomish.runtime.node import kept_plans
-from bloomish.runtime.node.versions import version_of
+from bloomish.runtime.node.replica import kept_plans
+from bloomish.runtime.node.replica.versions import version_of
 from bloomish.targets.load import load
 from bloomish.targets.spec import TargetSpec
 

@@ -56,8 +56,8 @@ from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.programs.sharding import shard_of
-from bloomish.runtime.evaluator import Evaluator
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
 from bloomish.runtime.simulation.explore.space import ExplorationLimits

@@ -26,7 +26,7 @@ from bloomish import (
 from bloomish.analysis.coordination.seal import splice as seal_splice
 from bloomish.analysis.load import load_target
 from bloomish.cli.show import printed
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import outcomes
 from bloomish.runtime.simulation.explore.space import ExplorationLimits

@@ -12,9 +12,9 @@ from bloomish.analysis.checking import Checkable
 from bloomish.analysis.coordinate import coordinate, deployed_of
 from bloomish.analysis.coordination.splice import label_of, role_of
 from bloomish.ir.externals import Externals
-from bloomish.runtime.evaluator import Row, TickFailed
-from bloomish.runtime.native import NativeEvaluator
-from bloomish.runtime.node.rejected_rows import RejectedRows, recover, skip_inputs
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.native import NativeEvaluator
+from bloomish.runtime.node.step.rejected_rows import RejectedRows, recover, skip_inputs
 from tests.analysis.mutants import some_value
 
 NODE = "node-0"

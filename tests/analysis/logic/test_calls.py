@@ -35,8 +35,8 @@ from bloomish.ir import Aggregate, Now, Plain
 from bloomish.ir.service import Written
 from bloomish.ir.walk import mentions
 from bloomish.lattices.values import Misfit
-from bloomish.runtime.evaluator import TickFailed
-from bloomish.runtime.reference.relation import Conflict
+from bloomish.runtime.evaluate.evaluator import TickFailed
+from bloomish.runtime.evaluate.reference.relation import Conflict
 from bloomish.runtime.simulation.services.invent import Inventor
 from tests.analysis.nearmiss.shape import NAMES
 from tests.services import random_services, typed_services

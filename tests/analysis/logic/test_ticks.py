@@ -20,7 +20,7 @@ from bloomish.analysis.proofs.forms import WithForms
 from bloomish.analysis.proofs.normal import slice_of
 from bloomish.analysis.proofs.origins import Question
 from bloomish.analysis.proofs.ticks import Node, Tick
-from bloomish.runtime.evaluator import TickFailed
+from bloomish.runtime.evaluate.evaluator import TickFailed
 from tests.analysis.nearmiss.shape import compiled
 from tests.analysis.proofs import generator
 from tests.analysis.proofs.oracle import World

@@ -40,7 +40,7 @@ from bloomish.analysis.logic.models import model
 from bloomish.analysis.logic.solver import solve
 from bloomish.checks.types import RuleChecker
 from bloomish.notation.program import compile
-from bloomish.runtime.reference.evaluator import ReferenceEvaluator
+from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 
 a, b, k, m, s = variables("a b k m s")
 LIMIT = 2_000_000

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert, external_collections
 from tests.analysis.mutants import keys_of, some_value

@@ -14,9 +14,9 @@ from bloomish.checks.ephemeral import ephemeral_collections
 from bloomish.ir import limits
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import TickFailed
-from bloomish.runtime.node.rejected_rows import RejectedRows, UnrecoverableTick, recover
-from bloomish.runtime.reference.evaluator import ReferenceEvaluator
+from bloomish.runtime.evaluate.evaluator import TickFailed
+from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
+from bloomish.runtime.node.step.rejected_rows import RejectedRows, UnrecoverableTick, recover
 
 TICKS, MESSAGES = 150, 1_000
 """A run proves nothing if it is not at rest after so many ticks, or has more messages under way."""

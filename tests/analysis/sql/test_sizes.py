@@ -11,7 +11,7 @@ from bloomish.analysis.sql.verdicts import check_sql
 from bloomish.ir.walk import walk
 from bloomish.readers.sql import read_sql
 from bloomish.readers.sql.script import read_script
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.analysis.sql.projects import worst
 
 T = "CREATE TABLE t (a INT PRIMARY KEY, b INT NOT NULL);"

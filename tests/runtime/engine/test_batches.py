@@ -30,10 +30,10 @@ from bloomish import (
     variables,
 )
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Evaluator, TickFailed
-from bloomish.runtime.evaluators import make_evaluator
-from bloomish.runtime.plan.planner import plan
-from bloomish.runtime.reference.frames import encode
+from bloomish.runtime.evaluate.evaluator import Evaluator, TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.runtime.evaluate.reference.frames import encode
 from tests.runtime.test_agreement import needs_engine
 from tests.runtime.test_agreement_cases import differs
 

@@ -14,8 +14,8 @@ import pytest
 
 from bloomish import ir
 from bloomish.ir.order import order_key
-from bloomish.runtime.evaluator import Arrival, Evaluator, Row, TickFailed
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, Row, TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.runtime.test_agreement import needs_engine
 
 pytestmark = needs_engine

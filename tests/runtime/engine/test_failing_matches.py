@@ -8,7 +8,7 @@ import pytest
 
 from bloomish import Any, Key, Program, _, each, input, scratch, table, variables
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from tests.runtime.test_agreement import needs_engine
 from tests.runtime.test_agreement_cases import differs
 

@@ -25,7 +25,7 @@ from bloomish import (
 from bloomish.checks.lattice_elements import Elements
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 from tests.language.test_lattice_laws import SHIPPED
 
 pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine is not built")

@@ -18,8 +18,8 @@ from bloomish import (
     variables,
 )
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Evaluator, RowRefused, TickFailed
-from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluator import Evaluator, RowRefused, TickFailed
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 
 pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
 

@@ -27,9 +27,9 @@ from bloomish import (
 from bloomish.ir.order import order_key
 from bloomish.notation.elaborate import Compiled
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import RowRefused, TickFailed
-from bloomish.runtime.evaluators import engine_built, make_evaluator
-from bloomish.runtime.native import Hooks
+from bloomish.runtime.evaluate.evaluator import RowRefused, TickFailed
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.native import Hooks
 from tests.runtime.randomprograms import Highest
 
 pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")

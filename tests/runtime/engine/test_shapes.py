@@ -26,7 +26,7 @@ from bloomish import (
     variables,
 )
 from bloomish.notation.program import compile
-from bloomish.runtime.plan.planner import plan
+from bloomish.runtime.evaluate.plan.planner import plan
 from tests.runtime.randomprograms import Case, Step
 from tests.runtime.test_agreement import disagreement, needs_engine
 from tests.runtime.test_agreement_cases import differs

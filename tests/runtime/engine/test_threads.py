@@ -9,8 +9,8 @@ from threading import Event, Thread
 import pytest
 
 from bloomish import Program, compile, function, input, output, variables
-from bloomish.runtime.evaluator import TickFailed
-from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluator import TickFailed
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 
 pytestmark = pytest.mark.skipif(not engine_built(), reason="the engine was not built here")
 a, b = variables("a b")

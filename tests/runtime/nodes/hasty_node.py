@@ -7,7 +7,7 @@ from __future__ import annotations
 import asyncio
 
 from bloomish.cli.main import main
-from bloomish.runtime.node import versions
+from bloomish.runtime.node.replica import versions
 from bloomish.runtime.store.store import Store
 
 LATE = 1.0

@@ -15,8 +15,8 @@ from typing import Any
 
 from bloomish import launch
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed
-from bloomish.runtime.cluster.cluster import RunningCluster
-from bloomish.runtime.cluster.launcher import LocalProcesses
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.launcher import LocalProcesses
 from bloomish.runtime.trace.trace import Record, TickRecord, read
 
 KVS = "bloomish.programs.kvs"

@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Row, Tick
+from bloomish.runtime.evaluate.evaluator import Row, Tick
 from bloomish.runtime.store import journal
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store

@@ -10,12 +10,12 @@ from pathlib import Path
 from typing import Any
 from unittest.mock import patch
 
-from bloomish.runtime.cluster.cluster import RunningCluster
-from bloomish.runtime.evaluator import Tick
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.maelstrom.virtual_time import run_in_virtual_time
-from bloomish.runtime.store.changes import pack_changes
 from bloomish.runtime.store.store import Store
 
 HERE = Path(__file__).parent

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from bloomish import Lattice, Program, SetUnion, input, invariant, output, table, variables
-from bloomish.runtime.node import replies
+from bloomish.runtime.node.clients import replies
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.support import in_virtual_time
 from tests.runtime.nodes.test_requests import Caller, Versions, made, started

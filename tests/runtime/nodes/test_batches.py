@@ -17,7 +17,7 @@ from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.local import local_connection
 from bloomish.runtime.network.framing import Kind, hello, unpack
 from bloomish.runtime.network.inbound import InboundConnection
-from bloomish.runtime.node import questions
+from bloomish.runtime.node.clients import questions
 from tests.runtime.nodes.support import async_test
 from tests.runtime.nodes.test_requests import started
 

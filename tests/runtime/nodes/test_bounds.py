@@ -15,14 +15,14 @@ import pytest
 
 from bloomish import connect
 from bloomish.runtime.client.client import NodeUnavailable
-from bloomish.runtime.evaluator import FRAME_MAXIMUM
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.network import inbound
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.counters import ThrottledLog
 from bloomish.runtime.network.directory import Directory, HostPort, host_port_text
 from bloomish.runtime.network.framing import BUFFER, LENGTH, Kind, framed, hello, pack
-from bloomish.runtime.node import clients
+from bloomish.runtime.node.clients import requests as clients
 from bloomish.runtime.node.node import Node
 from tests.runtime.nodes.support import Peer, async_test, until
 from tests.runtime.nodes.test_links import listen, node

@@ -18,11 +18,11 @@ import pytest
 from bloomish import BloomishError, connect, launch
 from bloomish.programs import chat
 from bloomish.runtime.client.client import Change, NodeUnavailable
-from bloomish.runtime.cluster.launcher import StartFailed
-from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.framing import Kind
 from bloomish.runtime.network.tls import Credentials
+from bloomish.runtime.operate.cluster.launcher import StartFailed
 from tests.runtime.nodes.support import (
     HERE,
     WEATHER,
@@ -164,7 +164,7 @@ async def test_a_target_that_does_not_load_is_a_failed_start(tmp_path: Path) -> 
 def test_no_orphan_outlives_a_supervisor_that_is_killed() -> None:
     code = (
         "import asyncio, sys\n"
-        "from bloomish.runtime.cluster.cluster import launch\n"
+        "from bloomish.runtime.operate.cluster.cluster import launch\n"
         "async def main():\n"
         f"    async with launch({WEATHER!r}) as cluster:\n"
         "        print(*(m.process.pid for m in cluster.members.values()), flush=True)\n"

@@ -10,7 +10,7 @@ import pytest
 from bloomish import Key, Program, input, output, table, variables
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.local import local_connection
-from bloomish.runtime.node import ranges
+from bloomish.runtime.node.clients import ranges
 from tests.runtime.nodes.support import async_test
 from tests.runtime.nodes.test_requests import started
 

@@ -7,8 +7,8 @@ import sys
 import pytest
 
 from bloomish.programs.log.rounds import batched
-from bloomish.runtime.node.digests import code_digest
-from bloomish.runtime.node.token_digests import OUR_FUNCTIONS, had_digest
+from bloomish.runtime.node.replica.digests import code_digest
+from bloomish.runtime.node.replica.token_digests import OUR_FUNCTIONS, had_digest
 from bloomish.targets.modules import run_file
 
 SOURCE = """

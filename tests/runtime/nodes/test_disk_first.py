@@ -28,8 +28,8 @@ from bloomish import (
 )
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.framing import Kind, pack, unpack
-from bloomish.runtime.node.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.store import journal
 from bloomish.runtime.store.moving import Moving
 from bloomish.runtime.store.store import Store

@@ -20,8 +20,8 @@ from bloomish.runtime.network.framing import (
     rows_in_frame,
     unpack,
 )
-from bloomish.runtime.node import durable_delivery
-from bloomish.runtime.node.durable_delivery import BACKLOG, WINDOW, DurableDelivery, StoredRow
+from bloomish.runtime.node.step import durable_delivery
+from bloomish.runtime.node.step.durable_delivery import BACKLOG, WINDOW, DurableDelivery, StoredRow
 from tests.runtime.nodes.kills import going_on, insert_rows, killed
 from tests.runtime.nodes.support import HERE
 from tests.runtime.nodes.test_lost_disks import started

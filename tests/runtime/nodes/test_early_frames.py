@@ -2,9 +2,9 @@
 
 from bloomish import Address, Program, channel, compile, input, scratch, table, variables
 from bloomish.programs.log.paxos import Log
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import START_OF_DURABLE
-from bloomish.runtime.node.core import Core, Sync
+from bloomish.runtime.node.step.core import Core, Sync
 
 node, text = variables("node text")
 

@@ -11,7 +11,8 @@ from bloomish.runtime.client.client import NodeUnavailable, RequestFailed, RowsR
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.directory import host_port_text
 from bloomish.runtime.network.framing import Kind, Malformed
-from bloomish.runtime.node import replies, sender
+from bloomish.runtime.node.clients import replies
+from bloomish.runtime.node.step import sender
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.failing import Hopeless
@@ -217,7 +218,7 @@ async def test_decided_is_answered_when_all_earlier_commands_are_in_the_log(
     series: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The node may answer after each tick, or after a series of ticks."""
-    monkeypatch.setattr("bloomish.runtime.node.core.SERIES_TICKS", series)
+    monkeypatch.setattr("bloomish.runtime.node.step.core.SERIES_TICKS", series)
     node = started(Undecided)
     caller, other = Caller(node), Caller(node)
     caller.ask(1, "decided")

@@ -25,11 +25,11 @@ from bloomish import (
     tick_number,
     variables,
 )
-from bloomish.runtime.evaluator import FRAME_LIMIT
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import FRAME_LIMIT
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.framing import Kind, pack, rows_in_frame
-from bloomish.runtime.node.core import Core
-from bloomish.runtime.node.durable_delivery import DurableDelivery
+from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.durable_delivery import DurableDelivery
 from tests.runtime.nodes.kills import going_on, insert_rows, killed
 from tests.runtime.nodes.support import HERE, async_test
 

@@ -3,9 +3,9 @@
 import pytest
 
 from bloomish import Key, Program, compile, input, table, variables
-from bloomish.runtime.evaluator import TickFailed
-from bloomish.runtime.node.rejected_rows import LIMIT, RejectedRows, recover
-from bloomish.runtime.reference.evaluator import ReferenceEvaluator
+from bloomish.runtime.evaluate.evaluator import TickFailed
+from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
+from bloomish.runtime.node.step.rejected_rows import LIMIT, RejectedRows, recover
 
 k, v = variables("k v")
 

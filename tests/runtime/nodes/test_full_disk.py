@@ -18,14 +18,14 @@ from bloomish import Address, Key, Program, _, channel, launch, table, variables
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.client.client import NodeUnavailable
-from bloomish.runtime.evaluator import Tick
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Tick
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store import disk
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.store import Store

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from bloomish import launch
-from bloomish.runtime.evaluators import engine_built
+from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.trace.trace import TickRecord, read
 from tests.runtime.nodes.support import HERE, async_test, counter
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.runtime.evaluator import FRAME_MAXIMUM
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.context import Limits
 from bloomish.runtime.network.directory import Directory

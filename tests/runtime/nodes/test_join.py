@@ -156,7 +156,7 @@ async def test_a_node_that_changes_its_version_keeps_its_clients(tmp_path: Path)
 async def test_a_replica_answers_before_it_writes_what_the_log_can_tell_it_again(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("bloomish.runtime.node.commit_schedule.COMMIT_DELAY", 60)
+    monkeypatch.setattr("bloomish.runtime.node.step.commit_schedule.COMMIT_DELAY", 60)
     async with AsyncExitStack() as stack:
         _, (first, *_) = await three_replicas(stack, tmp_path)
         written = await first.watch("write_ok")
@@ -266,7 +266,7 @@ async def test_a_node_that_cannot_start_says_why(tmp_path: Path) -> None:
 async def test_a_node_stops_if_its_native_loop_cannot_begin(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr("bloomish.runtime.node.native_loop.NativeLoop", None)
+    monkeypatch.setattr("bloomish.runtime.node.step.native_loop.NativeLoop", None)
     cluster = cluster_file(tmp_path, str(HERE / "desk.py"), "desk-0")
     with pytest.raises(BloomishError):
         async with join(cluster, name="desk-0", data=tmp_path) as node:

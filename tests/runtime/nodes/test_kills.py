@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.runtime.cluster.launcher import LocalProcesses
+from bloomish.runtime.operate.cluster.launcher import LocalProcesses
 from tests.runtime.nodes.kills import Hasty, kill_a_store, kill_acceptors, kill_the_node_of_a_client
 
 HERE = Path(__file__).parent

@@ -17,7 +17,7 @@ from bloomish import Address, Program, _, channel, connect, input, table, variab
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.runtime.client.client import NodeUnavailable
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.context import Context, Limits
 from bloomish.runtime.network.directory import Directory, HostPort, host_port_text
@@ -26,8 +26,8 @@ from bloomish.runtime.network.inbound import InboundConnection
 from bloomish.runtime.network.outbound import OutboundConnection
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport, open_listener
-from bloomish.runtime.node import durable_delivery
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.step import durable_delivery
 from bloomish.runtime.trace.trace import TraceFile
 from tests.runtime.nodes.support import async_test, until
 from tests.runtime.nodes.weather import Receiver, Sender

@@ -16,7 +16,7 @@ import pytest
 from bloomish import Any as AnyType
 from bloomish import Key, Program, _, compile, input, table, variables
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
 from bloomish.runtime.store import database, journal, moving, net, tables
 from bloomish.runtime.store.store import Store

@@ -12,12 +12,12 @@ import pytest
 
 from bloomish import ir
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Tick
+from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import Kind, pack, rows_in_frame
-from bloomish.runtime.node.durable_delivery import STREAMS, DurableDelivery, StoredRows
-from bloomish.runtime.node.founding import Founding
+from bloomish.runtime.node.replica.founding import Founding
+from bloomish.runtime.node.step.durable_delivery import STREAMS, DurableDelivery, StoredRows
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.support import commit, in_virtual_time, until

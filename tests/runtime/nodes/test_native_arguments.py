@@ -8,7 +8,7 @@ from uuid import UUID
 from bloomish import ir
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import RequestFailed
-from bloomish.runtime.service.wire import OWN_COLUMNS, Signature
+from bloomish.runtime.client.service.wire import OWN_COLUMNS, Signature
 
 BERLIN = timezone(timedelta(hours=2))
 LEAVES = {

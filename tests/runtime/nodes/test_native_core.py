@@ -16,7 +16,8 @@ from random import Random
 import pytest
 
 from bloomish import _engine
-from bloomish.runtime.machine_faults import WATCH
+from bloomish.runtime.evaluate.changes import LongValues, unpack_changes
+from bloomish.runtime.evaluate.machine_faults import WATCH
 from bloomish.runtime.network.framing import (
     LENGTH,
     START_OF_DURABLE,
@@ -26,17 +27,16 @@ from bloomish.runtime.network.framing import (
     pack,
     unpack,
 )
-from bloomish.runtime.node.client_session import ClientSession
-from bloomish.runtime.node.core import Core, Sync
-from bloomish.runtime.node.durable_delivery import TABLES
-from bloomish.runtime.node.latencies import Latencies
-from bloomish.runtime.node.lender import Terms
-from bloomish.runtime.node.native_loop import Run, Times
-from bloomish.runtime.node.questions import Questions
-from bloomish.runtime.node.replies import packed_rows, update
-from bloomish.runtime.node.sessions import insert_start
-from bloomish.runtime.node.traffic import Traffic
-from bloomish.runtime.store.changes import LongValues, unpack_changes
+from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.questions import Questions
+from bloomish.runtime.node.clients.replies import packed_rows, update
+from bloomish.runtime.node.replica.sessions import insert_start
+from bloomish.runtime.node.status.latencies import Latencies
+from bloomish.runtime.node.status.traffic import Traffic
+from bloomish.runtime.node.step.core import Core, Sync
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.node.step.lender import Terms
+from bloomish.runtime.node.step.native_loop import Run, Times
 from bloomish.runtime.store.commit_marker import CommitId, read_marker
 from bloomish.runtime.store.journal import read_journal
 from bloomish.runtime.store.store import Store

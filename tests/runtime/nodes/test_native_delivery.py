@@ -6,13 +6,13 @@ from random import Random
 import pytest
 
 from bloomish import ir
+from bloomish.runtime.evaluate.changes import join_changes, unpack_changes
 from bloomish.runtime.network.framing import Kind, Malformed, pack, rows_in_frame
-from bloomish.runtime.node import durable_delivery
-from bloomish.runtime.node.durable_delivery import DurableDelivery
-from bloomish.runtime.store.changes import join_changes, unpack_changes
+from bloomish.runtime.node.step import durable_delivery
+from bloomish.runtime.node.step.durable_delivery import DurableDelivery
 
-NativeDelivery = pytest.importorskip("bloomish.runtime.node.native_delivery").NativeDelivery
-NativeEvaluator = pytest.importorskip("bloomish.runtime.native").NativeEvaluator
+NativeDelivery = pytest.importorskip("bloomish.runtime.node.step.native_delivery").NativeDelivery
+NativeEvaluator = pytest.importorskip("bloomish.runtime.evaluate.native").NativeEvaluator
 
 NODES = ("a", "b", "c")
 

@@ -25,10 +25,10 @@ from bloomish import (
 )
 from bloomish.runtime.network.framing import LENGTH, Kind, framed, hello, pack, unpack
 from bloomish.runtime.network.outbound import Outbound
-from bloomish.runtime.node.administration import Administration
-from bloomish.runtime.node.clients import ClientRequests
-from bloomish.runtime.node.lender import Lender
-from bloomish.runtime.node.loop import Loop
+from bloomish.runtime.node.clients.administration import Administration
+from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.step.lender import Lender
+from bloomish.runtime.node.step.loop import Loop
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.authorities import write_certificates
 from tests.runtime.nodes.replicas import free_port
@@ -92,7 +92,7 @@ async def test_questions_of_any_size_get_their_answers_among_other_requests(
     write_certificates(tmp_path, {"node-0": "usual", "client": "odd" if tls == "ssl" else "usual"})
     if tls == "engine":
         for method in ("decrypt", "encrypt"):
-            monkeypatch.delattr(f"bloomish.runtime.node.lender.Lender.{method}")
+            monkeypatch.delattr(f"bloomish.runtime.node.step.lender.Lender.{method}")
     folder, chance = tmp_path if tls else None, Random(1)
 
     async def call(client):
@@ -198,7 +198,7 @@ async def test_confirmed_answers_are_forgotten_without_python(tmp_path, monkeypa
     asked, confirm = [], ClientRequests._confirm
     monkeypatch.setattr(ClientRequests, "_confirm", lambda *given: asked.append(confirm(*given)))
     monkeypatch.setattr("bloomish.runtime.client.session.CONFIRM", 4)
-    monkeypatch.setattr("bloomish.runtime.node.client_session.UNCONFIRMED", 2_000)
+    monkeypatch.setattr("bloomish.runtime.node.clients.client_session.UNCONFIRMED", 2_000)
     async with (
         joined(tmp_path, echo(tmp_path)) as (_, port),
         connect(f"127.0.0.1:{port}") as client,

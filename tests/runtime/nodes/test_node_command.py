@@ -104,8 +104,8 @@ def test_a_node_imports_nothing_that_it_does_not_need(tmp_path: Path) -> None:
     assert not imported & {
         "bloomish.analysis.graph",
         "bloomish.runtime.client.client",
-        "bloomish.runtime.cluster.cluster",
-        "bloomish.runtime.reference.evaluator",
+        "bloomish.runtime.operate.cluster.cluster",
+        "bloomish.runtime.evaluate.reference.evaluator",
         "bloomish.runtime.simulation",
         "cryptography",
         "networkx",

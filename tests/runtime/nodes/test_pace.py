@@ -23,8 +23,8 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.network.framing import Kind, pack, unpack
-from bloomish.runtime.node import core, loop
-from bloomish.runtime.node.commit_schedule import COMMIT_DELAY
+from bloomish.runtime.node.step import core, loop
+from bloomish.runtime.node.step.commit_schedule import COMMIT_DELAY
 from bloomish.runtime.trace.trace import TickRecord, read
 from tests.runtime.nodes.support import first_acknowledgement, in_virtual_time, now
 from tests.runtime.nodes.test_disk_first import arrive, let_hear

@@ -23,13 +23,20 @@ from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.programs.multipaxos import Replica
-from bloomish.runtime.evaluator import Arrival, Tick, TickFailed
+from bloomish.runtime.evaluate.changes import join_changes, pack_changes, unpack_changes
+from bloomish.runtime.evaluate.evaluator import Arrival, Tick, TickFailed
 from bloomish.runtime.input.row_text import BadRow, Format, RowReader
 from bloomish.runtime.network.context import ClientConnection
-from bloomish.runtime.node.client_session import ClientSession
-from bloomish.runtime.node.durable_delivery import SENT, TABLES
-from bloomish.runtime.node.logs import LAGS, LogState, demanded_version, log_states, why_not_ready
-from bloomish.runtime.node.rejected_rows import (
+from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.replica.logs import (
+    LAGS,
+    LogState,
+    demanded_version,
+    log_states,
+    why_not_ready,
+)
+from bloomish.runtime.node.step.durable_delivery import SENT, TABLES
+from bloomish.runtime.node.step.rejected_rows import (
     ALL,
     KEEP,
     LIMIT,
@@ -38,7 +45,6 @@ from bloomish.runtime.node.rejected_rows import (
     recover,
     skip_inputs,
 )
-from bloomish.runtime.store.changes import join_changes, pack_changes, unpack_changes
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import (

@@ -20,13 +20,13 @@ from bloomish import Any as AnyType
 from bloomish import Program, RequestFailed, SetUnion, input, ir, output, variables
 from bloomish.lattices.values import Values
 from bloomish.runtime.client.collection import CollectionInfo
-from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.client.service import wire
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 from bloomish.runtime.network.framing import Kind, framed, hello, pack
-from bloomish.runtime.node import questions
-from bloomish.runtime.node.clients import ClientRequests
-from bloomish.runtime.service import wire
+from bloomish.runtime.node.clients import questions
+from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.store import database, journal, net, tables
-from bloomish.runtime.store.changes import pack_changes
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.support import Peer, async_test, spelt

@@ -8,14 +8,14 @@ from pathlib import Path
 from bloomish import Address, Key, Program, _, channel, connect, input, table, variables
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Row
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.context import Context, Limits
 from bloomish.runtime.network.directory import Directory, host_port_text
 from bloomish.runtime.network.framing import Kind, pack
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.durable_delivery import TABLES
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.support import async_test, until
 from tests.runtime.nodes.test_links import listen

@@ -10,7 +10,7 @@ import pytest
 
 from tests.runtime.nodes.support import async_test
 
-MODULE = "bloomish.runtime.cluster.on_ray"
+MODULE = "bloomish.runtime.operate.cluster.on_ray"
 
 
 class RayActorError(Exception):

@@ -14,7 +14,7 @@ import pytest
 from bloomish import Key, Program, function, input, table, variables
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Values
-from bloomish.runtime.store.changes import pack_changes
+from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.transfer import BadRows, export_rows, import_rows

@@ -21,14 +21,15 @@ from bloomish import (
 )
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import Kind, pack, unpack
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node import administration, client_session, clients, questions, replies
-from bloomish.runtime.node.durable_delivery import TABLES
+from bloomish.runtime.node.clients import administration, client_session, questions, replies
+from bloomish.runtime.node.clients import requests as clients
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.trace import TraceFile
 from tests.runtime.nodes.desk import Desk

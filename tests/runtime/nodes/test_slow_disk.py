@@ -14,8 +14,8 @@ import pytest
 import uvloop
 
 from bloomish.runtime.network.framing import Kind, pack, unpack
-from bloomish.runtime.node import commits
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.step import commits
 from bloomish.runtime.store import store, syncer
 from bloomish.runtime.store.store import Store
 from tests.runtime.nodes.desk import Desk
@@ -62,7 +62,7 @@ def disk(monkeypatch: pytest.MonkeyPatch) -> Iterator[Disk]:
     monkeypatch.setattr(syncer, "os", disk)
     monkeypatch.setattr(disk, "strerror", os.strerror, raising=False)
     monkeypatch.setattr(Store, "is_slow", True)
-    monkeypatch.setattr("bloomish.runtime.node.commit_schedule.COMMIT_DELAY", 60)
+    monkeypatch.setattr("bloomish.runtime.node.step.commit_schedule.COMMIT_DELAY", 60)
     monkeypatch.setattr(commits, "AHEAD", 1e6)
     yield disk
     disk.may.release(100)

@@ -17,10 +17,10 @@ from hypothesis import strategies as st
 from bloomish import Key, Program, launch, table
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
-from bloomish.runtime.cluster import cluster
-from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
+from bloomish.runtime.operate.cluster import cluster
 from bloomish.runtime.store import database
-from bloomish.runtime.store.changes import pack_changes
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import DIGESTS, digest_in_python
 from tests.runtime.nodes.support import async_test

@@ -13,8 +13,8 @@ from bloomish import BloomishError, Program, input, join, protocol, table, varia
 from bloomish.notation.program import compile
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.replica.versions import version_of
 from bloomish.runtime.node.start import NodeOptions, begin, keep_running, make_node
-from bloomish.runtime.node.versions import version_of
 from bloomish.targets.spec import TargetSpec
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import HERE, async_test, in_virtual_time

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.runtime.evaluator import Row, Tick
+from bloomish.runtime.evaluate.evaluator import Row, Tick
 from bloomish.runtime.store import database, journal
 from bloomish.runtime.store.database import Database
 from bloomish.runtime.store.errors import StoreError

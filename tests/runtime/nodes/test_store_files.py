@@ -12,8 +12,8 @@ import pytest
 
 from bloomish import ir
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Tick
-from bloomish.runtime.store.changes import unpack_changes
+from bloomish.runtime.evaluate.changes import unpack_changes
+from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store

@@ -7,8 +7,8 @@ from contextlib import closing
 
 import pytest
 
-from bloomish.runtime.evaluators import engine_built
-from bloomish.runtime.store.changes import pack_changes
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.store.database import Database
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.nodes.test_slow_starts import ROWS, opened

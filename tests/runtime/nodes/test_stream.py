@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 from bloomish.ir.externals import Externals
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import FRAME_MAXIMUM
-from bloomish.runtime.evaluators import engine_built, make_evaluator
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
+from bloomish.runtime.evaluate.evaluators import engine_built, make_evaluator
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import (

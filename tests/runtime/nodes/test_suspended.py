@@ -28,14 +28,14 @@ from bloomish import (
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.programs.log.ordering import Replicated, SequencedPeer
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.added_rules import rules_of_node
-from bloomish.runtime.node.core import Core
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.suspended import suspendable
+from bloomish.runtime.node.step.added_rules import rules_of_node
+from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.suspended import suspendable
 from tests.runtime.nodes.support import in_virtual_time
 from tests.runtime.nodes.test_requests import Caller
 

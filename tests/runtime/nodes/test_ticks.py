@@ -25,8 +25,8 @@ from bloomish import (
 )
 from bloomish.runtime.network.counters import Counters, ThrottledLog
 from bloomish.runtime.network.framing import Kind, pack, rows_in_frame
-from bloomish.runtime.node import core, loop, sender
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.step import core, loop, sender
 from bloomish.runtime.store.errors import StoreError
 from tests.runtime.nodes.support import first_acknowledgement, in_virtual_time, now
 from tests.runtime.nodes.test_disk_first import arrive, on_disk

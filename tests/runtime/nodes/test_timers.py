@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from bloomish.runtime.node.timers import Periodic, Resend
+from bloomish.runtime.node.step.timers import Periodic, Resend
 from tests.runtime.nodes.support import in_virtual_time, now
 
 

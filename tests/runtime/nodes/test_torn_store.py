@@ -23,7 +23,7 @@ from typing import Any
 import pytest
 
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluator import Row, Tick
+from bloomish.runtime.evaluate.evaluator import Row, Tick
 from bloomish.runtime.store import commit_marker, journal
 from bloomish.runtime.store.commit_marker import (
     CHECKSUM_BYTES,

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from bloomish import Any, Key, Program, table
 from bloomish.lattices.values import Values
-from bloomish.runtime.store.changes import join_changes, pack_changes, referring
+from bloomish.runtime.evaluate.changes import join_changes, pack_changes, referring
 from bloomish.runtime.store.tables import stored_table
 from bloomish.runtime.store.translating import Translator
 

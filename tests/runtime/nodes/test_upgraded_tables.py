@@ -12,7 +12,7 @@ import pytest
 from bloomish import Address, Default, Key, Max, Program, Renamed, at, channel, ir, table
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Row, Tick
+from bloomish.runtime.evaluate.evaluator import Row, Tick
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade, open_store
 from tests.runtime.nodes.support import commit, spelt
 from tests.runtime.nodes.test_upgrades import opened

@@ -23,8 +23,8 @@ from bloomish import (
 )
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Row, Tick
-from bloomish.runtime.node.durable_delivery import TABLES
+from bloomish.runtime.evaluate.evaluator import Row, Tick
+from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.transfer import BadRows, export_rows, import_rows

@@ -12,9 +12,9 @@ import pytest
 
 from bloomish.ir.errors import BloomishError
 from bloomish.notation.program import compile
-from bloomish.runtime.evaluator import Tick
-from bloomish.runtime.node.durable_delivery import TABLES
-from bloomish.runtime.node.versions import Version, adopt, open_version, version_of
+from bloomish.runtime.evaluate.evaluator import Tick
+from bloomish.runtime.node.replica.versions import Version, adopt, open_version, version_of
+from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import export_rows, import_rows
 from tests.runtime.nodes.desk import Desk

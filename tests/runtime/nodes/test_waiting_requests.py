@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from bloomish.runtime.node import durable_delivery
+from bloomish.runtime.node.step import durable_delivery
 from tests.runtime.nodes.desk import Desk
 from tests.runtime.nodes.failing import Failing
 from tests.runtime.nodes.support import first_acknowledgement, in_virtual_time

@@ -17,12 +17,12 @@ from bloomish import launch
 from bloomish.lattices.values import Values
 from bloomish.notation.program import compile
 from bloomish.programs.multipaxos import Replica
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node import http
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.status import http
 from tests.runtime.nodes.support import HERE, async_test
 
 PAGE = HERE.parents[2] / "docs" / "reference" / "metrics.md"

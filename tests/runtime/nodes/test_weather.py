@@ -11,7 +11,7 @@ import pytest
 
 from bloomish import launch
 from bloomish.runtime.client.client import RequestFailed
-from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from tests.runtime.nodes.support import WEATHER, Peer, async_test, counted, counter, until
 
 

@@ -9,8 +9,8 @@ import pytest
 from bloomish import BloomishError, ir
 from bloomish.lattices.values import Values
 from bloomish.notation.columns import column_type
-from bloomish.runtime.query import views
-from bloomish.runtime.query.sql import Select
+from bloomish.runtime.inspect.query import views
+from bloomish.runtime.inspect.query.sql import Select
 
 COLUMNS = {"id": int, "price": Decimal, "rebate": Decimal | None, "n": int, "weight": float}
 SALES = ir.Collection(

@@ -16,9 +16,9 @@ import pytest
 from bloomish import RequestFailed, connect
 from bloomish.cli.answers import Changes
 from bloomish.cli.sources import Place
-from bloomish.runtime.query.questions import Question
-from bloomish.runtime.query.source import Source
-from bloomish.runtime.selection import Comparison, Selection
+from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.inspect.query.questions import Question
+from bloomish.runtime.inspect.query.source import Source
 from tests.runtime.nodes.support import async_test
 
 NOTES = ["=1+1", None, "@SUM(A1)", " +cmd", '\ta,"b"\r\n\x1b[2J', "-x", "plain", "None"]

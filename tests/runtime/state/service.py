@@ -1,7 +1,7 @@
 """A service whose instances share state, in a simulation.
 
-The objects of `bloomish.runtime.state` run as they are, in virtual time. Their nodes are those of a
-simulated cluster, with all its faults.
+The objects of `bloomish.runtime.client.state` run as they are, in virtual time. Their nodes are
+those of a simulated cluster, with all its faults.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from bloomish.analysis.load import load_coordinated
 from bloomish.programs import state
 from bloomish.programs.book.lib.changed import changed
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
-from bloomish.runtime.evaluator import Row, Tick
+from bloomish.runtime.evaluate.evaluator import Row, Tick
 from bloomish.runtime.simulation.linearizability.history import HistoryEvent
 from bloomish.runtime.simulation.linearizability.linearizable import HistoryVerdict, linearizable
 from bloomish.runtime.simulation.linearizability.models import ObjectModel

@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from bloomish.runtime.client.errors import LeaseLost, NodeUnavailable
+from bloomish.runtime.client.state.lock import Lock
+from bloomish.runtime.client.state.map import Map
+from bloomish.runtime.client.state.queue import Queue
 from bloomish.runtime.simulation.linearizability.models import LOCK, REGISTER
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
-from bloomish.runtime.state.lock import Lock
-from bloomish.runtime.state.map import Map
-from bloomish.runtime.state.queue import Queue
 from bloomish.targets.spec import TargetSpec
 from tests.programs.campaigns import FAULTS
 from tests.runtime.state.service import Record, serve, with_bug

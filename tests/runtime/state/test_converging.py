@@ -14,14 +14,14 @@ import pytest
 
 from bloomish import check
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
+from bloomish.runtime.client.state.counter import Counter
+from bloomish.runtime.client.state.latest import Latest
+from bloomish.runtime.client.state.leaderboard import Leaderboard
+from bloomish.runtime.client.state.map import Map
+from bloomish.runtime.client.state.set import Set
 from bloomish.runtime.simulation.random.fault_rates import PRESETS
 from bloomish.runtime.simulation.random.properties import compare_replicas, run_until_quiet
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, load_cluster
-from bloomish.runtime.state.counter import Counter
-from bloomish.runtime.state.latest import Latest
-from bloomish.runtime.state.leaderboard import Leaderboard
-from bloomish.runtime.state.map import Map
-from bloomish.runtime.state.set import Set
 from bloomish.targets.spec import TargetSpec
 from tests.runtime.state.service import serve, with_bug
 

@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 
 from bloomish import ChangesMissed, LeaseLost, RequestFailed, TimedOut, connect, join
-from bloomish.runtime.node import ranges, sorted_rows
-from bloomish.runtime.state import view
-from bloomish.runtime.state.map import Map
+from bloomish.runtime.client.state import view
+from bloomish.runtime.client.state.map import Map
+from bloomish.runtime.node.clients import ranges, sorted_rows
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import async_test
 

@@ -16,10 +16,10 @@ from bloomish.analysis.replicated import target_of
 from bloomish.programs import state
 from bloomish.programs.book.lib.changed import changed
 from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.client.state.latest import Latest
+from bloomish.runtime.client.state.set import Set
 from bloomish.runtime.simulation.random.properties import run_until_quiet
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
-from bloomish.runtime.state.latest import Latest
-from bloomish.runtime.state.set import Set
 from bloomish.targets.spec import TargetSpec
 from tests.runtime.state.service import serve
 from tests.runtime.state.test_converging import FAULTS, TICKS

@@ -15,7 +15,7 @@ import pytest
 
 from bloomish import LeaseLost, NodeUnavailable, OutcomeUnknown, RequestFailed, join, launch
 from bloomish.runtime.client.client import RemoteNode
-from bloomish.runtime.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.nodes.support import async_test
 

@@ -30,9 +30,9 @@ from bloomish.programs.state.lock import Lock, Locks
 from bloomish.programs.state.map import Map, Maps, QuickMaps
 from bloomish.programs.state.queue import Queue, Queues
 from bloomish.programs.state.replication import replicate
-from bloomish.runtime.evaluators import make_evaluator
+from bloomish.runtime.client.state.objects import SharedState
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.services.machine import Call
-from bloomish.runtime.state.objects import SharedState
 from tests.runtime.nodes.replicas import free_port
 from tests.runtime.state.test_features import until
 from tests.services.random_services import machine_of

@@ -6,7 +6,7 @@ import random
 from collections import Counter
 from typing import Any
 
-from bloomish.runtime.evaluator import Evaluator, Row
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 

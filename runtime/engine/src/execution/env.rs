@@ -24,7 +24,7 @@ pub struct Externals {
     /// `priority(rule number, group values, value) -> bytes`: the order in which `choose` prefers
     /// values.
     pub priority: Py<PyAny>,
-    /// A `bloomish.runtime.stopwatch.Stopwatch`.
+    /// A `bloomish.runtime.evaluate.stopwatch.Stopwatch`.
     pub stopwatch: Py<PyAny>,
     /// `left_out(rule number, rows, message)`: a lenient rule could not compute a match.
     pub left_out: Py<PyAny>,

@@ -1,4 +1,5 @@
-//! How much time each call of a service has taken in this tick: see `bloomish.runtime.stopwatch`.
+//! How much time each call of a service has taken in this tick: see
+//! `bloomish.runtime.evaluate.stopwatch`.
 //!
 //! The calls of a tick share their joins. So a run looks at the clock now and then, and charges the
 //! time since the last look to the call whose match it is working on.

@@ -358,7 +358,7 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Fail if this many values exceed the budget: see `bloomish.runtime.budget`.
+    /// Fail if this many values exceed the budget: see `bloomish.runtime.evaluate.budget`.
     fn afford(&self, rule: usize, values: usize) -> Run<()> {
         let budget = &self.plan.budget;
         let held =

@@ -1,4 +1,4 @@
-//! Keeps the questions of one run, and sends their answers: see `runtime/node/questions.py`.
+//! Keeps the questions of one run, and sends their answers: see `runtime/node/clients/questions.py`.
 
 use crate::maintenance::engine::Engine;
 use crate::maintenance::state::{Rows, Shown};

@@ -1,6 +1,6 @@
 //! Decides how many ticks share a commit, and what may leave before the sync.
 //!
-//! `runtime/node/core.py` defines that policy, and explains it. This file repeats its ordinary
+//! `runtime/node/step/core.py` defines that policy, and explains it. This file repeats its ordinary
 //! part, function by function. `tests/runtime/nodes/test_native_core.py` requires equal decisions.
 
 use crate::execution::exec::Run;

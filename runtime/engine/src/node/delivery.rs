@@ -1,6 +1,6 @@
 //! Delivers each message of a durable channel exactly once.
 //!
-//! `runtime/node/durable_delivery.py` defines the protocol, and explains it. This file repeats it,
+//! `runtime/node/step/durable_delivery.py` defines the protocol, and explains it. This file repeats it,
 //! function by function. `tests/runtime/nodes/test_native_delivery.py` requires equal results.
 
 use crate::maintenance::engine::Engine;
@@ -21,7 +21,7 @@ type Name = (String, String, i64);
 /// The first number in the sender's outbox, and the frame of a message.
 type Waiting = (i64, Vec<u8>);
 
-/// `Terms` of `runtime/node/native_delivery.py`.
+/// `Terms` of `runtime/node/step/native_delivery.py`.
 #[derive(Default, pyo3::FromPyObject)]
 pub struct Terms {
     address: String,

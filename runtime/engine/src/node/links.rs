@@ -1,4 +1,4 @@
-//! Reads and writes the connections that Python has lent: see `runtime/node/lender.py`.
+//! Reads and writes the connections that Python has lent: see `runtime/node/step/lender.py`.
 
 use crate::execution::gil::Gil;
 use crate::node::tls::TlsSession;

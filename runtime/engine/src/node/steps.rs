@@ -1,6 +1,6 @@
 //! The native loop: it waits, reads, ticks, commits, answers and sends, without the interpreter.
 //!
-//! `runtime/node/native_loop.py` starts a *run* of such steps, and takes note of what it has done.
+//! `runtime/node/step/native_loop.py` starts a *run* of such steps, and takes note of what it has done.
 
 use crate::execution::exec::Fail;
 use crate::maintenance::engine::{Engine, Series};

@@ -1,4 +1,4 @@
-//! Sends the rows of outputs to the clients that watch them: see `runtime/node/clients.py`.
+//! Sends the rows of outputs to the clients that watch them: see `runtime/node/clients/requests.py`.
 
 use crate::maintenance::engine::{Engine, Series};
 use crate::maintenance::state::{Outcome, Shown};

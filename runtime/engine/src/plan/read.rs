@@ -1,4 +1,4 @@
-//! Reads the plan that `bloomish.runtime.plan.planner` makes: dataclasses and nested tuples.
+//! Reads the plan that `bloomish.runtime.evaluate.plan.planner` makes: dataclasses and nested tuples.
 
 use crate::plan::expr::{Expr, Field, Packing};
 use crate::plan::program::{
@@ -413,7 +413,7 @@ fn read_facts(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<FactsPlan
     })
 }
 
-/// Read a `bloomish.runtime.plan.planner.Plan`.
+/// Read a `bloomish.runtime.evaluate.plan.planner.Plan`.
 pub fn read_plan(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Plan> {
     let each = |name: &str| list(&value.getattr(name)?);
     let mut relations = Vec::new();

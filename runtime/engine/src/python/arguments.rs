@@ -1,4 +1,4 @@
-//! Brings the arguments of a call into their one form, as `runtime/service/wire.py` does.
+//! Brings the arguments of a call into their one form, as `runtime/client/service/wire.py` does.
 //!
 //! Python takes over at anything unusual, such as a subclass, and says what is wrong with a value.
 

@@ -1,4 +1,4 @@
-//! The durable channels of a node, for `runtime/node/native_delivery.py`.
+//! The durable channels of a node, for `runtime/node/step/native_delivery.py`.
 
 use crate::node::delivery::{self, Addressed, Streams, Terms};
 use crate::python::node::Node;

@@ -23,7 +23,7 @@ use std::time::Duration;
 
 type Names = std::collections::HashSet<String>;
 
-/// `Policy` of `runtime/node/core.py`.
+/// `Policy` of `runtime/node/step/core.py`.
 #[derive(FromPyObject)]
 struct GivenPolicy {
     has_disk: bool,
@@ -43,7 +43,7 @@ struct GivenPolicy {
 #[derive(FromPyObject)]
 struct Unsaved<'py>(bool, bool, bool, Vec<Bound<'py, PyDict>>);
 
-/// `Awaited` of `runtime/node/clients.py`.
+/// `Awaited` of `runtime/node/clients/requests.py`.
 #[derive(FromPyObject)]
 struct Awaited(usize, Vec<String>, bool, bool);
 
@@ -236,7 +236,7 @@ fn report<'py>(py: Python<'py>, node: &Node, done: Done) -> PyResult<Bound<'py, 
     Ok(run)
 }
 
-/// Return the fields of a `Use` of `runtime/node/lender.py`.
+/// Return the fields of a `Use` of `runtime/node/step/lender.py`.
 #[allow(clippy::type_complexity)]
 fn use_of(
     (socket, link): (RawFd, Link),

@@ -80,7 +80,7 @@ pub struct Node {
     /// `odd_frame(node, bytes) -> Received`: the full decoder, for frames that the fast one does
     /// not take.
     odd_frame: Py<PyAny>,
-    /// Classes of `bloomish.runtime.evaluator`.
+    /// Classes of `bloomish.runtime.evaluate.evaluator`.
     tick_class: Py<PyAny>,
     series_class: Py<PyAny>,
     received_class: Py<PyAny>,
@@ -173,7 +173,7 @@ impl Node {
                     values.set_item(serial, (form, &*bytes))?;
                 }
                 static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
-                let make = MAKE.import(py, "bloomish.runtime.store.changes", "referring")?;
+                let make = MAKE.import(py, "bloomish.runtime.evaluate.changes", "referring")?;
                 packed = make.call1((packed, values))?;
             }
             dict.set_item(&self.engine.plan.tables[changes.table].name, packed)?;

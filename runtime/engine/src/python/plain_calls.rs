@@ -1,4 +1,5 @@
-//! Packs the plain calls of a service, and reads their answers: see `runtime/service/plain_calls.py`.
+//! Packs the plain calls of a service, and reads their answers: see
+//! `runtime/client/service/plain_calls.py`.
 
 use crate::python::arguments::Forms;
 use crate::python::plain::{
@@ -20,7 +21,7 @@ const SUCCESS: &[u8] = b"\x93\xa2ok\xa0";
 /// The token of the last success: that of its call, the packed one of its reply, and both as one.
 type LastToken<'b, 'py> = Option<(Object, &'b [u8], Any<'py>)>;
 
-/// See `Taught` in `runtime/service/wire.py`.
+/// See `Taught` in `runtime/client/service/wire.py`.
 #[derive(FromPyObject)]
 struct Operation {
     signature: Object,

@@ -1,4 +1,4 @@
-//! Takes the questions of clients and finds their answers for `runtime/node/questions.py`.
+//! Takes the questions of clients and finds their answers for `runtime/node/clients/questions.py`.
 
 use crate::maintenance::engine::Engine;
 use crate::node::requests::take_questions;

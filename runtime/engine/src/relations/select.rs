@@ -1,4 +1,5 @@
-//! The rows of a relation that pass some tests, for a client. `runtime/selection.py` defines them.
+//! The rows of a relation that pass some tests, for a client. `runtime/evaluate/selection.py`
+//! defines them.
 //!
 //! A selection first copies the words of all rows that may pass. That is quick, and later ticks do
 //! not change the copy. What takes longer happens in short steps, between which the node goes on.

@@ -1,4 +1,4 @@
-//! A table of the runtime that no rule reads: `StoredRows` of `runtime/node/durable_delivery.py`.
+//! A table of the runtime that no rule reads: `StoredRows` of `runtime/node/step/durable_delivery.py`.
 
 use crate::values::wire::put_array;
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Writes rows for a journal, with a reference in the place of each long value.
 //!
-//! `runtime/store/changes.py` defines the form. A log has each batch as a vote and as an entry, and
+//! `runtime/evaluate/changes.py` defines the form. A log has each batch as a vote and as an entry, and
 //! removes both again. So a long value is packed or copied once, and then only referred to.
 
 use crate::values::interner::{next_serial, Interner};

@@ -1,6 +1,6 @@
 //! Frames on the network: MessagePack `[1, sender, {channel: [row, ...], ...}]`.
 //!
-//! The encoding is the same, byte for byte, as that of `bloomish.runtime.reference.frames`. This
+//! The encoding is the same, byte for byte, as that of `bloomish.runtime.evaluate.reference.frames`. This
 //! decoder takes frames that are regular throughout. At anything else it stops without an effect,
 //! and the reference decoder decides what to reject, and why.
 

@@ -1,0 +1,104 @@
+"""What a call of a service returns or raises."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Generic, NamedTuple, TypeVar
+
+from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.client.service.tokens import NEW, Token
+
+Row = TypeVar("Row")
+Other = TypeVar("Other")
+
+
+class Page(list[Row]):
+    """The rows of a full page, and what makes the cursor of the next one."""
+
+    def __init__(self, rows: Iterable[Row], cursor: Callable[[], str]) -> None:
+        super().__init__(rows)
+        self.cursor = cursor
+
+
+class Ok(NamedTuple, Generic[Row]):
+    """A call has succeeded.  `rows` has its sorted answer, perhaps no row.  A query has no `id`."""
+
+    id: str
+    rows: list[Row]
+    token: Token
+
+    @property
+    def cursor(self) -> str | None:
+        """What asks a query with `first` for its next page; None if this page is not full."""
+        return self.rows.cursor() if isinstance(self.rows, Page) else None
+
+    def with_rows(self, rows: list[Other]) -> Ok[Other]:
+        """Return this answer with its rows in another form."""
+        if isinstance(self.rows, Page):
+            rows = Page(rows, self.rows.cursor)
+        return Ok(self.id, rows, self.token)
+
+
+class BadCall(RequestFailed):
+    """The client has found a mistake in a call.  The message quotes only the call."""
+
+
+class Refused(RequestFailed):
+    """The service has refused a call, so the call has no effect.
+
+    `reason` is that of a `refuse` rule, or the name of an invariant or of a table with a conflict.
+    `rows` then has the rows of the invariant, or the keys of the conflict.
+    """
+
+    def __init__(self, reason: str, rows: Sequence[Any] = (), token: Token = NEW) -> None:
+        super().__init__(reason, rows, token)
+        self.reason, self.rows, self.token = reason, list(rows), token
+
+    def __str__(self) -> str:
+        more = f", and {len(self.rows) - 3:,} more" if len(self.rows) > 3 else ""
+        shown = ", ".join(map(repr, self.rows[:3])) + more
+        return f"{self.reason}: {shown}" if self.rows else self.reason
+
+
+class Failed(RequestFailed):
+    """A function or some arithmetic has failed in a call, so the call has no effect."""
+
+    def __init__(self, message: str, token: Token = NEW) -> None:
+        super().__init__(message)
+        self.message, self.token = message, token
+
+
+class SessionLost(RequestFailed):
+    """The token of a call names calls that no reachable replica has, so the call has no effect.
+
+    `token` goes on without them.
+    """
+
+    def __init__(self, message: str, token: Token = NEW) -> None:
+        super().__init__(message)
+        self.token = token
+
+
+class RowChange(NamedTuple):
+    """A key of a table has had the row `old`, and now has `new`.  None stands for no row.
+
+    `cursor` names the place after this change.  `ends_round` says that the tables are now as some
+    call has left them, so it is the moment to commit a copy.
+    """
+
+    table: str
+    old: Any
+    new: Any
+    cursor: str
+    ends_round: bool
+
+
+class FeedSnapshot(NamedTuple):
+    """The `rows` of each table of a feed, and the `cursor` of the changes that follow them."""
+
+    rows: dict[str, list[Any]]
+    cursor: str
+
+
+class CursorExpired(RequestFailed):
+    """A feed lacks some changes after a cursor.  `snapshot()` gives all rows, and a new cursor."""

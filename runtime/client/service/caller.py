@@ -1,0 +1,299 @@
+"""Calls a service over a client's session: ids, retries, the connection's token, and watches."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping, Sequence
+from contextlib import aclosing, suppress
+from typing import TYPE_CHECKING, Any
+
+from bloomish.ir.service import GROUPS
+from bloomish.programs.serving.records import EDIT, OUTDATED, PASSED, TRIAL, Edit, Note
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.dialing import Dialer
+from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown, RequestFailed
+from bloomish.runtime.client.requests import USUAL, Request
+from bloomish.runtime.client.service.answers import BadCall, Failed, Ok, Refused, SessionLost
+from bloomish.runtime.client.service.tokens import NEW, Token
+from bloomish.runtime.client.service.wire import (
+    CALLER,
+    DECIDE,
+    SORTED,
+    Attempts,
+    Signature,
+    callable_inputs,
+    new_ids,
+)
+from bloomish.runtime.client.session import Dial, Session
+from bloomish.runtime.evaluate.evaluators import engine_built
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.service.groups import GroupSessions
+
+LONGEST = 60.0
+"""No call is retried for longer.  The service remembers a made-up key for twice that time."""
+PAUSE = 0.1
+"""Seconds between two attempts, and at least between two runs of a watched query."""
+LAST_CHANCE = 1.0
+"""For how many seconds a query is retried at a replica whose stale tables are too old."""
+NOTED = 4_000
+"""How many characters of an error the log of a node gets."""
+OPTIONS = ("idempotency_key", "latest", "session", CALLER)
+
+
+class Caller:
+    """The calls of one connection.  `collections` returns those of the node as they are now.
+
+    If the session's `dial` may choose any group of a partitioned service, each call goes straight
+    to its own group.
+    """
+
+    def __init__(
+        self,
+        session: Session,
+        collections: Callable[[], Mapping[str, CollectionInfo]],
+        dial: Dial | None = None,
+    ) -> None:
+        self._session, self._collections = session, collections
+        self._groups: GroupSessions | None = None
+        if GROUPS in collections() and isinstance(dial, Dialer) and dial.has_groups:
+            from bloomish.runtime.client.service import groups  # most clients never need it
+
+            self._groups = groups.GroupSessions(session, dial)
+        self._welcomes = 0
+        """The signatures are those of the session's connection with this number."""
+        self._signatures: dict[str, Signature] = {}
+        self.token = NEW
+        """What this connection has done and seen."""
+
+    def _signature(self, name: str) -> Signature:
+        if self._welcomes != self._session.welcomes:
+            self._welcomes, self._signatures = self._session.welcomes, {}
+        if name not in self._signatures:
+            if name not in (known := callable_inputs(self._collections())):
+                raise BadCall(
+                    f"{name!r} is no operation or query; clients can call: "
+                    f"{', '.join(known) or 'nothing'}"
+                )
+            self._signatures[name] = Signature(name, self._collections())
+        return self._signatures[name]
+
+    async def ask(
+        self, name: str, values: Sequence[object], named: dict[str, Any], timeout: float | None
+    ) -> Ok[Any]:
+        """Call an operation or a query.  `named` has arguments, and the options of the call."""
+        signature = self._signature(name)
+        if not named and timeout == USUAL and self._groups is None:
+            self._prepare_plain_calls(signature)
+        key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
+        own = "session" not in named
+        token = self.token if own else Token.read(named.pop("session"))
+        caller, cursor = named.pop(CALLER, ""), named.pop(signature.cursor_option, None)
+        in_order = named.pop(SORTED, None)
+        arguments = signature.arguments(values, named, caller)
+        after = None if cursor is None else signature.row_before(cursor)
+        _check_options(signature, key, latest, timeout)
+        id_ = "" if signature.is_query or key is not None else new_ids(1)[0]
+        attempts = Attempts(signature, arguments, token, id_, False, latest, after)
+        attempts.caller = caller
+        if key is not None:
+            attempts.use_key(key, in_order and signature.arguments(in_order, {}, caller))
+        return await self._finish(attempts, timeout or LONGEST, own)
+
+    def _prepare_plain_calls(self, signature: Signature) -> None:
+        """Let the engine make the next plain calls of an operation."""
+        session = self._session
+        session.announce(USUAL)
+        if session.takes_batches and engine_built():
+            from bloomish.runtime.client.service.plain_calls import (
+                PlainCalls,  # it needs the engine
+            )
+
+            if not isinstance(session.plain, PlainCalls):
+                session.plain = PlainCalls(self, asyncio.get_running_loop())
+            signature.teach(session.plain)
+
+    async def go_on(self, attempts: Attempts, first: Request) -> Ok[Any]:
+        """Finish a plain call that the engine has released."""
+        return await self._finish(attempts, USUAL, True, first)
+
+    async def _finish(
+        self, attempts: Attempts, timeout: float, own: bool, first: Request | None = None
+    ) -> Ok[Any]:
+        """Retry a call, and keep the token of its answer.
+
+        `own` says that the call has begun with the token of this connection.
+        """
+        try:
+            answer = await self.retry(attempts, timeout, first)
+        except (Refused, Failed) as answered:
+            self.token |= answered.token
+            raise
+        except SessionLost as lost:
+            if own:
+                gone = attempts.token.needs.keys() - lost.token.needs.keys()
+                self.token = self.token.without(gone) if lost.token.position else NEW
+            raise
+        self.token |= answer.token
+        return answer
+
+    async def retry(
+        self, attempts: Attempts, timeout: float, first: Request | None = None
+    ) -> Ok[Any]:
+        """Make attempts until one has an answer, or the time is over.
+
+        `first` is the first attempt, if the caller has sent it already.
+        """
+        name, read_only = attempts.signature.name, attempts.signature.is_query
+        time = asyncio.get_running_loop().time
+        end, left = first.deadline if first else time() + timeout, timeout
+        while True:
+            session = self._session
+            if first is None:
+                self._follow_upgrade(attempts)
+            if self._groups is not None:
+                session = await self._groups.of(attempts, left)
+                left = max(round(end - time(), 2), left / 2)
+            session.announce(timeout)
+            request = first or session.question(
+                attempts.input, attempts.row(), left, False, read_only
+            )
+            first = None
+            try:
+                _, reply = await session.outcome(request, left)
+            except NodeUnavailable as fault:
+                if isinstance(fault, OutcomeUnknown):
+                    attempts.no_reply()
+                problem = fault
+            except RequestFailed:
+                if not self._follow_upgrade(attempts):
+                    raise
+                problem = NodeUnavailable(f"{name}: the service has been upgraded")
+            else:
+                if (answer := attempts.answer(reply)) is not None:
+                    return answer
+                if attempts.goes_on and (left := round(end - time(), 2)) >= PAUSE:
+                    continue
+                problem = NodeUnavailable(f"{name}: {attempts.problem}")
+                if attempts.problem == OUTDATED:
+                    end = min(end, time() + LAST_CHANCE)
+            left = round(end - time() - PAUSE, 2)
+            # An attempt without time for its reply would leave the outcome unknown.
+            if left < PAUSE or session.closed:
+                if attempts.unanswered and not isinstance(problem, OutcomeUnknown):
+                    raise OutcomeUnknown(f"an attempt may have taken effect; {problem}")
+                raise problem
+            await asyncio.sleep(PAUSE)
+
+    def _follow_upgrade(self, attempts: Attempts) -> bool:
+        """Give a call the signature of the present connection.  Return whether it had another."""
+        name = attempts.signature.name
+        if "." in name:  # the result of a task, or a question of the protocol
+            return False
+        try:
+            if (signature := self._signature(name)) is attempts.signature:
+                return False
+            attempts.upgrade(signature)
+        except RequestFailed as fault:
+            if attempts.unanswered:
+                raise OutcomeUnknown(f"an attempt may have taken effect; {fault}") from None
+            raise
+        return True
+
+    def watch(
+        self, name: str, values: Sequence[object], named: dict[str, Any]
+    ) -> AsyncIterator[Ok[Any]]:
+        """Yield the answer of a query, and again whenever it has changed."""
+        signature = self._signature(name)
+        if not signature.is_query:
+            raise BadCall(f"{name} is an operation\n  help: watch a query")
+        return self._answers(name, values, named)
+
+    async def _answers(
+        self, name: str, values: Sequence[object], named: dict[str, Any]
+    ) -> AsyncIterator[Ok[Any]]:
+        rows, timeout = None, named.pop("timeout", LONGEST)
+        async with aclosing(self.moments(name, values, named)) as moments:
+            async for _ in moments:
+                answer = await self.ask(name, values, dict(named), timeout)
+                if "session" in named:
+                    named["session"] = answer.token
+                if answer.rows != rows:
+                    rows = list(answer.rows)
+                    yield answer
+
+    async def moments(
+        self, name: str, values: Sequence[object], named: Mapping[str, Any]
+    ) -> AsyncGenerator[None, None]:
+        """Yield whenever a watch must run its query: at once, and after each possible change."""
+        time = asyncio.get_running_loop().time
+        while True:
+            next_run, change = time() + PAUSE, self._change(name, values, named)
+            try:
+                yield
+                if change is not None:
+                    await asyncio.wait({change})  # after an error, too, the query runs again
+            finally:
+                if change is not None:
+                    change.cancel()
+            await asyncio.sleep(next_run - time())
+
+    def _change(
+        self, name: str, values: Sequence[object], named: Mapping[str, Any]
+    ) -> asyncio.Future[Any] | None:
+        """Return what ends when the answer of a query may have changed; None if it must poll."""
+        if named.get("latest") or GROUPS in self._collections():
+            return None  # one replica does not learn of all writes at once
+        if "connection" not in self._session.welcome:
+            return None  # release 0.5.0
+        signature = self._signature(name)
+        options = (*OPTIONS, signature.cursor_option)
+        given = {key: one for key, one in named.items() if key not in options}
+        arguments = signature.arguments(values, given, named.get(CALLER, ""))
+        return self._session.changed(name, arguments)
+
+    def note_withheld(self, name: str, caller: str, error: str) -> None:
+        """Let the node log an error that a caller has not been told.  Nobody waits for that."""
+        noting = self._session.request("withheld", name, caller, error[:NOTED])
+        noting.add_done_callback(lambda done: done.cancelled() or done.exception())
+
+    async def edit(self, edit: Edit, timeout: float) -> str:
+        """Send an edit of an operator, and return its id.  A trial that passes raises nothing."""
+        signature, id_ = Signature(EDIT, self._collections()), new_ids(1)[0]
+        try:
+            await self.retry(Attempts(signature, (edit,), self.token, id_), timeout)
+        except Refused as refusal:
+            if refusal.reason != PASSED:
+                raise
+        return id_
+
+    async def catch_up(self, timeout: float) -> None:
+        """Return when the replica has all that the log has now.  An edit without rows does that."""
+        with suppress(Refused):  # it names no version
+            await self.edit(Edit(TRIAL, "", Note("", "", "", ""), (), ()), timeout)
+
+    async def decided(self) -> None:
+        """Return when the log has all calls of this connection."""
+        if GROUPS not in self._collections():  # there, no call is answered before that
+            signature = Signature(DECIDE, self._collections())
+            await self.retry(Attempts(signature, (), self.token), LONGEST)
+
+    async def close(self) -> None:
+        """Close the sessions that were opened for groups."""
+        if self._groups is not None:
+            await self._groups.close()
+
+
+def _check_options(signature: Signature, key: object, latest: object, timeout: object) -> None:
+    problem = ""
+    if timeout is not None and not (isinstance(timeout, (int, float)) and 0 < timeout <= LONGEST):
+        problem = (
+            f"`timeout` is {timeout!r}, but a call waits for more than 0 and at most 60 seconds\n"
+            "  help: to try for longer, repeat the call with the same `idempotency_key`"
+        )
+    elif key is not None and (signature.is_query or not isinstance(key, str) or not key):
+        problem = "`idempotency_key` is a text that is not empty, and only operations take one"
+    elif latest is not False and (latest is not True or not signature.is_query):
+        problem = "`latest` is True or False, and only queries take it"
+    if problem:
+        raise BadCall(f"{signature.name}: {problem}")

@@ -1,0 +1,256 @@
+"""Follows the feed of a service.  `programs/serving/core/feeds.py` keeps its changes."""
+
+from __future__ import annotations
+
+import asyncio
+from base64 import urlsafe_b64decode, urlsafe_b64encode
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import AsyncExitStack, suppress
+from typing import Any, NamedTuple, Protocol
+
+from bloomish import ir
+from bloomish.ir.json import from_json
+from bloomish.ir.service import GROUPS, REPLY, SERVING, Written
+from bloomish.lattices.values import shortened
+from bloomish.programs.serving.records import BLOCK
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.client.requests import USUAL
+from bloomish.runtime.client.service.answers import CursorExpired, FeedSnapshot, RowChange
+from bloomish.runtime.client.service.caller import Caller
+from bloomish.runtime.client.session import Session
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.network.framing import Malformed, pack, unpack
+
+FEED, CHANGES = f"{SERVING}.feed", f"{SERVING}.changes"
+PAUSE = 0.05
+"""Seconds between two looks at a feed without news."""
+
+
+class Client(Protocol):
+    """What a feed needs of a `RemoteNode`."""
+
+    program: str
+    collections: dict[str, CollectionInfo]
+    _session: Session
+
+    @property
+    def calls(self) -> Caller: ...
+    async def contents(self, collection: str) -> list[Row]: ...
+    async def selected(self, selections: Sequence[Selection]) -> list[list[Row]]: ...
+    async def program_text(self) -> str: ...
+    async def close(self) -> None: ...
+    async def _of_role(self, role: str) -> Client: ...
+
+
+class _Place(NamedTuple):
+    """The next change of one group's feed.  A cursor has one for each group."""
+
+    cluster: str
+    origin: int
+    number: int
+
+
+class _Span(NamedTuple):
+    """The row of FEED."""
+
+    cluster: str
+    origin: int
+    start: int
+    whole: bool
+    first: int
+    end: int
+
+
+class _Moved(Exception):
+    """The connection leads to another replica now, or to another version."""
+
+
+def _expired(why: str) -> CursorExpired:
+    return CursorExpired(
+        f"the feed cannot go on: {why}\n"
+        "  help: take all rows with `snapshot = node.snapshot()`, and go on after `snapshot.cursor`"
+    )
+
+
+def _cursor(places: Sequence[_Place]) -> str:
+    return urlsafe_b64encode(pack([1, *places])).decode().rstrip("=")
+
+
+def _places(cursor: object) -> list[_Place]:
+    with suppress(Malformed, ValueError, TypeError, RecursionError):
+        kind, *parts = unpack(urlsafe_b64decode(f"{cursor}=="))
+        if kind == 1 and parts and all([*map(type, one)] == [str, int, int] for one in parts):
+            return [_Place(*one) for one in parts]
+    raise RequestFailed(
+        f"{shortened(cursor)} is no cursor of a feed\n"
+        "  help: pass the `cursor` of a change or of a snapshot"
+    )
+
+
+class _Group:
+    """The feed of one log, as some replica has it."""
+
+    def __init__(self, node: Client) -> None:
+        self._node = node
+        self._connection: object = None
+        """The collections of the node, of which each connection has its own."""
+        self.rows: Mapping[str, Callable[[Any], Any]] = {}
+        """For each table of the feed: what makes a named tuple of a row."""
+        self._keys: Mapping[str, int] = {}
+
+    async def _learn(self) -> None:
+        """Learn the tables of the feed, unless the connection is the same as before."""
+        node = self._node
+        if self._connection is node.collections:
+            return
+        known = node.collections
+        program = from_json(await node.program_text())
+        self._stay(known)
+        if FEED not in known:
+            raise RequestFailed(
+                f"{node.program} has no feed\n"
+                "  help: name its tables in the class of a service: `change_feed(orders, guests)`"
+            )
+        service = Written(program)
+        self._keys = {name: service.key_size(name) for name in service.service.feed}
+        self.rows = {name: _row_form(name, known[name].columns) for name in self._keys}
+        self._connection = known
+
+    def _stay(self, connection: object) -> None:
+        if connection is not self._node.collections:
+            raise _Moved
+
+    async def _select(self, *more: Selection) -> tuple[_Span, list[list[Any]]]:
+        """Return the span of the feed, and more rows of the same moment."""
+        await self._learn()
+        while True:
+            try:
+                spans, *found = await self._node.selected([Selection(FEED), *more])
+            finally:
+                self._stay(self._connection)
+            if spans:
+                return _Span(*spans[0]), found  # type: ignore[arg-type]
+            await self._catch_up()  # the feed begins with a round
+
+    async def _catch_up(self) -> None:
+        await self._node.calls.catch_up(USUAL)
+        self._stay(self._connection)
+
+    async def beginning(self) -> _Place:
+        """Return the first place of a feed that has all rows.  Or raise CursorExpired."""
+        while True:
+            with suppress(_Moved):
+                span, _ = await self._select()
+                if not span.whole or span.start < span.first:
+                    raise _expired("there is no cursor, and some rows are older than all changes")
+                return _Place(span.cluster, span.origin, span.start)
+
+    async def after(self, place: _Place) -> list[Any]:
+        """Return some stored changes from a place on.  Or raise CursorExpired."""
+        while True:
+            with suppress(_Moved):
+                return await self._after(place)
+
+    async def _after(self, place: _Place, is_current: bool = False) -> list[Any]:
+        tests = Comparison(0, "==", place.number // BLOCK), Comparison(1, ">=", place.number)
+        span, (changes,) = await self._select(Selection(CHANGES, tests))
+        is_behind = (span.origin, span.end) < (place.origin, place.number)
+        if (is_behind or span.cluster != place.cluster) and not is_current:
+            await self._catch_up()
+            return await self._after(place, True)
+        if is_behind or span.cluster != place.cluster:
+            raise _expired("the cursor is of another cluster, or of the one before a restore")
+        if span.origin != place.origin:
+            raise _expired(
+                "an upgrade or an import has changed its tables since the cursor was made"
+            )
+        if place.number < span.first:
+            raise _expired("the cursor is older than the changes that the service keeps")
+        return changes
+
+    async def snapshot(self) -> tuple[dict[str, list[Any]], _Place]:
+        """Return all rows, and the place after them."""
+        while True:
+            with suppress(_Moved):
+                return await self._snapshot()
+
+    async def _snapshot(self) -> tuple[dict[str, list[Any]], _Place]:
+        """Read one table after the other, and then apply the changes that came meanwhile."""
+        await self._learn()
+        await self._catch_up()
+        span, _ = await self._select()
+        tables: dict[str, dict[bytes, Any]] = {}
+        for name, size in self._keys.items():
+            rows = await self._node._session.rows("contents", name)
+            tables[name] = {pack(row[:size]): row for row in rows}
+        place, connection = _Place(span.cluster, span.origin, span.end), self._connection
+        self._stay(connection)
+        end = (await self._select())[0].end
+        while place.number < end:
+            for _, number, _, name, old, new, _ in (await self._after(place))[: end - place.number]:
+                key = pack((old or new)[: self._keys[name]])
+                tables[name].pop(key, None)
+                tables[name] |= {key: new} if new else {}
+                place = place._replace(number=number + 1)
+        self._stay(connection)
+        return {name: [*map(self.rows[name], tables[name].values())] for name in tables}, place
+
+
+def _row_form(table: str, columns: Sequence[ir.Column]) -> Callable[[Any], Any]:
+    names = tuple(one.name for one in columns)
+    row = ir.Column("row", ir.TupleOf(tuple(one.type for one in columns), table, names))
+    (form,) = CollectionInfo("table", (row,)).forms
+    return form
+
+
+async def _groups(node: Client, stack: AsyncExitStack) -> list[_Group]:
+    """Return the feed of each group, over connections that the stack closes."""
+    if REPLY not in node.collections:
+        raise RequestFailed(
+            f"{node.program} is a program, and only a service has a feed\n"
+            '  help: watch an output, with `changes("name")`'
+        )
+    roles: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
+    if len(roles) <= 1:
+        return [_Group(node)]
+    others = []
+    for _, role in roles:
+        others.append(other := await node._of_role(role))
+        stack.push_async_callback(other.close)
+    return [*map(_Group, others)]
+
+
+async def changes(node: Client, after: str | None) -> AsyncIterator[RowChange]:
+    """Yield the changes after a cursor, for ever."""
+    async with AsyncExitStack() as stack:
+        groups = await _groups(node, stack)
+        places = [await one.beginning() for one in groups] if after is None else _places(after)
+        if len(places) != len(groups):
+            raise _expired("the cursor is of another cluster")
+        while True:
+            before = places[:]
+            for at, group in enumerate(groups):
+                is_within_a_round = True
+                while is_within_a_round:
+                    found, is_within_a_round = await group.after(places[at]), False
+                    forms = group.rows
+                    for _, number, _, table, old, new, is_last in found:
+                        places[at] = places[at]._replace(number=number + 1)
+                        old, new = (row and forms[table](row) for row in (old, new))
+                        yield RowChange(table, old, new, _cursor(places), is_last)
+                        is_within_a_round = not is_last
+            if places == before:
+                await asyncio.sleep(PAUSE)
+
+
+async def snapshot(node: Client) -> FeedSnapshot:
+    """Return the rows of all tables of the feed, and the cursor after them."""
+    async with AsyncExitStack() as stack:
+        parts = [await one.snapshot() for one in await _groups(node, stack)]
+    rows: dict[str, list[Any]] = {}
+    for tables, _ in parts:
+        for name, some in tables.items():
+            rows.setdefault(name, []).extend(some)
+    return FeedSnapshot(rows, _cursor([place for _, place in parts]))

@@ -1,0 +1,75 @@
+"""The sessions of a client with the groups of a partitioned service, each opened at first need."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Coroutine
+from typing import Any
+
+from bloomish.ir.service import GROUPS
+from bloomish.runtime.client.dialing import Dialer
+from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.client.service.routes import ROUTES, Routes
+from bloomish.runtime.client.service.wire import Attempts
+from bloomish.runtime.client.session import Session
+
+FIRST_WAIT = 1.0
+"""For how many seconds calls wait for a new session.  After that, the main one forwards them."""
+AGAIN = 1.0
+"""Seconds between two attempts to open a session."""
+
+
+class GroupSessions:
+    """Each session stays with its group, and goes on at another replica if its own fails."""
+
+    def __init__(self, main: Session, dialer: Dialer) -> None:
+        self._main, self._dialer = main, dialer
+        self._routes: Routes | None = None
+        self._sessions: dict[str, Session] = {}
+        self._tasks: dict[str, tuple[asyncio.Task[None], float]] = {}
+
+    async def of(self, attempts: Attempts, seconds: float) -> Session:
+        """Return the session for a call that has this many seconds left."""
+        if self._routes is None:
+            await self._once("", self._fetch_routes, seconds)
+            if self._routes is None:
+                return self._main
+        role = self._routes.role(attempts.signature.name, attempts.next_id, attempts.arguments)
+        if role not in self._sessions:
+            await self._once(role, lambda: self._open(role), seconds)
+        session, name = self._sessions.get(role, self._main), attempts.signature.name
+        # During an upgrade the groups may differ.  The main node then checks the versions.
+        mine, theirs = (one.welcome["collections"].get(name) for one in (self._main, session))
+        return session if mine == theirs else self._main
+
+    async def _once(
+        self, name: str, work: Callable[[], Coroutine[Any, Any, None]], seconds: float
+    ) -> None:
+        """Begin some work unless it has begun, and wait for it while it is new."""
+        loop = asyncio.get_running_loop()
+        if name not in self._tasks and not self._main.closed:
+            self._tasks[name] = loop.create_task(self._until_done(work)), loop.time() + FIRST_WAIT
+        if name in self._tasks and (left := self._tasks[name][1] - loop.time()) > 0:
+            await asyncio.wait({self._tasks[name][0]}, timeout=min(left, seconds / 4))
+
+    async def _until_done(self, work: Callable[[], Awaitable[None]]) -> None:
+        while not self._main.closed:
+            try:
+                return await work()
+            except RequestFailed:
+                await asyncio.sleep(AGAIN)
+
+    async def _fetch_routes(self) -> None:
+        routes = await self._main.rows("contents", ROUTES)
+        self._routes = Routes(routes, await self._main.rows("contents", GROUPS))
+
+    async def _open(self, role: str) -> None:
+        session = Session(self._dialer.of_role(role), self._dialer.timeout, lambda welcome: None)
+        await session.open()
+        self._sessions[role] = session
+
+    async def close(self) -> None:
+        """Close all sessions but the main one."""
+        for task, _ in self._tasks.values():
+            task.cancel()
+        await asyncio.gather(*(session.close() for session in self._sessions.values()))

@@ -1,0 +1,203 @@
+"""Runs the functions of a service's tasks, beside the node that asks for them.
+
+The rules decide which rows are due, when a row is tried again, and when its attempts are used up.
+The runner is a client of its own node: it watches that list, and returns each result as a call.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+import threading
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.service import RUN, SERVING, part, result_input
+from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.errors import NodeUnavailable, RequestFailed
+from bloomish.runtime.client.service.answers import Refused
+from bloomish.runtime.client.service.caller import LONGEST
+from bloomish.runtime.client.service.tokens import NEW
+from bloomish.runtime.client.service.wire import Attempts, Signature
+from bloomish.runtime.client.session import Dial
+
+AT_ONCE = 16
+"""How many attempts of one task run at the same time, unless it states its concurrency."""
+MOST_FUNCTIONS = 256
+"""How many functions of such a task may run, with those that have outlived their time limit."""
+WORK, WORKED, TASK_ERROR, FAILED_ATTEMPT = (
+    f"{SERVING}.{name}" for name in ("work", "worked", "task_error", "failed_attempt")
+)
+SHOWN = 200
+"""How many characters of an error `status` and the service get."""
+
+
+class _AttemptFailed(Exception):
+    """A task's function has raised something, perhaps `SystemExit`, or has taken too long."""
+
+
+class _Outcome(NamedTuple):
+    """How a function has ended."""
+
+    result: object = None
+    error: str = ""
+
+
+async def run_tasks(
+    dial: Dial,
+    service: ir.Service,
+    functions: Mapping[str, Callable[..., Any]],
+    running: Counter[str],
+    log: logging.Logger,
+) -> None:
+    """Run the tasks of the node that `dial` connects to, until this is cancelled.
+
+    `running` counts the functions of each task that have begun, and have not ended.
+    """
+    node = RemoteNode(dial, LONGEST)
+    tasks = (one for one in service.operations if one.kind == "task")
+    runner = _Runner(node, {one.name: _Task(one, functions, running) for one in tasks}, log)
+    try:
+        await node.open()
+        async for change in node.changes(WORK):
+            runner.follow(change.added, *change.row)  # type: ignore[arg-type]
+    except NodeUnavailable:
+        pass  # the node has stopped
+    finally:
+        for task in runner.under_way.values():
+            task.cancel()
+        await node.close()
+
+
+class _Task:
+    """Calls the function of one task, within its limits."""
+
+    def __init__(
+        self,
+        declared: ir.Operation,
+        functions: Mapping[str, Callable[..., Any]],
+        running: Counter[str],
+    ) -> None:
+        self.declared, self._functions, self._running = declared, functions, running
+        self._attempts = asyncio.Semaphore(declared.concurrency or AT_ONCE)
+        self._places = asyncio.Semaphore(declared.concurrency or MOST_FUNCTIONS)
+        """A function keeps its place until it ends, because nothing can stop a thread."""
+
+    async def attempt(self, is_due: Callable[[], bool], *arguments: object) -> _Outcome | None:
+        """Wait for a place, and call the function.  Return None if the row is due no more."""
+        name, seconds = self.declared.name, self.declared.seconds
+        function = self._functions[part(name, RUN)]
+        async with self._attempts:
+            await self._places.acquire()
+            if not is_due():
+                self._places.release()
+                return None
+            is_async = inspect.iscoroutinefunction(function)
+            work = (_in_the_loop if is_async else _in_a_thread)(partial(function, *arguments))
+            call = asyncio.ensure_future(work)
+            self._running[name] += 1
+            call.add_done_callback(self._ended)
+            try:
+                done, _ = await asyncio.wait({call}, timeout=seconds or None)
+            finally:
+                if is_async:
+                    call.cancel()
+        if not done:
+            return _Outcome(error=f"it has exceeded its time limit of {seconds:g} s")
+        return _Outcome(error="CancelledError()") if call.cancelled() else call.result()
+
+    def _ended(self, _: object) -> None:
+        self._running[self.declared.name] -= 1
+        self._places.release()
+
+
+class _Runner:
+    """The rows of `WORK` that wait for their turn, or run."""
+
+    def __init__(self, node: RemoteNode, tasks: Mapping[str, _Task], log: logging.Logger) -> None:
+        self._node, self._tasks, self._log = node, tasks, log
+        self._wanted: set[tuple[str, str]] = set()
+        self.under_way: dict[str, asyncio.Task[None]] = {}
+        """By the key of the row."""
+
+    def follow(self, is_wanted: bool, key: str, name: str, row: tuple[Any, ...]) -> None:
+        """Note that a row has entered `WORK`, or has left it."""
+        (self._wanted.add if is_wanted else self._wanted.discard)((key, name))
+        if is_wanted and key not in self.under_way:
+            self.under_way[key] = asyncio.create_task(self._work(key, name, row))
+
+    async def _work(self, key: str, name: str, row: tuple[Any, ...]) -> None:
+        error, counts = "", self._tasks[name].declared.attempts > 0
+        try:
+            await self._attempt(key, name, row)
+        except Refused as refusal:
+            error = f"its result was refused: {refusal.reason}"
+        except NodeUnavailable as fault:  # the function is not to blame
+            error, counts = repr(fault), False
+        except Exception as fault:
+            error = str(fault) if isinstance(fault, _AttemptFailed) else _described(fault)
+        del self.under_way[key]
+        with suppress(RequestFailed):  # the node has stopped
+            if error:
+                self._log.warning("the task %s has failed: %s", name, error)
+                if TASK_ERROR in self._node.collections:  # the rules of release 0.5.0 lack it
+                    await self._node.insert(TASK_ERROR, [(name, error[:SHOWN])])
+            if error and counts:
+                await self._node.insert(FAILED_ATTEMPT, [(key, error[:SHOWN])])
+            else:
+                await self._node.insert(WORKED, [(key,)])
+
+    async def _attempt(self, key: str, name: str, row: tuple[Any, ...]) -> None:
+        signature, task = Signature(result_input(name), self._node.collections), self._tasks[name]
+        columns = CollectionInfo("", signature.parameters[:-1])
+        if task.declared.function:
+            (values,) = columns.received([row])
+            outcome = await task.attempt(lambda: (key, name) in self._wanted, key, *values)
+            if outcome is None:
+                return
+            if outcome.error:
+                raise _AttemptFailed(outcome.error)
+            last = outcome.result
+        else:  # the attempts are used up, and the row comes with the last error
+            (values,), last = columns.received([row[0]]), row[1]
+        arguments = signature.arguments((*values, last), {})
+        await self._node.calls.retry(Attempts(signature, arguments, NEW, key, True), LONGEST)
+
+
+def _described(fault: BaseException) -> str:
+    """Return an exception as a text that a row can hold."""
+    try:
+        return repr(fault).encode(errors="backslashreplace").decode() or type(fault).__name__
+    except BaseException:
+        return type(fault).__name__
+
+
+async def _in_the_loop(function: Callable[[], Awaitable[object]]) -> _Outcome:
+    try:
+        return _Outcome(await function())
+    except BaseException as fault:
+        return _Outcome(error=_described(fault))
+
+
+async def _in_a_thread(function: Callable[[], object]) -> _Outcome:
+    """Run a function in a thread that does not keep the process from ending."""
+    loop, ended = asyncio.get_running_loop(), asyncio.Event()
+    outcome: list[_Outcome] = []
+
+    def run() -> None:
+        try:
+            outcome.append(_Outcome(function()))
+        except BaseException as fault:
+            outcome.append(_Outcome(error=_described(fault)))
+        with suppress(RuntimeError):  # the loop is closed
+            loop.call_soon_threadsafe(ended.set)
+
+    threading.Thread(target=run, name="bloomish task", daemon=True).start()
+    await ended.wait()
+    return outcome[0]

@@ -1,0 +1,422 @@
+"""The rows that a client sends to a service, and what the replies mean.  There is no I/O here."""
+
+from __future__ import annotations
+
+from base64 import urlsafe_b64decode, urlsafe_b64encode
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import lru_cache, partial
+from hashlib import blake2b
+from operator import itemgetter
+from os import urandom
+from time import time as wall_clock
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.ir import limits
+from bloomish.ir.meaning import takes_ints
+from bloomish.ir.order import bare, order_key
+from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part
+from bloomish.ir.signatures import EARLIER, Change, Parameters
+from bloomish.lattices.values import DEPTH, Misfit, Values, shortened
+from bloomish.programs.serving import records
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
+from bloomish.runtime.client.service.answers import BadCall, Failed, Ok, Page, Refused, SessionLost
+from bloomish.runtime.client.service.tokens import NEW, Token
+from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.evaluate.plan.types import type_data
+from bloomish.runtime.network.framing import Malformed, pack, unpack
+
+if _ENGINE := engine_built():
+    from bloomish import _engine
+
+DECIDE = f"{SERVING}.decide"
+_SIMPLE = frozenset({str, int, float, bool, bytes})
+_COMPOUND = (tuple, set, frozenset, dict)
+_ROW = itemgetter(1)
+OWN_COLUMNS = 3
+"""An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
+CALLER = "caller()"
+"""The option of a call that names its caller.  No parameter can have this name."""
+SORTED = "sorted()"
+"""The option with the same arguments, but the members of each JSON object in their order."""
+
+
+@lru_cache(16)  # the replies of one tick have the same token
+def token_of(parts: tuple[str, int, tuple[tuple[str, int], ...]]) -> Token:
+    """Return the token in a reply."""
+    return Token.of(*parts)
+
+
+def new_ids(count: int) -> list[str]:
+    """Return ids for calls without a key: 120 random bits after the last byte of the second.
+
+    So the answers of one moment lie together in a store.  Otherwise SQLite would write a page for
+    each one, when it is added and again when it is forgotten.  The ids are sorted.
+    """
+    second = f"{int(wall_clock()) & 0xFF:02x}"
+    return [second + bits for bits in sorted(urandom(15 * count).hex(" ", 15).split())]
+
+
+class Taught(NamedTuple):
+    """What the engine needs for the plain calls of an operation."""
+
+    signature: Signature
+    forms: _engine.Forms
+    is_query: bool
+    record: tuple[object, int] | None
+    """What makes a row of so many values, if that is all that its answer needs."""
+
+
+class Signature:
+    """An operation or a query, as a client knows it from the collections of a node."""
+
+    def __init__(self, name: str, collections: Mapping[str, CollectionInfo]) -> None:
+        self.name = name
+        self._input = collections[name]
+        self.is_query = self._input.names[OWN_COLUMNS - 1] == "latest"
+        self.parameters: tuple[ir.Column, ...] = self._input.columns[OWN_COLUMNS:]
+        self._names = self._input.names[OWN_COLUMNS:]
+        self.has_caller = _takes_caller(self._input)
+        """Whether its rules read `caller()`.  The caller then follows the arguments."""
+        self._pages = collections.get(page_input(name))
+        self.page_size = self._pages.columns[-2].type.choices[0] if self._pages else 0  # type: ignore[union-attr]
+        self.cursor_option = _unused("cursor", self._names) if self._pages else ""
+        """The name of the option that takes a cursor, if the query has pages."""
+        self._forms = [Values().conform(one.type) for one in self.parameters]
+        data = [type_data(Values(), one.type) for one in self.parameters]
+        self._natively = _engine.Forms(data, limits.ARGUMENT) if _ENGINE else None
+        self._returns = collections.get(f"{SERVING}.returns.{name}")
+        self._row: Callable[[Any], Any] = self._returns.record if self._returns else tuple
+        self._answer = collections.get(part(name, ANSWER))
+        types = tuple(self.returns.values())
+        self._width = len(types)
+        is_widened = not self.is_query and any(map(takes_ints, types))
+        self._conform = Values().conform(ir.TupleOf(types)) if is_widened else None
+        self.can_recall = EARLIER in collections
+        self.earlier: list[Change] | None = None
+        """The changes of its parameters, the latest first, once the node has told them."""
+
+    @property
+    def returns(self) -> dict[str, ir.Type]:
+        """The columns of the answer."""
+        row = self._returns.columns[0].type if self._returns else None
+        return dict(zip(row.fields, row.items, strict=True)) if isinstance(row, ir.TupleOf) else {}
+
+    def teach(self, calls: _engine.Batches) -> None:
+        """Let the engine make the plain calls of this operation, unless they name a caller."""
+        if self._natively is not None and not self.has_caller:
+            is_flat = self._returns and self._conform is None and not self.page_size
+            record = (self._row, self._width) if is_flat else None
+            calls.learn(self.name, Taught(self, self._natively, self.is_query, record))
+
+    def arguments(
+        self, values: Sequence[object], named: Mapping[str, object], caller: str = ""
+    ) -> tuple[Any, ...]:
+        """Return the arguments of a call in their one form, or raise RequestFailed."""
+        natively = self._natively
+        found = None if named or natively is None else natively.formed(tuple(values))
+        if found is None:
+            values = tuple(self._completed(values, named))
+            found = (natively and natively.formed(values)) or self._formed(values)
+        return (*found, caller) if self.has_caller else found
+
+    def _formed(self, values: Sequence[object]) -> tuple[Any, ...]:
+        found: list[Any] = []
+        try:
+            for form, value in zip(self._forms, values, strict=True):
+                found.append(form(value) if type(value) in _SIMPLE else _plain(form(_plain(value))))
+        except Misfit as misfit:
+            name = self._names[len(found)]
+            raise BadCall(f"{self.name}: the argument `{name}`: {misfit}") from None
+        return tuple(found)
+
+    def present_name(self, name: str) -> str:
+        """Return the name of a parameter, given that name or its former one."""
+        renamed = (one.name for one in self.parameters if one.was == name)
+        return name if name in self._names else next(renamed, name)
+
+    def _completed(self, values: Sequence[object], named: Mapping[str, object]) -> list[object]:
+        rest = self.parameters[len(values) :]
+        given = {self.present_name(name): value for name, value in named.items()}
+        found = {one.name: one.default[0] for one in rest if one.default} | given
+        is_repeated = len(values) > len(self._names) or len(given) < len(named)
+        if is_repeated or found.keys() != {one.name for one in rest}:
+            raise BadCall(f"{self.name} takes {', '.join(self._names) or 'no arguments'}")
+        pairs = zip(self.parameters, (*values, *(found[one.name] for one in rest)), strict=True)
+        return [one.default[0] if value is ... and one.default else value for one, value in pairs]
+
+    def whole(self, row: Sequence[Any]) -> tuple[Any, ...]:
+        """Return the arguments of a call, given the row that its rules see."""
+        return self.arguments(row[:-1], {}, row[-1]) if self.has_caller else self.arguments(row, {})
+
+    def id_of(self, key: str, arguments: Sequence[Any], caller: str = "") -> str:
+        """Return the id of a call: a hash of its key, operation, named arguments and caller."""
+        if self.has_caller:
+            *arguments, caller = arguments
+        return self._hash(key, self._names, arguments, caller)
+
+    def _hash(self, key: str, names: Iterable[str], arguments: Sequence[Any], caller: str) -> str:
+        named = sorted(zip(names, arguments, strict=True))
+        try:
+            hashed = pack([key, self.name, named, *[caller] * bool(caller)])
+            return blake2b(hashed, digest_size=16).hexdigest()
+        except (TypeError, ValueError) as fault:
+            raise BadCall(f"{self.name}: {fault}") from None
+
+    def earlier_ids(self, key: str, arguments: Sequence[Any], caller: str) -> Iterator[str]:
+        """Yield the ids that a call had with the `earlier` parameters."""
+        newer = Parameters(self.parameters, self.has_caller)
+        calls = [(tuple(arguments[: len(self._names)]), caller)]
+        for older, successor in self.earlier or ():
+            newer = successor or newer
+            if not newer.recalls(older):
+                raise BadCall(
+                    f"{self.name} had other parameters, so nobody can tell whether this key was "
+                    "used before\n  help: declare the operation under another name, or wait until "
+                    "the service has forgotten the keys from before its upgrade"
+                )
+            calls = [found for one in calls for found in newer.earlier_calls(older, *one)]
+            yield from (self._hash(key, (c.name for c in older.columns), *one) for one in calls)
+            newer = older
+
+    def _of_another_version(self, row: Sequence[Any]) -> Any:
+        """Return a row that another version may have answered, as this version has it."""
+        row = row[: self._width]
+        if len(row) < self._width:
+            added = self._answer.columns[len(row) :] if self._answer else ()
+            if not (added and all(one.default for one in added)):
+                raise BadCall(
+                    f"{self.name} has succeeded in another version, so its answer lacks "
+                    f"`{[*self.returns][len(row)]}`\n  help: do not repeat an operation. A "
+                    "new column of an answer may have a `Default` for this case"
+                )
+            row = (*row, *(one.default[0] for one in added))
+        return self._row(self._conform(row) if self._conform else row)
+
+    def rows(self, ranked: Sequence[tuple[int, Any]]) -> list[Any]:
+        """Return the rows of an answer as named tuples."""
+        if not (ranked and self._returns):
+            return []
+        is_usual = len(first := ranked[0][1]) == self._width and self._conform is None
+        record = self._row if is_usual else self._of_another_version
+        rows = [record(first)] if len(ranked) == 1 else [*map(record, map(_ROW, ranked))]
+        if self.page_size and len(rows) == self.page_size:
+            return Page(rows, partial(_cursor, self.name, _ROW(ranked[-1])))
+        return rows
+
+    def row_before(self, cursor: object) -> Any:
+        """Return the last row of the page that has given a cursor, or raise RequestFailed."""
+        assert self._pages is not None
+        with suppress(Malformed, ValueError, TypeError, RecursionError):
+            _, name, row = unpack(urlsafe_b64decode(f"{cursor}=="))
+            if name == self.name:
+                return _plain(Values().conform(self._pages.columns[-1].type)(row), DEPTH)
+        raise BadCall(
+            f"{self.name}: {shortened(cursor)} is no cursor of this query\n"
+            "  help: pass the `cursor` of an earlier answer, or none for the first page"
+        )
+
+
+def _cursor(query: str, row: object) -> str:
+    return urlsafe_b64encode(pack([0, query, row])).decode().rstrip("=")
+
+
+def _unused(name: str, taken: Sequence[str]) -> str:
+    return _unused(f"{name}_", taken) if name in taken else name
+
+
+def packed(change: records.TableChange) -> records.TableChange:
+    """Return a change as an edit carries it."""
+    return change._replace(old=pack(change.old), new=pack(change.new))
+
+
+def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
+    """Return the names of the operations and queries of a service."""
+    return [
+        name
+        for name, one in collections.items()
+        if one.kind == "input" and not name.startswith(f"{SERVING}.")
+    ]
+
+
+def has_callers(collections: Mapping[str, CollectionInfo]) -> bool:
+    """Return whether a node runs a service whose rules read `caller()`."""
+    names = callable_inputs(collections) if REPLY in collections else ()
+    return any(_takes_caller(collections[name]) for name in names)
+
+
+def _takes_caller(input_: CollectionInfo) -> bool:
+    return "caller" in getattr(input_.columns[OWN_COLUMNS - 1].type, "fields", ())
+
+
+def _plain(value: Any, levels: int = limits.ARGUMENT) -> Any:
+    """Return a value with tuples for its lists, sets and maps, and these in their order.
+
+    Raise Misfit if it has more levels.
+    """
+    if type(value) not in _COMPOUND:
+        value = bare(value)
+        if not isinstance(value, _COMPOUND):
+            return value
+    if levels == 0:
+        raise Misfit(
+            f"it is nested deeper than {limits.ARGUMENT} levels\n  help: pass it as JSON text"
+        )
+    parts = value.items() if isinstance(value, dict) else value
+    items = [one if type(one) in _SIMPLE else _plain(one, levels - 1) for one in parts]
+    return tuple(items if isinstance(value, tuple) else sorted(items, key=order_key))
+
+
+class _Key(NamedTuple):
+    key: str
+    in_order: Sequence[object] | None
+
+
+class Attempts:
+    """The attempts of one call.  Each attempt is a row for an input, and may get a reply.
+
+    `id` is "" for a query.  `given` says that the caller has chosen the idempotency key.  A query
+    with pages may begin `after` a row.
+    """
+
+    def __init__(
+        self,
+        signature: Signature,
+        arguments: Sequence[object],
+        token: Token,
+        id: str = "",
+        given: bool = False,
+        latest: bool = False,
+        after: Sequence[object] | None = None,
+    ) -> None:
+        self.input = signature.name if after is None else page_input(signature.name)
+        self._page = () if after is None else (signature.page_size, after)
+        self.signature, self.arguments, self.token = signature, arguments, token
+        self.id, self._given, self._latest = id, given, latest
+        self.unanswered = False
+        """Whether an earlier attempt may have taken effect, or may still do so."""
+        self.problem = ""
+        """Why the last reply was no answer."""
+        self.caller = ""
+        """The user for whom the client acts, even if no rule reads it."""
+        self._key: _Key | None = None
+        self._recalls: list[str] = []
+        """The ids to ask for before the call is made."""
+        self._is_checked = False
+        """Whether these ids include those of the earlier signatures."""
+        self.goes_on = False
+        """Whether the last reply has told how to go on, so that the next attempt need not wait."""
+
+    def use_key(self, key: str, in_order: Sequence[object] | None = None) -> None:
+        """Take the id from an idempotency key.  `in_order` is what the option SORTED has."""
+        self._key, self._given = _Key(key, in_order), True
+        self._plan_ids()
+
+    def _plan_ids(self) -> None:
+        assert self._key is not None
+        (key, in_order), signature, caller = self._key, self.signature, self.caller
+        # Release 0.5.0 has hashed the members of an object in the order in which they came.
+        spellings = [in_order] if in_order and signature.can_recall else []
+        spellings.append(self.arguments)
+        ids = [signature.id_of(key, one, caller) for one in spellings]
+        ids += (id_ for one in spellings for id_ in signature.earlier_ids(key, one, caller))
+        self.id, *recalls = dict.fromkeys(ids)
+        self._recalls, self._is_checked = recalls, signature.earlier is not None
+
+    @property
+    def next_id(self) -> str:
+        """The id that the next attempt asks for."""
+        return self._recalls[0] if self._recalls else self.id
+
+    def upgrade(self, signature: Signature) -> None:
+        """Go on with the signature of a new connection, or raise RequestFailed."""
+        old, caller = self.signature, self.caller
+        kept = {one.name for one in signature.parameters}
+
+        def rebound(arguments: Sequence[object]) -> tuple[Any, ...]:
+            given = dict(zip((one.name for one in old.parameters), arguments, strict=False))
+            if signature.has_caller and not old.has_caller:
+                given = {
+                    name: value
+                    for name, value in given.items()
+                    if signature.present_name(name) in kept or value != caller
+                }
+            return signature.arguments((), given, caller)
+
+        self.signature, self.arguments = signature, rebound(self.arguments)
+        if self._key is not None:
+            in_order = self._key.in_order
+            self.use_key(self._key.key, in_order and rebound(in_order))
+
+    def row(self, request: str = "") -> list[object]:
+        """Return the row of the next attempt."""
+        mark = records.RECALL if self._recalls else records.CHECKED * self._is_checked
+        attempt = (self.next_id + mark, self._given, self.unanswered)
+        option: object = self._latest if self.signature.is_query else attempt
+        arguments = self.arguments
+        if self.signature.has_caller:
+            *arguments, caller = arguments
+            option = (self._latest, caller) if self.signature.is_query else (*attempt, caller)
+        return [request, self.token.parts, option, *arguments, *self._page]
+
+    def no_reply(self) -> None:
+        """Note that an attempt was sent, and has no reply."""
+        self.unanswered = not self.signature.is_query
+
+    def _learns(self, outcome: str, reason: str, rows: Any) -> bool:
+        """Take a reply that is about earlier ids.  Return whether it was one."""
+        if self._key is not None and (outcome, reason) == (
+            records.FAILED,
+            records.OTHER_PARAMETERS,
+        ):
+            self.signature.earlier = [Change.read(text) for _, text in reversed(rows)]
+            self._plan_ids()
+            return True
+        if self._recalls and (outcome, reason) == (records.RETRY, records.NOT_REMEMBERED):
+            del self._recalls[0]
+            return True
+        return False
+
+    def answer(self, reply: Sequence[Any]) -> Ok[Any] | None:
+        """Return the answer in a row of `serving.reply`, or None if another attempt is needed.
+
+        Raise what the caller of the service is to see.
+        """
+        _, (outcome, reason, rows), parts = reply
+        name = self.signature.name
+        self.goes_on = self._learns(outcome, reason, rows)
+        if self.goes_on:
+            return None
+        if outcome in (records.RETRY, records.UNKNOWN):
+            self.problem = reason
+            if outcome == records.UNKNOWN:
+                self.no_reply()
+            return None
+        token = token_of(parts) | self.token
+        if outcome == records.OK:
+            return Ok(self.next_id, self.signature.rows(rows), token)
+        if outcome == records.REFUSED:
+            raise Refused(reason, rows, token)
+        if outcome == records.FULL:
+            reason = (
+                "the service remembers as many idempotency keys as it may\n"
+                "  help: try again later, or change `remember(hours=..., ids=...)`"
+            )
+        if self.unanswered:
+            raise OutcomeUnknown(
+                f"{name}: an earlier attempt has no answer, and may still take effect; "
+                f"the last one got: {reason}"
+            )
+        if outcome == records.DECLINED:
+            raise Refused(reason, rows, token)
+        if outcome == records.FAILED:
+            raise Failed(reason, token)
+        if outcome == records.LOST:
+            left = self.token.without(sender for sender, _ in rows) if rows else NEW
+            raise SessionLost(
+                f"{name}: {reason}\n  help: go on with the `token` of this error, or a new session",
+                left,
+            )
+        raise NodeUnavailable(f"{name}: {reason}")

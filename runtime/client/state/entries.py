@@ -1,0 +1,118 @@
+"""What all maps have in common: reading them, and watching them change."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing
+from typing import Any, NamedTuple
+
+from bloomish.runtime.client.state.asking import Asking, checked_count, checked_name
+from bloomish.runtime.client.state.keys import Keys
+from bloomish.runtime.client.state.shareable import checked_key, received_value
+from bloomish.runtime.client.state.view import Changes, View
+
+
+class Item(NamedTuple):
+    """A key of a map and its value; None if the key has no value any more."""
+
+    key: Any
+    value: Any
+
+
+class Entries:
+    """The items of a map.
+
+    Keys are text, bytes, whole numbers, and tuples of these.  Values may also be floats and bools,
+    and dicts and lists that JSON can hold.
+    """
+
+    program = ""
+    """The program that keeps the map."""
+    _is_ordered = False
+    """Whether a read must see all that any replica has acknowledged."""
+
+    def __init__(self, node: Asking, name: str) -> None:
+        self._node = node
+        self.name = checked_name(name)
+
+    async def get(self, key: Any, default: Any = None) -> Any:
+        """Return the value of a key."""
+        answer = await self._node.ask(
+            f"{self.program}.read", self.name, (checked_key(key),), read_only=True
+        )
+        for _, value in answer.items:
+            return received_value(value)
+        return default
+
+    async def items(
+        self,
+        *,
+        prefix: Any = None,
+        start: Any = None,
+        end: Any = None,
+        after: Any = None,
+        limit: int | None = None,
+    ) -> dict[Any, Any]:
+        """Return the keys of one moment with their values, in the order of the keys.
+
+        Keys may have to begin with a `prefix`: text, bytes, or the first items of a tuple.  A range
+        goes from `start` on, and ends before `end`.  For a page, give a `limit`, and as `after` the
+        last key of the page before.
+        """
+        view = self._view("item", Keys.of(prefix=prefix, start=start, end=end, after=after))
+        found: dict[Any, Any] = {}
+        async for rows in view.rows(limit if limit is None else checked_count("limit", limit, 0)):
+            found.update((key, received_value(value)) for key, value in rows)
+        return found
+
+    async def pages(
+        self, size: int = 1000, *, prefix: Any = None, start: Any = None, end: Any = None
+    ) -> AsyncIterator[dict[Any, Any]]:
+        """Yield the items in pages.  Each page is read at a moment of its own."""
+        size, after = checked_count("size", size), None
+        while page := await self.items(
+            prefix=prefix, start=start, end=end, after=after, limit=size
+        ):
+            after, is_last = next(reversed(page)), len(page) < size
+            yield page
+            if is_last:
+                return
+
+    async def len(self, *, prefix: Any = None, start: Any = None, end: Any = None) -> int:
+        """Return the number of keys.  Those of a prefix or a range are read to count them."""
+        keys = Keys.of(prefix=prefix, start=start, end=end)
+        if keys == Keys() and f"{self.program}.size" in self._node.collections:
+            return sum([int(str(rows[0][0])) async for rows in self._view("size", keys).rows()])
+        return sum([len(rows) async for rows in self._view("item", keys).rows()])
+
+    def changes(
+        self,
+        *,
+        key: Any = None,
+        prefix: Any = None,
+        start: Any = None,
+        end: Any = None,
+        current: bool = True,
+    ) -> AsyncGenerator[Item, None]:
+        """Yield the `current` items, and then each key that changes, with its new value.
+
+        The node sends only one `key`, or those with a `prefix` or in a range, if that is given.
+        The watch outlives lost connections.  If a key changes several times in a moment, or while
+        the node is away, only the last value may be shown.
+
+        Without `current`, the watch begins with this call.  If it has over 10,000 keys and its node
+        is restarted or replaced, it ends with `ChangesMissed`.
+        """
+        view = self._view("item", Keys.of(key=key, prefix=prefix, start=start, end=end))
+        return _items(view.changes(None if current else view.begin()))
+
+    def _view(self, output: str, keys: Keys) -> View:
+        catch_up = (lambda: self.get(())) if self._is_ordered else None
+        return View(self._node, f"{self.program}.{output}", self.name, keys, catch_up)
+
+
+async def _items(changes: Changes) -> AsyncGenerator[Item, None]:
+    async with aclosing(changes):
+        async for rows in changes:
+            for row in rows:
+                yield Item(row[0], received_value(row[1]) if len(row) > 1 else None)

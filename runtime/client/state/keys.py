@@ -1,0 +1,79 @@
+"""Ranges of keys.  Keys are ordered like all values: numbers, text, bytes, and then tuples."""
+
+from __future__ import annotations
+
+import sys
+from typing import Any, NamedTuple
+
+from bloomish.ir.order import order_key
+from bloomish.runtime.client.errors import RequestFailed
+from bloomish.runtime.client.state.shareable import checked_key
+
+GREATEST_INT = (1 << 63) - 1
+SURROGATES = range(0xD800, 0xE000)
+
+
+class Keys(NamedTuple):
+    """The keys from `start` on, and before `end`.  None leaves that side open."""
+
+    start: Any = None
+    end: Any = None
+
+    @classmethod
+    def of(
+        cls,
+        *,
+        key: Any = None,
+        prefix: Any = None,
+        start: Any = None,
+        end: Any = None,
+        after: Any = None,
+    ) -> Keys:
+        """Return the keys that meet all conditions that are given."""
+        for one in (key, prefix, start, end, after):
+            if one is not None:
+                checked_key(one)
+        starts = [one for one in (key, prefix, start, _next(after)) if one is not None]
+        ends = [one for one in (_next(key), _beyond(prefix), end) if one is not None]
+        return cls(max(starts, key=order_key, default=None), min(ends, key=order_key, default=None))
+
+    def has(self, key: Any) -> bool:
+        """Return whether a key is one of these."""
+        return (self.start is None or order_key(self.start) <= order_key(key)) and (
+            self.end is None or order_key(key) < order_key(self.end)
+        )
+
+
+def _next(key: Any) -> Any:
+    """Return a value that is above a key, and not above any greater key."""
+    match key:
+        case int():
+            return key + 1 if key < GREATEST_INT else ""
+        case str():
+            return key + "\0"
+        case bytes():
+            return key + b"\0"
+        case tuple():
+            return (*key, None)
+    return None
+
+
+def _beyond(prefix: Any) -> Any:
+    """Return the least value above all keys with a prefix; None if there is none."""
+    match prefix:
+        case int():
+            raise RequestFailed(
+                f"{prefix} cannot be a prefix\n"
+                "  help: use text, bytes or a tuple; for numbers, give `start` and `end`"
+            )
+        case str():
+            if not (text := prefix.rstrip(chr(sys.maxunicode))):
+                return b""
+            code = ord(text[-1]) + 1
+            return text[:-1] + chr(SURROGATES.stop if code in SURROGATES else code)
+        case bytes():
+            data = prefix.rstrip(b"\xff")
+            return data[:-1] + bytes([data[-1] + 1]) if data else ()
+        case (*first, last):
+            return (*first, _next(last))
+    return None

@@ -1,0 +1,22 @@
+"""A map in which the latest write to a key wins."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from bloomish.runtime.client.state.entries import Entries
+from bloomish.runtime.client.state.shareable import checked_key, checked_value
+
+
+class Latest(Entries):
+    """Never waits for other replicas.  Of two writes at the same time, one is lost."""
+
+    program = "latest"
+
+    async def put(self, key: Any, value: Any) -> None:
+        """Give a key a value.  None deletes the key."""
+        await self._node.ask("latest.put", self.name, checked_key(key), checked_value(value))
+
+    async def delete(self, key: Any) -> None:
+        """Delete a key, if it is there."""
+        await self.put(key, None)

@@ -1,0 +1,35 @@
+"""The best score of each player."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from bloomish.runtime.client.state.asking import Asking, checked_count, checked_name
+from bloomish.runtime.client.state.keys import GREATEST_INT
+
+
+class Place(NamedTuple):
+    """A place in a leaderboard; the best player has the rank 1."""
+
+    rank: int
+    player: str
+    score: int
+
+
+class Leaderboard:
+    """Never waits for other replicas."""
+
+    def __init__(self, node: Asking, name: str) -> None:
+        self._node = node
+        self.name = checked_name(name)
+
+    async def report(self, player: str, score: int) -> None:
+        """Tell a score.  It counts if it is the best of this player."""
+        score = checked_count("score", score, -GREATEST_INT, GREATEST_INT)  # the rules negate it
+        await self._node.ask("leaderboard.report", self.name, player, score, repeatable=True)
+
+    async def top(self, count: int) -> list[Place]:
+        """Return the best players, the first one first."""
+        count = checked_count("count", count, 0, most=GREATEST_INT)
+        answer = await self._node.ask("leaderboard.read", self.name, count, read_only=True)
+        return [Place(rank, *place) for rank, place in enumerate(answer.places, start=1)]

@@ -1,0 +1,149 @@
+"""Blocks that hold something for as long as they renew it.
+
+A lease lasts `ttl` seconds from the moment *before* its last renewal was asked for.  Replicas count
+from the moment when they heard of it, which is later.  So the client stops before anybody else
+begins, and no clocks are compared.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from math import inf
+from typing import TypeVar
+
+from bloomish.runtime.client.errors import LeaseLost, NodeUnavailable, RequestFailed, TimedOut
+from bloomish.runtime.client.state.asking import checked_seconds
+
+log = logging.getLogger("bloomish.client")
+
+RENEWALS = 3
+"""How often a lease is renewed while it lasts, so that some renewals may fail."""
+
+SHORTEST = 1.0
+"""Seconds.  Replicas look for leases that have ended twice per second."""
+
+GOODBYE = 1.0
+"""Seconds to wait for the answer when a lease is given back.  Without one, it ends by itself."""
+
+FIRST, PATIENCE = 2.0, 10.0
+"""Seconds that the first answer may take, however short the timeout is; and if that is 0."""
+
+Thing = TypeVar("Thing")
+
+
+class Leased:
+    """Something that a block holds."""
+
+    _clock: Callable[[], float] = float
+    _until = inf
+
+    @property
+    def lost(self) -> bool:
+        """Whether the lease has ended before its block.  Any thread can ask, at any time."""
+        return self._clock() >= self._until
+
+    def __getstate__(self) -> dict[str, object]:
+        """Leave out the lease, so that a job can be sent to another process."""
+        return {name: value for name, value in vars(self).items() if not name.startswith("_")}
+
+
+@asynccontextmanager
+async def leased(
+    ask: Callable[[float], Awaitable[Thing | None]],
+    ttl: float,
+    what: str,
+    timeout: float | None = None,
+    ask_once: Callable[[float], Awaitable[Thing | None]] | None = None,
+) -> AsyncIterator[Thing]:
+    """Wait for a thing, and renew its lease until the end of the block.
+
+    `ask` asks for the thing or renews the lease; it gets the seconds that this may take.  If the
+    lease is lost, the block is cancelled, and `LeaseLost` is raised.
+
+    With a `timeout`, `ask_once` comes first.  It gets the thing only if that is free.
+    """
+    if not (isinstance(ttl, (int, float)) and ttl >= SHORTEST):
+        raise RequestFailed(
+            f"{what}: a lease cannot last {ttl!r} seconds\n  help: `ttl` is at least {SHORTEST:g}"
+        )
+    loop = asyncio.get_running_loop()
+    pause = ttl / RENEWALS
+    asking = asyncio.Lock()
+    said, silence = "", NodeUnavailable(what)
+
+    async def attempt(
+        how: Callable[[float], Awaitable[Thing | None]], seconds: float
+    ) -> tuple[Thing | None, float] | None:
+        """Return the thing, and the time until which it is ours; None if there is no answer."""
+        nonlocal said, silence
+        began = loop.time()
+        try:
+            return await how(seconds), began + ttl
+        except NodeUnavailable as fault:
+            silence = fault
+            if fault.cause not in ("", said):
+                said = fault.cause
+                log.warning("%s waits, because %s", what, said)
+            await asyncio.sleep(began + seconds - loop.time())
+            return None
+
+    def lasts(until: float) -> None:
+        deadline.reschedule(until)
+        lease._until = until
+
+    async def renew() -> None:
+        while True:
+            await asyncio.sleep(pause)
+            async with asking:
+                answer = await attempt(ask, pause)
+            if deadline.expired() or lease.lost:
+                return
+            if answer is not None:
+                # After a gap, we may hold it again.  Somebody else may have had it in between.
+                lasts(answer[1] if _is_same(answer[0], thing) else loop.time())
+
+    answer, end = None, inf
+    if timeout is not None:
+        assert ask_once is not None
+        end = loop.time() + checked_seconds("timeout", timeout, endless=True)
+        first_end = max(end, loop.time() + (FIRST if timeout else PATIENCE))
+        while answer is None and (left := first_end - loop.time()) > 0:
+            answer = await attempt(ask_once, min(pause, left))
+        if answer is None and not timeout:
+            raise silence  # nobody knows whether the thing is free
+    while answer is None or (thing := answer[0]) is None:
+        if (left := end - loop.time()) <= 0:
+            why = f", because {said}" if said else ""
+            raise TimedOut(f"{what} was not to be had within {timeout:g} s{why}")
+        answer = await attempt(ask, min(pause, left))
+    lease = thing if isinstance(thing, Leased) else Leased()
+    lease._clock = loop.time
+    deadline = asyncio.timeout(None)
+    lost = LeaseLost(f"{what}: the lease of {ttl:g} s ended before it was renewed")
+    try:
+        async with deadline:
+            lasts(answer[1])
+            renewing = asyncio.create_task(renew())
+            try:
+                yield thing
+                # Work that blocks the event loop keeps the deadline from interrupting the block.
+                if lease.lost:
+                    raise lost
+                await asking.acquire()  # a renewal must not overtake what ends the lease
+            finally:
+                renewing.cancel()
+                lease._until = -inf if deadline.expired() or lease.lost else inf
+    except TimeoutError:
+        if not deadline.expired():
+            raise
+        raise lost from None
+
+
+def _is_same(one: object, other: object) -> bool:
+    """Return whether two things have the same token or number.  A block may change the rest."""
+    if isinstance(one, tuple) and isinstance(other, tuple):
+        return one[:1] == other[:1]
+    return one == other

@@ -1,0 +1,123 @@
+"""Locks, and leaders, who hold a lock for as long as they can."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress
+from secrets import token_hex
+from types import TracebackType
+from typing import Any, NamedTuple
+
+from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.client.state.asking import Asking, checked_name, offered
+from bloomish.runtime.client.state.lease import GOODBYE, Leased, leased
+from bloomish.runtime.client.state.view import View
+
+
+class _Token(NamedTuple):
+    token: int
+    """The fencing token.  Each holder has a greater one than all before it."""
+
+
+class Held(_Token, Leased):
+    """What the holder of a lock gets: the `token`, and whether the lock is `lost`."""
+
+
+class Lock:
+    """`async with Lock(node, "nightly") as held` waits for the lock, and releases it in the end.
+
+    The first to ask gets it first.  If its holder dies, the lock is free again after `ttl`
+    seconds.  If the lock is lost, for example because the network is cut, the block is cancelled,
+    and `LeaseLost` is raised.
+
+    After `timeout` seconds of waiting, `TimedOut` is raised.  With 0, there is only one attempt.
+    """
+
+    _prefix = "lock "
+
+    def __init__(
+        self,
+        node: Asking,
+        name: str,
+        *,
+        ttl: float = 30.0,
+        owner: str = "",
+        timeout: float | None = None,
+    ) -> None:
+        self._node = node
+        self.name = checked_name(name)
+        self.ttl = ttl
+        self.timeout = timeout
+        self.owner = owner or node.address
+        """Who holds the lock, as others see it."""
+        self._blocks: dict[asyncio.Task[Any] | None, AbstractAsyncContextManager[Held]] = {}
+        """The block of each task that holds the lock, or has held it until a moment ago."""
+
+    async def __aenter__(self) -> Held:
+        block = self._hold()
+        held = await block.__aenter__()
+        self._blocks[asyncio.current_task()] = block
+        return held
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        fault: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        await self._blocks.pop(asyncio.current_task()).__aexit__(kind, fault, trace)
+
+    @asynccontextmanager
+    async def _hold(self) -> AsyncIterator[Held]:
+        lock, claim = self._prefix + self.name, token_hex(8)
+
+        is_in_line = False
+
+        async def ask(timeout: float, question: str = "lock.hold") -> Held | None:
+            nonlocal is_in_line
+            is_in_line = True
+            answer = await self._node.ask(
+                question, lock, claim, self.owner, self.ttl, timeout=timeout, repeatable=True
+            )
+            is_in_line = not answer.collection.endswith("busy")
+            return Held(answer.token) if is_in_line else None
+
+        async def ask_once(timeout: float) -> Held | None:
+            return await ask(timeout, offered(self._node, "lock.attempt", "a timeout"))
+
+        try:
+            what = f"the lock {self.name}"
+            async with leased(ask, self.ttl, what, self.timeout, ask_once) as held:
+                yield held
+        finally:
+            if is_in_line:
+                with suppress(NodeUnavailable):  # then the lease ends by itself
+                    await self._node.ask(
+                        "lock.leave", lock, claim, timeout=GOODBYE, repeatable=True
+                    )
+
+    async def holder(self) -> str | None:
+        """Return the owner's name, as far as this node knows; None if nobody holds the lock."""
+        owners = [str(owner) async for rows in self._view().rows() for _, owner in rows]
+        return owners[0] if owners else None
+
+    async def holders(self) -> AsyncIterator[str | None]:
+        """Yield who holds it now, if anybody does, and then each new holder; None for nobody."""
+        async with aclosing(self._view().changes()) as found:
+            async for rows in found:
+                if rows:
+                    last = rows[-1]  # within a tick, what is added comes after what is removed
+                    yield str(last[1]) if len(last) > 1 else None
+
+    def _view(self) -> View:
+        return View(self._node, "lock.holder", self._prefix + self.name)
+
+
+class Leader(Lock):
+    """A lock that says who leads: `async with Leader(node, "scheduler") as term`.
+
+    The others wait for their turn.
+    """
+
+    _prefix = "leader "

@@ -1,0 +1,29 @@
+"""A set that never waits for other replicas."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from bloomish.runtime.client.state.asking import Asking, checked_name
+from bloomish.runtime.client.state.shareable import checked_key
+
+
+class Set:
+    """If one replica adds an item while another one removes it, the item stays."""
+
+    def __init__(self, node: Asking, name: str) -> None:
+        self._node = node
+        self.name = checked_name(name)
+
+    async def add(self, item: Any) -> None:
+        """Add an item."""
+        await self._node.ask("set.add", self.name, checked_key(item), repeatable=True)
+
+    async def remove(self, item: Any) -> None:
+        """Remove an item, if this replica has heard of it."""
+        await self._node.ask("set.remove", self.name, checked_key(item), repeatable=True)
+
+    async def items(self) -> frozenset[Any]:
+        """Return all items that this replica has heard of."""
+        answer = await self._node.ask("set.read", self.name, read_only=True)
+        return frozenset(answer.items)

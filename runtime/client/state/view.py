@@ -1,0 +1,206 @@
+"""Reads and follows the rows of one object in a view.
+
+The node filters them: see `node/clients/ranges.py`.
+
+Rows come without the name of the object, so they begin with their key.  A key that is gone is a row
+with no other column.  Long work is done in steps, because the node may share this event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
+from contextlib import aclosing, suppress
+from dataclasses import dataclass
+from heapq import merge
+from itertools import chain, islice
+from operator import itemgetter
+from typing import Any, TypeVar
+
+from bloomish.ir.order import order_key
+from bloomish.runtime.client.errors import ChangesMissed, NodeUnavailable, RequestFailed
+from bloomish.runtime.client.state.asking import Asking
+from bloomish.runtime.client.state.keys import Keys
+from bloomish.runtime.evaluate.evaluator import Row
+
+STEP, RUN = 2000, 20_000
+"""How many rows are handled at once, and how many are sorted at once."""
+COPIED = 10_000
+"""A watch that does not show the current rows keeps a copy of them if there are at most so many."""
+RETRY = 0.2
+"""Seconds between two attempts of a watch to reach a node."""
+WITH_RANGES = frozenset({"map.size", "latest.size", "lock.attempt"})
+"""These collections came with the release whose nodes can filter rows."""
+
+Changes = AsyncGenerator[Sequence[Row], None]
+Result = TypeVar("Result")
+
+
+class _EarlierRelease(Exception):
+    """The node cannot filter rows."""
+
+
+@dataclass(frozen=True)
+class View:
+    """Some keys of one object."""
+
+    node: Asking
+    view: str
+    name: str
+    keys: Keys = Keys()
+    catch_up: Callable[[], Awaitable[object]] | None = None
+    """Returns when the node has all that any replica has acknowledged."""
+
+    async def rows(self, limit: int | None = None) -> AsyncGenerator[list[Row], None]:
+        """Yield the first rows of one moment, in the order of their keys, some at a time."""
+        try:
+            rows = await self._read(limit, follow=False, latest=True)
+        except _EarlierRelease:
+            rows = [row[1:] for row in await self.node.contents(self.view) if self._has(row)]
+        async for some in _in_order(rows, limit):
+            yield some
+
+    async def _read(self, limit: int | None, follow: bool, latest: bool) -> list[Row]:
+        while True:
+            connection = self.node.collections
+            if latest and self.catch_up is not None:
+                await self.catch_up()
+            rows = await self._request("range", limit, follow)
+            if self.node.collections is connection or self.catch_up is None:
+                return rows
+            latest = True  # this may be another replica
+
+    async def _request(self, verb: str, *arguments: object) -> list[Row]:
+        return await self._known(
+            self.node._rows(verb, self.view, self.name, *self.keys, *arguments)
+        )
+
+    async def _known(self, answer: Awaitable[Result]) -> Result:
+        """Return an answer.  Raise `_EarlierRelease` if a node with old rules gives none."""
+        try:
+            return await answer
+        except NodeUnavailable:
+            raise
+        except RequestFailed:
+            if WITH_RANGES.isdisjoint(self.node.collections):
+                raise _EarlierRelease from None
+            raise
+
+    def _has(self, row: Row) -> bool:
+        return row[0] == self.name and self.keys.has(row[1])
+
+    def begin(self) -> Awaitable[Any]:
+        """Ask for a cursor that is before all later requests."""
+        return self.node._request("range_changes", self.view, self.name, *self.keys, None, False)
+
+    async def changes(self, begun: Awaitable[Any] | None = None) -> Changes:
+        """Yield the current rows, unless the watch has `begun`, and then all changes.
+
+        Those that come together are yielded at once.
+        """
+        with suppress(_EarlierRelease):
+            async with aclosing(self._filtered(begun and await self._known(begun))) as found:
+                async for rows in found:
+                    yield rows
+        watch = self.node.changes(self.view)
+        try:
+            async for first in watch:
+                latest = {
+                    one.row[1]: one.row[1 : None if one.added else 2]
+                    for one in (first, *watch.ready())
+                    if self._has(one.row) and not (begun and one.first)
+                }
+                yield [*latest.values()]
+        finally:
+            await watch.close()
+
+    async def _filtered(self, since: object) -> Changes:
+        """Yield the changes `since` a cursor; without one, the current rows come first.
+
+        A node that was restarted, or another one, does not know what has changed meanwhile.  Then
+        the rows are read again, and compared with a copy.
+        """
+        rows = await self._patiently(self._read, COPIED if since else None, True, False)
+        cursor, whole = rows.pop()
+        copy: dict[Any, Row] | None = {} if whole else None
+        async for some in _in_order(rows):
+            _apply(some, copy)
+            if not since:
+                yield some
+        is_copy_ahead, cursor = since not in (None, cursor), since or cursor
+        while True:
+            if rows := await self._patiently(
+                self._request, "range_changes", cursor, not is_copy_ahead
+            ):
+                (cursor,) = rows.pop()
+            elif copy is not None and not is_copy_ahead:
+                rows = await self._patiently(self._read, None, True, True)
+                cursor, _ = rows.pop()
+                rows = await _differences(copy, rows)
+            else:
+                raise ChangesMissed(
+                    f"the watch of {self.name} has missed changes, which {self.node.address} no "
+                    "longer knows\n  help: read the items, and watch again; with `current=True`, "
+                    "a watch does that by itself"
+                )
+            is_copy_ahead = False
+            for at in range(0, len(rows), STEP):
+                _apply(rows[at : at + STEP], copy)
+                yield rows[at : at + STEP]
+                await _pause(len(rows))
+
+    async def _patiently(
+        self, request: Callable[..., Awaitable[list[Row]]], *arguments: object
+    ) -> list[Row]:
+        """Repeat a request until some node answers."""
+        while True:
+            try:
+                return await request(*arguments)
+            except NodeUnavailable:
+                if self.node.closed:
+                    raise
+            await asyncio.sleep(RETRY)
+
+
+def _apply(changes: Sequence[Row], copy: dict[Any, Row] | None) -> None:
+    if copy is not None:
+        for row in changes:
+            if len(row) > 1:
+                copy[row[0]] = row
+            else:
+                copy.pop(row[0], None)
+
+
+async def _differences(copy: dict[Any, Row], rows: list[Row]) -> list[Row]:
+    """Return the changes that lead from a copy to these rows.  Keys that are gone come first."""
+    left, changed = dict(copy), list[Row]()
+    async for some in _in_order(rows):
+        # `==` would take 1 for True
+        changed += (row for row in some if repr(left.pop(row[0], None)) != repr(row))
+    return [*zip(left), *changed]
+
+
+async def _in_order(rows: list[Row], limit: int | None = None) -> AsyncGenerator[list[Row], None]:
+    """Yield the first rows in the order of their keys, and let other tasks run in between."""
+    kinds: set[type] = set()
+    runs = [rows[at : at + RUN] for at in range(0, len(rows), RUN)]
+    for run in runs:
+        kinds |= {type(row[0]) for row in run}
+        await _pause(len(rows))
+    is_simple = len(kinds) == 1 and tuple not in kinds
+    key: Callable[[Row], Any] = itemgetter(0) if is_simple else lambda row: order_key(row[0])
+    for run in runs:
+        run.sort(key=key)
+        await _pause(len(rows))
+    is_sorted = all(
+        key(one[-1]) < key(other[0]) for one, other in zip(runs, runs[1:], strict=False)
+    )
+    merged: Iterator[Row] = islice(chain(*runs) if is_sorted else merge(*runs, key=key), limit)
+    while some := [*islice(merged, STEP)]:
+        yield some
+        await _pause(len(rows))
+
+
+async def _pause(rows: int) -> None:
+    if rows > STEP:
+        await asyncio.sleep(0)

@@ -1,0 +1,187 @@
+"""The changes of durable tables: how they become bytes, and rows again.
+
+A long value is in the changes of many tables: a log has it as a vote, as an entry and as a row, and
+each of these is removed again.  So the engine packs a *reference* in its place, with a serial
+number.  Joined changes begin with the *definitions* of these numbers, unless a journal has them.
+A long value is bytes, a text, or a packed tuple without references, such as a batch of commands.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Mapping, Sequence
+from functools import cache, lru_cache, partial
+from struct import Struct
+from typing import Any, NamedTuple
+
+import msgpack
+
+from bloomish.ir.scalars import from_extension, to_extension
+from bloomish.ir.sets import set_of
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.garbage import collector_paused
+
+Changes = Mapping[str, tuple[Sequence[Row], Sequence[Row]]]
+"""Removed and added rows of durable tables."""
+SET = 1
+"""MessagePack has no sets.  They are arrays, marked with this number.  The engine does the same."""
+REFERENCE, _REFERENCE = 0, Struct("<QI")
+"""The mark of a reference, and its content: the serial number and the length of the value."""
+_DEFINES, _DEFINITION = b"\xc1", Struct("<cQBI")
+"""A byte that MessagePack never uses, the serial number, the form, and the length."""
+_BYTES, _TEXT, TUPLE = range(3)
+"""The forms of long values."""
+
+Find = Callable[[int], object]
+"""Returns the long value with a serial number."""
+
+
+class Place(NamedTuple):
+    """Where the bytes of a long value are."""
+
+    start: int
+    end: int
+    form: int
+
+    def value(self, data: bytes | memoryview) -> object:
+        """Return the value, given its bytes."""
+        if self.form == TUPLE:
+            return _unpacked(LongValues().find, data)
+        return str(data, "utf-8") if self.form == _TEXT else bytes(data)
+
+
+class LongValues:
+    """The long values of some joined changes.  Only those that somebody finds are unpacked."""
+
+    def __init__(self) -> None:
+        self._defined: dict[int, tuple[Place, memoryview]] = {}
+
+    def take(self, joined: bytes) -> bytes:
+        """Note the definitions in joined changes, and return what follows these."""
+        (places, tables), view = split_changes(joined), memoryview(joined)
+        for serial, place in places.items():
+            self._defined[serial] = place, view[place.start : place.end]
+        return tables
+
+    def find(self, serial: int) -> object:
+        """Return the value with a serial number."""
+        place, data = self._defined[serial]
+        return place.value(data)
+
+
+class _Referring(bytes):
+    """The packed changes of a table, with references."""
+
+    long: Mapping[int, tuple[int, bytes]]
+
+
+def referring(packed: bytes, long: Mapping[int, tuple[int, bytes]]) -> bytes:
+    """Return changes that carry the values of their references: the form of each, and its bytes."""
+    found = _Referring(packed)
+    found.long = long
+    return found
+
+
+def referred_to(*packed: Mapping[str, bytes]) -> dict[int, tuple[int, bytes]]:
+    """Return the long values of some changes by serial number: the form of each, and its bytes."""
+    referring = (rows for one in packed for rows in one.values() if type(rows) is _Referring)
+    return {serial: value for rows in referring for serial, value in rows.long.items()}
+
+
+def size_of(packed: Mapping[str, bytes]) -> int:
+    """Return how many bytes some changes have, with the long values that they refer to."""
+    long = referred_to(packed).values()
+    return sum(map(len, packed.values())) + sum(len(value) for _, value in long)
+
+
+def pack_changes(changes: Changes) -> dict[str, bytes]:
+    """Return the changes of each table as bytes."""
+    return {name: _pack(rows) for name, rows in changes.items()}
+
+
+def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> bytes:
+    """Return the packed changes of several tables as one text: each name, and then its changes.
+
+    Long values come first, except those that are `known`.
+    """
+    parts: list[bytes] = []
+    for serial, (form, value) in referred_to(*packed).items():
+        if serial not in known:
+            parts += (_DEFINITION.pack(_DEFINES, serial, form, len(value)), value)
+    for one in packed:
+        for name, rows in one.items():
+            parts += (_packed_name(name), rows)
+    return b"".join(parts)
+
+
+def split_changes(joined: bytes) -> tuple[dict[int, Place], bytes]:
+    """Return where joined changes have long values, by serial number, and what follows these."""
+    places, end = {}, 0
+    while joined.startswith(_DEFINES, end):
+        _, serial, form, length = _DEFINITION.unpack_from(joined, end)
+        start = end + _DEFINITION.size
+        end = start + length
+        places[serial] = Place(start, end, form)
+    return places, joined[end:]
+
+
+def turned_removals(packed: bytes) -> tuple[bytes, bytes]:
+    """Return changes that only remove what those of one table remove, and changes that add it.
+
+    Both are empty unless some of these rows may have references.
+    """
+    unpacker = msgpack.Unpacker(max_buffer_size=0, read_size=len(packed))
+    unpacker.feed(packed)
+    unpacker.skip()
+    unpacker.read_array_header()
+    start = unpacker.tell()
+    unpacker.skip()
+    head, rows = packed[:start], packed[start : unpacker.tell()]
+    if bytes((0xC7, _REFERENCE.size, REFERENCE)) not in rows:
+        return b"", b""
+    return head + rows + _pack(()), head + _pack(()) + rows
+
+
+@lru_cache(1024)
+def _packed_name(name: str) -> bytes:
+    return _pack(name)
+
+
+def unpack_changes(
+    joined: bytes, find: Find | None = None
+) -> list[tuple[str, tuple[Sequence[Row], Sequence[Row]]]]:
+    """Return changes that were packed and joined: tables, each with removed and added rows.
+
+    With `find`, they are without their long values.
+    """
+    if find is None:
+        long = LongValues()
+        joined, find = long.take(joined), cache(long.find)
+    unmarked = partial(_unmarked, find)
+    with collector_paused():
+        unpacker = msgpack.Unpacker(
+            use_list=False, raw=False, ext_hook=unmarked, max_buffer_size=0, read_size=len(joined)
+        )
+        unpacker.feed(joined)
+        return list(zip(unpacker, unpacker, strict=True))
+
+
+def _pack(value: object) -> bytes:
+    return bytes(msgpack.packb(value, default=_marked, use_bin_type=True))
+
+
+def _marked(value: object) -> msgpack.ExtType:
+    if isinstance(value, frozenset):
+        return msgpack.ExtType(SET, _pack(tuple(value)))
+    return msgpack.ExtType(*to_extension(value))
+
+
+def _unmarked(find: Find, mark: int, packed: bytes) -> object:
+    if mark == REFERENCE:
+        return find(_REFERENCE.unpack(packed)[0])
+    if mark != SET:
+        return from_extension(mark, packed)
+    return set_of(_unpacked(find, packed))
+
+
+def _unpacked(find: Find, packed: bytes | memoryview) -> Any:
+    return msgpack.unpackb(packed, use_list=False, raw=False, ext_hook=partial(_unmarked, find))

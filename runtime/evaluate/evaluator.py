@@ -1,0 +1,300 @@
+"""The interface of all evaluators, and the data that they return.
+
+An evaluator runs the rules of one node.  There are two of them: the engine (Rust), which
+is fast, and the reference (Python), which defines what programs mean.  Nodes and the
+simulator use only this interface, so they work with both.
+
+An evaluator holds the state of one node.  It does not know the network or the clock: rows
+come in (`insert`, `receive`), a tick runs the rules (`tick`), and frames for other nodes
+come out (`frames`).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from bloomish.ir import Program, Span
+from bloomish.ir.service import SCANNING
+from bloomish.ir.text import row_text
+from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.evaluate.stopwatch import Stopwatch
+
+Row = tuple[object, ...]
+Arrival = tuple[str, Row]
+"""A row for the next tick, with its collection."""
+
+MIB = 1 << 20
+FRAME_LIMIT = MIB
+"""Rows for a peer are split into frames of about this size."""
+FRAME_MAXIMUM = 16 * MIB
+"""Larger frames are refused.  A single row may need a frame above FRAME_LIMIT."""
+FRAME_VERSION = 1
+RECENT = 3.0
+"""For how many seconds a failed search for due rows counts.  The leader soon repeats it."""
+
+
+@dataclass(slots=True)  # not frozen, because that makes creating one four times as slow
+class Tick:
+    """What one tick did.  Rows are in value order, and collections without rows are left out."""
+
+    number: int
+    again: bool = False
+    """Another tick would change something, even if nothing arrives."""
+    events: dict[str, list[Row]] = field(default_factory=dict)
+    """Rows of outputs and invariants that ephemeral rules derived at this tick."""
+    added: dict[str, list[Row]] = field(default_factory=dict)
+    """Rows that were added to views among the outputs and invariants."""
+    removed: dict[str, list[Row]] = field(default_factory=dict)
+    """Rows that were removed from these views."""
+    durable: dict[str, tuple[list[Row], list[Row]]] = field(default_factory=dict)
+    """Removed and added rows of each durable table, up to the start of the next tick."""
+    rows_in: int = 0
+    """Number of distinct rows that arrived."""
+    rows_out: int = 0
+    """Number of rows for other nodes."""
+
+
+@dataclass(slots=True)
+class Series:
+    """What several ticks in a row did.
+
+    `number` and `again` are those of the last tick, and rows are counted over all ticks.
+    """
+
+    number: int
+    again: bool = False
+    rows_in: int = 0
+    rows_out: int = 0
+    count: int = 1
+    shown: list[Tick] = field(default_factory=list)
+    """The ticks that have events, or rows added to or removed from views, in order."""
+    packed: dict[str, bytes] = field(default_factory=dict)
+    """The changes of durable tables by all ticks together.
+
+    They are bytes that a store can write unread: see `runtime/evaluate/changes.py`.
+    """
+
+
+@dataclass(frozen=True, slots=True)
+class RejectedRow:
+    """A row that made a tick fail.  `number` counts the rejected rows of its node."""
+
+    number: int
+    collection: str
+    row: Row
+    tick: int
+    reason: str
+
+
+class TickFailed(Exception):
+    """A tick could not be taken.  The node's state and its arrived rows are unchanged.
+
+    `rule` names the rule that failed, or several rules joined by commas.  `rows` are the
+    rows that made it fail.
+    """
+
+    def __init__(
+        self,
+        rule: str,
+        rows: Sequence[Arrival] = (),
+        message: str = "",
+        span: Span | None = None,
+    ) -> None:
+        super().__init__(rule, rows, message, span)
+        self.rule = rule
+        self.rows: tuple[Arrival, ...] = tuple(rows)
+        self.message = message
+        self.span = span or Span()
+
+    @property
+    def place(self) -> str:
+        """The rule and where it is written, without any value."""
+        return f"{self.span.file}:{self.span.line}: {self.rule}" if self.span.file else self.rule
+
+    def __str__(self) -> str:
+        text = f"{self.place}: {self.message}"
+        for collection, row in self.rows:
+            text += f"\n  {row_text(collection, row)}"
+        return text
+
+
+class LeftOut:
+    """The last failure of the search for due rows, for each timer and task: see `lenient.py`."""
+
+    def __init__(self) -> None:
+        self._last: dict[str, tuple[float, TickFailed]] = {}
+
+    def note(self, failure: TickFailed) -> None:
+        """Keep a failure, if it is one of a search."""
+        if failure.rule.startswith(SCANNING):
+            operation = failure.rule.removeprefix(SCANNING).partition(".")[0]
+            self._last[operation] = time.monotonic(), failure
+
+    def recent(self) -> dict[str, TickFailed]:
+        """Return the failures that still occur, by timer or task."""
+        now = time.monotonic()
+        return {name: one for name, (when, one) in self._last.items() if now - when < RECENT}
+
+
+class RowRefused(ValueError):
+    """An inserted row does not fit its collection.  Nothing was inserted."""
+
+
+@dataclass(frozen=True, slots=True)
+class Refusal:
+    """Rows of a frame that do not fit this node's channels, and why.
+
+    The sender is not told: for it, these rows were lost.
+    """
+
+    reason: str
+    channel: str = ""
+    """Empty if the whole frame was refused."""
+    rows: int = 1
+    """Number of rows refused for this reason; 1 if the frame cannot be read."""
+    row: object = None
+
+
+@dataclass(slots=True)  # not frozen, for the same reason as Tick
+class Received:
+    """How many rows of a frame were accepted, what was refused, and who sent the frame."""
+
+    rows: int
+    refused: tuple[Refusal, ...] = ()
+    sender: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Held:
+    """Says that some rows are those of a collection, as they are at the next tick of an evaluator.
+
+    Each column has a place in the rows of that collection, or else its value in `constants`.
+    """
+
+    evaluator: Evaluator
+    collection: str
+    places: Sequence[int | None]
+    constants: Row
+
+
+class Evaluator(Protocol):
+    """The state of one node, and the rules that change it."""
+
+    node: str
+    name: str  # "engine" or "reference"
+    program: Program
+    stopwatch: Stopwatch
+    left_out: LeftOut
+
+    # -- rows in
+
+    def insert(self, collection: str, rows: Sequence[Row]) -> None:
+        """Add rows of an input, a periodic or (in the simulator) a channel to the next tick.
+
+        If a row does not fit its columns, raise RowRefused and add none of them.
+        """
+
+    def receive(self, frame: bytes) -> Received:
+        """Add the rows of a peer's frame to the next tick.  Never raise, whatever it holds."""
+
+    def arrivals(self) -> list[Arrival]:
+        """Return the rows that the next tick will take, ordered by collection and value."""
+
+    def set_arrivals(self, arrivals: Sequence[Arrival]) -> None:
+        """Replace the rows that the next tick will take."""
+
+    # -- ticks
+
+    def tick(self, now: float = 0.0) -> Tick:
+        """Take the arrived rows and run the rules.  Raise TickFailed and change nothing then."""
+
+    def series(self, now: float, limit: int, patience: float, until_sent: bool = False) -> Series:
+        """Take a tick, and further ticks while each wants another one.
+
+        There are at most `limit` ticks, and none starts after `patience` seconds.  The series
+        also ends
+
+        - before a tick that fails,
+        - after a tick that sends rows to this node itself, or with `until_sent` to anybody,
+        - after a tick whose rows must not share a frame with those of another tick.
+
+        If the first tick fails, raise TickFailed and change nothing.
+        """
+
+    def probe(self, now: float, arrivals: Sequence[Arrival]) -> TickFailed | None:
+        """Return how a tick with exactly these rows would fail, or None.  Change nothing."""
+
+    # -- rows out
+
+    def frames(self, limit: int = FRAME_LIMIT) -> list[tuple[str, bytes]]:
+        """Return the frames to send since the last call, as pairs of peer and frame body.
+
+        Peers are in value order, and may include this node.  Frames are split at `limit`.
+        """
+
+    def sends(self) -> list[tuple[str, str, Row]]:
+        """Return the same queue as rows: destination, name of the channel on the wire, row."""
+
+    def resend(self) -> int:
+        """Queue all standing sends again.  Return how many rows they are.
+
+        Those on durable channels are left out, because such a channel repeats its rows itself.
+        """
+
+    def resend_stood(self) -> tuple[int, int]:
+        """Queue the standing sends that stood already at the last call of this method.
+
+        Return how many rows these are, and how many rows stand now.
+        """
+
+    # -- state
+
+    def keep_to_itself(self) -> None:
+        """Leave `Tick.durable` empty from now on, because nobody stores it."""
+
+    def keep_only(self, collections: Set[str]) -> None:
+        """Free the rows of all other collections.  No tick may follow."""
+
+    def hide(self, outputs: Set[str]) -> None:
+        """From now on, let ticks say only whether these outputs change: their lists are empty."""
+
+    def contents(self, collection: str) -> list[Row]:
+        """Return the rows of any collection after the rules of the last tick, in value order.
+
+        This includes rows that the end of the tick clears, and leaves out rows of `<+`.
+        """
+
+    def count(self, collection: str) -> int:
+        """Return how many rows `contents` has."""
+
+    def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
+        """Return the steps of each selection from `contents`.
+
+        Raise TooBig if that takes more than `work`, or else `WORK`.  Later ticks do not change what
+        they find.
+        """
+
+    def fired(self) -> frozenset[str]:
+        """Return the names of the rules that have derived something since this node was made.
+
+        A snapshot does not include this, and going back to one does not change it.
+        """
+
+    def fingerprint(self) -> bytes:
+        """Return a hash of the state that influences future ticks, except the tick's number."""
+
+    def snapshot(self) -> object:
+        """Return a copy of the whole state for `restore`, which may use it any number of times."""
+
+    def restore(self, snapshot: object) -> None:
+        """Go back to a snapshot of this evaluator, or of one created the same way."""
+
+    def load(self, tables: Mapping[str, Iterable[Row]]) -> None:
+        """Load durable tables as they were committed.  Call this before the first tick.
+
+        The facts of these tables are then not inserted again.  If rows have an attribute `held`,
+        the evaluator may take them from there: see `Held`.
+        """

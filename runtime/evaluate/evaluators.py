@@ -1,0 +1,76 @@
+"""Chooses the evaluator that runs a program: the engine if it was built, else the reference."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from importlib.util import find_spec
+from typing import TYPE_CHECKING, Literal
+
+from bloomish.ir import Program
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.runtime.evaluate.evaluator import Evaluator
+
+if TYPE_CHECKING:
+    from bloomish.runtime.evaluate.plan.shared import SharedPlans
+
+Which = Literal["auto", "engine", "reference"]
+VARIABLE = "BLOOMISH_EVALUATOR"
+"""Environment variable that selects the evaluator when the caller passes "auto"."""
+
+
+def engine_built() -> bool:
+    """Return whether the Rust extension is installed."""
+    return find_spec("bloomish._engine") is not None
+
+
+def chosen(which: Which | str = "auto") -> Literal["engine", "reference"]:
+    """Return the evaluator to use.  Raise BloomishError if it is the engine and was not built."""
+    wanted = which if which != "auto" else os.environ.get(VARIABLE, "auto") or "auto"
+    if wanted == "auto":
+        return "engine" if engine_built() else "reference"
+    if wanted == "engine":
+        if not engine_built():
+            raise BloomishError(
+                "the engine (bloomish._engine) is not installed\n"
+                "  help: build it with a Rust toolchain, or choose the reference evaluator"
+            )
+        return "engine"
+    if wanted == "reference":
+        return "reference"
+    raise BloomishError(f"unknown evaluator {wanted!r}\n  help: choose engine, reference or auto")
+
+
+def _fits_the_engine(program: Program) -> bool:
+    """Return whether all rows have columns.  Dedalus allows `p()`, which the engine cannot hold."""
+    return all(collection.columns for collection in program.collections)
+
+
+def make_evaluator(
+    program: Program,
+    externals: Externals | None = None,
+    *,
+    node: str = "node-0",
+    rosters: Mapping[str, Sequence[str]] | None = None,
+    seed: int = 0,
+    which: Which | str = "auto",
+    plans: SharedPlans | None = None,
+) -> Evaluator:
+    """Create an evaluator that runs `program` as the node `node`.
+
+    `rosters` has the addresses of each role's nodes.  Evaluators with the same `plans` and rosters
+    plan each program once.
+    """
+    externals = externals or Externals()
+    rosters = rosters or {}
+    # Each evaluator is imported only if it is used, which keeps start-up short.
+    if chosen(which) == "engine" and _fits_the_engine(program):
+        from bloomish.runtime.evaluate.native import NativeEvaluator
+
+        return NativeEvaluator(
+            program, externals, node=node, rosters=rosters, seed=seed, plans=plans
+        )
+    from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
+
+    return ReferenceEvaluator(program, externals, node=node, rosters=rosters, seed=seed)

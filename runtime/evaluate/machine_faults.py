@@ -1,0 +1,150 @@
+"""Tells the faults of one machine from the failures of a command.
+
+A function that raises `MemoryError` or `OSError` here may succeed at another replica, and one that
+runs for long may end sooner there.  While a replica takes a tick, a `FunctionWatch` notes
+these faults, and interrupts a function or a join that takes too long.
+`node/replica/stalls.py` acts on them.
+
+Some functions cannot be interrupted, and some end the process.  So the running call is noted in a
+few bytes that outlive the process.  After the next start, that call is a fault at once.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable
+from contextvars import ContextVar
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any
+from zlib import crc32
+
+from bloomish.runtime.evaluate.stopwatch import Overdue, Stopwatch
+
+ERRORS = (MemoryError, OSError)
+NOTE_BYTES = 8
+AGAIN = 0.1
+"""A join that has been interrupted gets this share of the time in the search for its command."""
+_RUNNING, _HUNG = 0, 1
+"""The places in the note: the call that runs, and the last one that has not ended."""
+_AT_THE_END = "was running when this replica ended"
+
+
+class Cause(Enum):
+    """Why this machine has not finished a call."""
+
+    ERROR = "an error of the machine"
+    OVERDUE = "the call was interrupted"
+    RESTART = "the last process has ended in the call"
+    UNTRIED = "the call shares a tick with such a call, and may hang as well"
+
+
+@dataclass(frozen=True)
+class Fault:
+    """A call of a function that this machine has not finished."""
+
+    name: str
+    args: tuple[Any, ...]
+    cause: Cause
+    message: str
+
+
+class FunctionWatch:
+    """The calls of users' functions at one replica.  `note` has `NOTE_BYTES` bytes."""
+
+    def __init__(self, seconds: float, note: Any) -> None:
+        self.seconds = seconds
+        """How long one call may take."""
+        self.longest = 0.0
+        """How long the last interrupted call has taken."""
+        self.has_called = False
+        """Whether a function or a long join has run since `end_ticks`."""
+        self.faults: list[Fault] = []
+        """They are repeated without a call, because the search for a command tries many ticks."""
+        self.interrupts = True
+        self._stopwatch = Stopwatch()
+        self._stopwatch.enforce(lambda _: self.seconds if self.interrupts else math.inf)
+        self._note = memoryview(note).cast("I")
+        self._suspect = self._note[_RUNNING] or self._note[_HUNG]
+        self._note[_RUNNING], self._note[_HUNG] = 0, self._suspect
+
+    def run(self, name: str, function: Callable[..., Any], *args: Any) -> Any:
+        """Call a function.  Raise Unfinished if it is interrupted, or is known as a fault."""
+        self.has_called = True
+        for fault in self.faults:
+            if (fault.name, fault.args) == (name, args):
+                raise Unfinished(fault.message)
+        if self.faults and any(one.cause is Cause.RESTART for one in self.faults):
+            raise self.note(name, args, Cause.UNTRIED, "waits for a call that may never end")
+        mark, began = _mark(name, args), time.monotonic()
+        if mark == self._suspect and self.interrupts:
+            self._suspect = 0
+            raise self.note(name, args, Cause.RESTART, _AT_THE_END)
+        self._note[_RUNNING] = mark
+        try:
+            return self._stopwatch.run(function, *args)
+        except Overdue:
+            self._note[_HUNG], self.longest = mark, time.monotonic() - began
+            how = f"has not ended within {self.seconds:g} s"
+            raise self.note(name, args, Cause.OVERDUE, how) from None
+        finally:
+            self._note[_RUNNING] = 0
+
+    def why_to_end(self, rule: int, seconds: float) -> str:
+        """Return why the engine must end a join that has run for so long, or ""."""
+        if WATCH.get() is not self:
+            return ""
+        name, self.has_called = f"join {rule}", True
+        mark = self._note[_RUNNING] = _mark(name, ())
+        known = next((one for one in self.faults if one.name == name), None)
+        share = AGAIN if known or mark == self._suspect else 1.0
+        if not self.interrupts or seconds < share * self.seconds:
+            return ""
+        if known is None:
+            cause, message = Cause.OVERDUE, f"a join has not ended within {self.seconds:g} s"
+            if mark == self._suspect:
+                cause, message = Cause.RESTART, f"a join {_AT_THE_END}"
+            self._suspect, self._note[_HUNG] = 0, mark
+            self.faults.append(known := Fault(name, (), cause, message))
+        return known.message
+
+    def end_ticks(self) -> None:
+        """Note that no join runs any more, and begin `has_called` anew."""
+        self.has_called, self._note[_RUNNING] = False, 0
+
+    def note(self, name: str, args: tuple[Any, ...], cause: Cause, how: str) -> Unfinished:
+        """Keep a fault, and return the exception for it."""
+        message = f"{name}({', '.join(map(repr, args))}) {how}"
+        self.faults.append(Fault(name, args, cause, message))
+        return Unfinished(message)
+
+    def cause_of(self, message: str) -> Cause | None:
+        """Return the cause of the fault that has made a tick fail with this message, if any."""
+        return next((one.cause for one in self.faults if one.message in message), None)
+
+    def let_run(self) -> None:
+        """Interrupt nothing more in this tick, and forget what was interrupted."""
+        self.interrupts = False
+        self.faults = [one for one in self.faults if one.cause is Cause.ERROR]
+
+    def forget_hung_call(self) -> None:
+        """Let the call that has not ended run like any other."""
+        self._suspect = self._note[_HUNG] = 0
+
+
+class Unfinished(Exception):
+    """A call has a `Fault`.  The text is its message."""
+
+
+WATCH: ContextVar[FunctionWatch | None] = ContextVar("watch", default=None)
+"""The watch of the replica whose tick runs."""
+
+
+def _mark(name: str, args: tuple[Any, ...]) -> int:
+    """Return a number for a call that is the same in the next process, and is not 0.
+
+    Of a collection, it takes only the size: that is quick, and the order of a set differs.
+    """
+    sizes = [len(one) if isinstance(one, (tuple, frozenset)) else one for one in args]
+    return crc32(f"{name}{sizes}".encode(errors="replace")) or 1

@@ -1,0 +1,201 @@
+"""Makes the engine, which is written in Rust, an `Evaluator`.
+
+The engine runs the plan of a program (`runtime/evaluate/plan`).  Everything that happens for every
+row or tick is in Rust.  The engine calls back into Python only for what is rare: to convert
+values, to read unusual frames, and to write error messages.  These calls use the code of the
+reference evaluator, so both evaluators accept the same rows and report the same errors.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
+from functools import partial
+
+from bloomish import _engine, ir
+from bloomish.ir.externals import Externals
+from bloomish.lattices.values import Misfit
+from bloomish.runtime.evaluate.evaluator import (
+    Arrival,
+    LeftOut,
+    Received,
+    Row,
+    RowRefused,
+    Series,
+    Tick,
+    TickFailed,
+)
+from bloomish.runtime.evaluate.plan.data import Plan
+from bloomish.runtime.evaluate.plan.planner import ARRIVING
+from bloomish.runtime.evaluate.plan.shared import SharedPlans
+from bloomish.runtime.evaluate.reference.expressions import keyed
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema
+from bloomish.runtime.evaluate.selection import HOLDS, STEP, WORK, Selection, TooBig
+from bloomish.runtime.evaluate.stopwatch import Stopwatch
+
+
+class Hooks:
+    """The functions that the engine calls.
+
+    They must not refer to the evaluator.  Otherwise the two would keep each other alive.
+    """
+
+    def __init__(
+        self, program: ir.Program, schemas: Mapping[str, CollectionSchema], node: str, seed: int
+    ) -> None:
+        self.schemas = schemas
+        self.left_out = LeftOut()
+        self._rules = program.rules
+        self._wires = {c.wire or c.name: c.name for c in program.collections if c.kind == "channel"}
+        self._spans = {rule.name: rule.span for rule in program.rules}
+        self._node = node
+        self._seed = seed
+
+    def priority(self, rule: int, group: tuple[object, ...], value: object) -> bytes:
+        """Return the sort key of `choose()`: both evaluators choose the same value."""
+        named = self._rules[rule]
+        return keyed(self._seed, [named.head, named.name, *group, value])
+
+    def conform(self, collection: str, rows: Sequence[Row]) -> list[Row]:
+        """Convert inserted rows to the types of their columns, or raise RowRefused."""
+        schema = self.schemas.get(collection)
+        if schema is None or schema.collection.kind not in ARRIVING:
+            kind = schema.collection.kind if schema else "no collection of this program"
+            raise RowRefused(f"{collection} is {kind}: rows go into an input")
+        try:
+            return [schema.row(row) for row in rows]
+        except (Misfit, TypeError) as error:
+            raise RowRefused(str(error)) from None
+
+    def odd_frame(self, engine: _engine.Node, frame: bytes) -> Received:
+        """Take what is valid of a frame that the engine's fast path does not accept."""
+        # Few programs need this import, and msgpack with it, so it does not delay the start.
+        from bloomish.runtime.evaluate.reference.frames import decode
+
+        channels = {wire: self.schemas[name] for wire, name in self._wires.items()}
+        sender, taken, refused = decode(frame, self._node, channels)
+        for collection, row in taken:
+            engine.insert_conformed(collection, (row,))
+        return Received(len(taken), tuple(refused), sender)
+
+    def failed(self, rule: str, rows: Sequence[Arrival], message: str) -> TickFailed:
+        """Return the exception for a failed tick, with the source line of its rule."""
+        named = [self._spans[name] for name in rule.split(", ") if name in self._spans]
+        return TickFailed(rule, rows, message, named[-1] if named else None)
+
+    def leave_out(self, plan: Plan, rule: int, rows: Sequence[tuple[int, Row]], why: str) -> None:
+        """Note a match that a lenient rule could not compute."""
+        named = [(plan.relations[relation].name, row) for relation, row in rows]
+        self.left_out.note(self.failed(plan.rules[rule].name, named, why))
+
+
+class NativeEvaluator:
+    """The engine as an `Evaluator`."""
+
+    name = "engine"
+
+    # These are the engine's own methods, so that calling them costs nothing extra.
+    insert: Callable[[str, Sequence[Row]], None]
+    insert_file: Callable[[str, str, str], int]
+    receive: Callable[[bytes], Received]
+    tick: Callable[..., Tick]
+    series: Callable[..., Series]
+    probe: Callable[[float, Sequence[Arrival]], TickFailed | None]
+    arrivals: Callable[[], list[Arrival]]
+    set_arrivals: Callable[[Sequence[Arrival]], None]
+    frames: Callable[..., list[tuple[str, bytes]]]
+    sends: Callable[[], list[tuple[str, str, Row]]]
+    resend: Callable[[], int]
+    resend_stood: Callable[[], tuple[int, int]]
+    keep_to_itself: Callable[[], None]
+    keep_only: Callable[[Set[str]], None]
+    hide: Callable[[Set[str]], None]
+    contents: Callable[[str], list[Row]]
+    count: Callable[[str], int]
+    fingerprint: Callable[[], bytes]
+    snapshot: Callable[[], object]
+    take_questions: Callable[..., tuple[int, int]]
+
+    def __init__(
+        self,
+        program: ir.Program,
+        externals: Externals | None = None,
+        *,
+        node: str = "node-0",
+        rosters: Mapping[str, Sequence[str]] | None = None,
+        seed: int = 0,
+        plans: SharedPlans | None = None,
+    ) -> None:
+        self.node = node
+        self.program = program
+        plans = plans or SharedPlans(rosters or {})
+        planned = plans.plan(program, externals or Externals(), node, seed)
+        self.plan, read, callbacks, functions, self._schemas, waking = planned
+        hooks = Hooks(program, self._schemas, node, seed)
+        self.stopwatch, self.left_out = Stopwatch(), hooks.left_out
+        timed = callbacks.recipes.timed
+        self.engine = _engine.Node(
+            read,
+            node,
+            [partial(self.stopwatch.run, f) if n in timed else f for n, f in enumerate(functions)],
+            callbacks.merges,
+            callbacks.misfit_text,
+            hooks.priority,
+            hooks.conform,
+            hooks.odd_frame,
+            Tick,
+            Series,
+            Received,
+            hooks.failed,
+            self.stopwatch,
+            partial(hooks.leave_out, self.plan),
+        )
+        for method in (
+            "insert", "insert_file", "receive", "tick", "series", "probe", "arrivals",
+            "set_arrivals", "frames", "sends", "resend", "resend_stood", "keep_to_itself",
+            "hide", "contents", "count", "fingerprint", "snapshot", "take_questions",
+            "keep_only",
+        ):  # fmt: skip
+            setattr(self, method, getattr(self.engine, method))
+        self.engine.wake_after(waking)
+
+    def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
+        """Return the steps of each selection, or raise TooBig."""
+        found, work = [], work or WORK
+        for collection, tests, limit in selections:
+            given = [(column, HOLDS[op], value) for column, op, value in tests]
+            begun = self.engine.select(collection, given, limit, work, STEP)
+            if begun is None:
+                raise TooBig(collection)
+            steps, work = begun
+            found.append(steps)
+        return found
+
+    def fired(self) -> frozenset[str]:
+        """Return the names of the rules that have derived something since this node was made."""
+        return frozenset(self.engine.fired()).intersection(r.name for r in self.program.rules)
+
+    def restore(self, snapshot: object) -> None:
+        """Go back to a snapshot of this evaluator, or of one created the same way."""
+        self.engine.restore(snapshot)
+
+    def load(self, tables: Mapping[str, Iterable[Row]]) -> None:
+        """Load durable tables as they were committed.  Call this before the first tick."""
+        for name in tables:
+            schema = self._schemas.get(name)
+            if schema is None or not schema.collection.durable:
+                raise RowRefused(f"{name} is not a durable table of this program")
+        held = {
+            name: (one.evaluator.engine, one.collection, one.places, [one.constants])
+            for name, rows in tables.items()
+            if (one := getattr(rows, "held", None)) and isinstance(one.evaluator, NativeEvaluator)
+        }
+        try:
+            self.engine.load({n: tables[n] for n in tables if n not in held}, self._converted)
+            for name, source in held.items():
+                self.engine.take_over(name, *source)
+        except (Misfit, ValueError) as error:
+            raise RowRefused(str(error)) from None
+
+    def _converted(self, table: str, rows: Sequence[Row]) -> list[Row]:
+        """Return the rows of a table in the form of its columns."""
+        return list(map(self._schemas[table].row, rows))

@@ -1,0 +1,66 @@
+"""How rules with aggregates are planned: the columns of their groups and results."""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.ir.walk import group_of
+from bloomish.runtime.evaluate.plan.data import (
+    AggregateColumn,
+    AggregatePlan,
+    Grouping,
+    RelationRule,
+)
+
+
+def grouping_of(rule: RelationRule) -> Grouping:
+    """Return how the rows of a rule with aggregates are grouped."""
+    group = group_of(rule.args)
+    results = [place for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
+    others = [place for place in range(len(rule.args)) if place not in (*group, *results)]
+    ranks = any(isinstance(arg, ir.Aggregate) and arg.name == "index" for arg in rule.args)
+    return Grouping((*group, *others, *results), len(group), ranks, _is_running(rule))
+
+
+def aggregate_plan(rule: RelationRule, grouping: Grouping, number: int) -> AggregatePlan:
+    """Return how the engine groups the matches of a rule of the program, number `number`."""
+    assert rule.source is not None
+    args = rule.args
+    plain = [place for place, arg in enumerate(args) if not isinstance(arg, ir.Aggregate)]
+    columns = []
+    for count, arg in enumerate(args[len(plain) :]):
+        assert isinstance(arg, ir.Aggregate)
+        value = len(plain) + 2 * count  # each aggregate has two places in a match: value and `by`
+        distinct = arg.name == "count" and arg.value is not None
+        columns.append(
+            AggregateColumn(
+                name="count distinct" if distinct else arg.name,
+                value=value,
+                by=value + 1,
+                others=[value + 1] if arg.name == "index" and arg.by is not None else [],
+            )
+        )
+    # The priority of choose() names the group's values in the order of the head.
+    in_head_order: list[int] = []
+    for arg in rule.source.args:
+        if not isinstance(arg, ir.Aggregate):
+            in_head_order.append(
+                next(at for at in plain if args[at] == arg and at not in in_head_order)
+            )
+    return AggregatePlan(grouping.group, in_head_order, columns, number, grouping.running)
+
+
+def _is_running(rule: RelationRule) -> bool:
+    """Return whether the results can be updated from changes alone.
+
+    `sum` and `count()` always can; `min` and `max` until the extreme value is deleted, which the
+    engine notices.
+    """
+    if rule.each_tick:
+        return False
+    if any(isinstance(literal, ir.Atom) and literal.negated for literal, _ in rule.body):
+        return False
+    return all(
+        arg.name in ("sum", "min", "max") or (arg.name == "count" and arg.value is None)
+        for arg in rule.args
+        if isinstance(arg, ir.Aggregate)
+    )

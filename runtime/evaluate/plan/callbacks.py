@@ -1,0 +1,136 @@
+"""The Python functions that the engine calls, by number.
+
+The reference evaluator's compiler makes these functions, so both evaluators compute the same.  A
+plan has only recipes for them.  So pickle can write it, and another process can use it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.externals import Externals
+from bloomish.ir.service import TIMED
+from bloomish.lattices.values import Values
+from bloomish.runtime.evaluate.reference.expressions import Expressions, Failure, Moment
+
+Function = Callable[..., Any]
+
+
+@dataclass
+class Recipes:
+    """How to make each function, and how to word the error for each value that does not fit."""
+
+    names: list[str] = field(default_factory=list)
+    functions: list[Callable[[Expressions], Function]] = field(default_factory=list)
+    misfits: list[Callable[[Expressions, object], str]] = field(default_factory=list)
+    timed: set[int] = field(default_factory=set)
+    """The numbers of the functions that run under the time limit of a call."""
+
+
+class CallbackTable:
+    """The Python functions of a plan, for one node.  The planner registers them here."""
+
+    def __init__(
+        self,
+        program: ir.Program,
+        externals: Externals,
+        rosters: Mapping[str, Sequence[str]],
+        node: str,
+        seed: int,
+    ) -> None:
+        self.values = values = Values(program.lattices, externals.lattices)
+        roles = {c.name: c.role for c in program.collections if c.kind == "roster"}
+        sizes = {name: len(set(rosters.get(role, ()))) for name, role in roles.items()}
+        self.expressions = Expressions(program, externals, values, Moment(node, seed, sizes))
+        self.recipes = Recipes()
+        self.columns = {
+            c.name: tuple(column.type for column in c.columns) for c in program.collections
+        }
+        self.untyped: set[int] = set()  # relations that the planner added
+        self.merges = [values.operations(ir.Lattice(one.name)).merge for one in program.lattices]
+
+    def functions(self) -> list[Function]:
+        """Make the functions of the recipes."""
+        return [make(self.expressions) for make in self.recipes.functions]
+
+    def misfit_text(self, number: int, value: object) -> str:
+        """Return the error message for a value that does not have the needed form."""
+        return self.recipes.misfits[number](self.expressions, value)
+
+    def expression(self, name: str, expr: ir.Expr, types: Mapping[str, ir.Type], rule: str) -> int:
+        """Register an expression whose variables are its parameters; return its number."""
+        number = self._function(name, partial(_expression, expr, types, rule))
+        if rule.startswith(TIMED):
+            self.recipes.timed.add(number)
+        return number
+
+    def method(self, method: ir.Method, types: Mapping[str, ir.Type], is_normal: bool) -> int:
+        """Register a method; return its number."""
+        return self._function(method.name, partial(_method, method, dict(types), is_normal))
+
+    def random(self, rule: str, values: int) -> int:
+        """Register `random()` of the tick and so many values of the body; return its number."""
+        return self._function("random", partial(_random, rule, values))
+
+    def field(self, place: int, type_: ir.Type, lattice: bool) -> int:
+        """Register the error text for a value that lacks this item; return its number."""
+        return self._misfit(partial(_field_text, place, type_, lattice))
+
+    def misfit(self, collection: str, column: str, type_: ir.Type) -> int:
+        """Register the error text for a value that does not fit a column; return its number."""
+        return self._misfit(partial(_column_text, f"{collection}.{column}", type_))
+
+    def _function(self, name: str, make: Callable[[Expressions], Function]) -> int:
+        self.recipes.names.append(name)
+        self.recipes.functions.append(make)
+        return len(self.recipes.functions) - 1
+
+    def _misfit(self, text: Callable[[Expressions, object], str]) -> int:
+        self.recipes.misfits.append(text)
+        return len(self.recipes.misfits) - 1
+
+
+def _expression(
+    expr: ir.Expr, types: Mapping[str, ir.Type], rule: str, expressions: Expressions
+) -> Function:
+    slots = {name: place for place, name in enumerate(types)}
+    compiled = expressions.compile(expr, slots, types, rule)
+    return lambda *values: compiled(values)
+
+
+def _method(
+    method: ir.Method, types: Mapping[str, ir.Type], is_normal: bool, expressions: Expressions
+) -> Function:
+    return expressions.method(method, types, is_normal=is_normal)
+
+
+def _random(rule: str, values: int, expressions: Expressions) -> Function:
+    compiled = expressions.compile(ir.Random(), {}, {}, rule, list(range(values)))
+
+    def random(tick: int, *body: object) -> Any:
+        expressions.moment.tick = tick
+        return compiled(body)
+
+    return random
+
+
+def _field_text(
+    place: int, type_: ir.Type, lattice: bool, expressions: Expressions, value: object
+) -> str:
+    try:
+        expressions.field(place, type_, lattice)(value)
+    except Failure as failure:
+        return str(failure)
+    return f"field({value!r}, {place}, ...): it does not fit"
+
+
+def _column_text(column: str, type_: ir.Type, expressions: Expressions, value: object) -> str:
+    try:
+        expressions.values.conform(type_)(value)
+    except ValueError as misfit:
+        return f"{column}: {misfit}"
+    return f"{column}: {value!r} does not fit"

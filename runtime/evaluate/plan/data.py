@@ -1,0 +1,336 @@
+"""Plans as data: the planner makes them, the engine runs them, `text` prints them.
+
+The engine (`engine/src/plan/read.rs`) reads the dataclasses by attribute and the named tuples by
+position.  A change of a named tuple's fields is therefore a change of the engine too.
+
+A step finds the rows of a relation in one of four ways:
+
+- SCAN reads all rows.
+- PRIMARY finds a row by the columns that identify it.
+- DELTA reads the changes that the plan follows.
+- A number from 0 up is the number of an index.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, Literal, NamedTuple
+
+from bloomish import ir
+
+Data = tuple[Any, ...]
+"""An expression or a type for the engine: its kind, then its parts."""
+
+SCAN, PRIMARY, DELTA = -1, -2, -3
+NO_RELATION = -1
+"""Stands beside a literal that reads no relation."""
+
+# ------------------------------------------------------------------------ steps
+
+
+class Order(NamedTuple):
+    """Read an index in the order of a column: see `ir.InOrder` and `ir.StopAfter`."""
+
+    column: int
+    descending: bool
+    first: int
+    least: Data | None  # a register or constant: later steps drop the rows below it
+    most: Data | None
+    start: Data | None
+
+
+class AtomStep(NamedTuple):
+    """Go on with each matching row of a relation, or ("absent") go on if no row matches."""
+
+    kind: Literal["rows", "absent"]
+    literal: int  # its place in the rule's body
+    relation: int
+    same: bool  # the relation belongs to the stratum of the rule's head
+    ordered: bool  # a row must be older than the head row that it supports
+    access: int  # SCAN, PRIMARY, DELTA or the number of an index
+    columns: list[int]  # the columns that the lookup uses
+    key: list[Data]  # and their values
+    binds: list[tuple[int, int]]  # (column, the register that takes its value)
+    checks: list[tuple[int, Data]]  # (column, the value that it must have)
+    equal: list[tuple[int, int]]  # pairs of columns that must have the same value
+    order: Order | None = None
+
+
+class EachStep(NamedTuple):
+    """Go on with each element of a value."""
+
+    kind: Literal["each"]
+    literal: int
+    source: Data
+    width: int  # how many items an element has: 2 for the entries of a map
+    binds: list[tuple[int, int]]  # (item, the register that takes it)
+    same: list[tuple[int, Data]]  # (item, the variable that it must equal)
+    equal: list[tuple[int, Data]]  # (item, the constant that it must equal by `==`)
+    uses: list[int]  # the registers that `source` reads
+
+
+class TestStep(NamedTuple):
+    """Go on if a condition holds."""
+
+    kind: Literal["test"]
+    test: Data
+    uses: list[int]
+
+
+class ValueStep(NamedTuple):
+    """Put a value into a register ("let"), or go on if the register has that value ("same")."""
+
+    kind: Literal["let", "same"]
+    register: int
+    value: Data
+    type: Data | None  # the value takes the form of this type
+    uses: list[int]
+
+
+Step = AtomStep | EachStep | TestStep | ValueStep
+
+# ------------------------------------------------------------------------ rules
+
+
+class HeadValue(NamedTuple):
+    """The value of a head column."""
+
+    value: Data
+    known: bool  # a bottom here makes no row, because the column is plain
+
+
+class AggregateColumn(NamedTuple):
+    """One aggregate: where a match has its value and its `by`."""
+
+    name: str
+    value: int
+    by: int
+    others: list[int]  # for `index` with `per`: the place of its value
+
+
+@dataclass
+class DeltaPlan:
+    """The plan that follows the changes of one literal's relation."""
+
+    literal: int
+    relation: int
+    negated: bool
+    same: bool  # the relation belongs to the stratum of the rule's head
+    steps: list[Step]
+
+
+@dataclass
+class BoundPlan:
+    """The plan that asks whether a given head row is derived.
+
+    The first `width` columns of the row are in registers, from `register` on.
+    """
+
+    width: int
+    register: int
+    steps: list[Step]
+
+
+@dataclass
+class AggregatePlan:
+    """How the matches of a rule become groups.
+
+    A match has the plain head columns first, the group's before the others, then the values of
+    the aggregates.
+    """
+
+    group: int  # how many columns identify a group
+    plain: list[int]  # where a match has the plain head columns, in the order of the head
+    columns: list[AggregateColumn]
+    rule: int
+    running: bool  # results are updated from changes; a last column counts the group's matches
+
+
+@dataclass
+class RulePlan:
+    """One rule, planned once for each occasion on which it runs."""
+
+    name: str
+    head: int
+    each_tick: bool  # it runs at each tick; other rules follow the changes of what they read
+    registers: int
+    names: dict[int, str]  # the variables by their registers, for people
+    args: list[HeadValue]
+    full: list[Step]
+    deltas: list[DeltaPlan]
+    bound: BoundPlan | None
+    aggregate: AggregatePlan | None
+    reads: list[int]  # the relations of its positive literals
+    copies: int | None  # the relation whose rows become head rows unchanged
+    calls: list[int]  # the literals that begin with the id of a call with a time limit
+    lenient: bool  # see `runtime/evaluate/lenient.py`
+
+
+# -------------------------------------------------------------------- relations
+
+
+@dataclass
+class RelationPlan:
+    """A relation; its first `key` columns identify a row."""
+
+    name: str
+    arity: int
+    key: int
+    kind: str  # "base", "table", "view" or "event": see the planner
+    types: list[Data]
+    merges: list[tuple[int, Data]] = field(default_factory=list)  # (lattice column, its lattice)
+    plain: list[int] = field(default_factory=list)  # columns that may not differ for one key
+    ephemeral: bool = False  # emptied before each tick
+    tracked: bool = False  # ephemeral, and rules follow its changes from tick to tick
+    ranked: bool = False  # part of a recursion over several views
+    sourced: bool = False  # its rows remember which rule derived them
+    metered: bool = False  # its rows count towards the budget
+    indexes: list[list[int]] = field(default_factory=list)
+
+    def index_on(self, columns: list[int]) -> int:
+        """Return the number of the index on these columns; add it if there is no such index."""
+        if columns not in self.indexes:
+            self.indexes.append(columns)
+        return self.indexes.index(columns)
+
+
+@dataclass
+class StratumPlan:
+    """Relations that are computed together, and the rules that fill them."""
+
+    relations: list[int]
+    rules: list[int]
+    recursive: bool
+
+
+# ------------------------------------------------------- between ticks and nodes
+
+
+@dataclass
+class TablePlan:
+    """A table, and the relations that hold its changes for the next tick."""
+
+    relation: int
+    name: str
+    durable: bool
+    minus: list[int] = field(default_factory=list)  # `<-`
+    replace: list[int] = field(default_factory=list)  # `<+-`
+    plus: list[tuple[int, int | None]] = field(default_factory=list)
+    """`<+`, each relation with its index on the table's key, unless all columns are the key."""
+
+
+@dataclass
+class StagedPlan:
+    """The `<+` rows of a collection that is not a table.
+
+    `events` and `view` are pairs: the relation that the rules fill, and the relation that has
+    the same rows at the next tick.
+    """
+
+    relation: int
+    events: tuple[int, int] | None = None
+    view: tuple[int, int] | None = None
+
+
+@dataclass
+class SendPlan:
+    """A channel, and the relations whose rows are sent: once, or as long as they are derived."""
+
+    wire: str
+    channel: int
+    standing: int | None = None
+    events: int | None = None
+    durable: bool = False
+    """Whether the channel itself repeats each row until it has arrived."""
+
+
+@dataclass
+class OutputPlan:
+    """An output or invariant, and the relations that clients see."""
+
+    name: str
+    events: int | None = None
+    view: int | None = None
+    shares: str | None = None
+    """The rule that would copy a table into the view, if the view is the table's own relation."""
+
+
+@dataclass
+class ArrivalPlan:
+    """A collection that is filled from outside; `wire` is a channel's name between nodes."""
+
+    name: str
+    relation: int
+    wire: str | None
+
+
+@dataclass
+class FactsPlan:
+    """Rows that the program gives, from the first tick on or at the tick `at`."""
+
+    relation: int
+    rows: list[tuple[object, ...]]
+    at: int | None = None
+    table: bool = False
+    durable: bool = False
+    roster: bool = False
+
+
+@dataclass
+class BudgetPlan:
+    """What the metered relations may hold: see `runtime/evaluate/budget.py`."""
+
+    values: int = 0
+    tables: list[int] = field(default_factory=list)
+    message: str = ""
+
+
+@dataclass
+class Plan:
+    """The plan of one program for one node."""
+
+    relations: list[RelationPlan] = field(default_factory=list)
+    rules: list[RulePlan] = field(default_factory=list)
+    strata: list[StratumPlan] = field(default_factory=list)
+    tables: list[TablePlan] = field(default_factory=list)
+    staged: list[StagedPlan] = field(default_factory=list)
+    sends: list[SendPlan] = field(default_factory=list)
+    outputs: list[OutputPlan] = field(default_factory=list)
+    arrivals: list[ArrivalPlan] = field(default_factory=list)
+    facts: list[FactsPlan] = field(default_factory=list)
+    contents: list[tuple[str, int]] = field(default_factory=list)  # what each collection shows
+    budget: BudgetPlan = field(default_factory=BudgetPlan)
+    last_time: int = 0  # the last tick number that a rule or fact names
+
+
+# ------------------------------------------------------------ before the planning
+
+
+class Grouping(NamedTuple):
+    """The relation of a rule's aggregated rows: the group, other plain columns, the results."""
+
+    order: tuple[int, ...]  # the head columns in the order of that relation
+    group: int  # how many columns identify a group
+    ranks: bool  # `index` keeps every row of a group
+    running: bool  # results are updated from changes; a last column counts the group's matches
+
+
+@dataclass(frozen=True)
+class RelationRule:
+    """A rule between relations, before its joins are planned.
+
+    A rule of the program becomes one or more of these: see the planner.
+    """
+
+    name: str
+    head: int
+    args: tuple[ir.HeadArg, ...]
+    body: tuple[tuple[ir.Literal, int], ...]  # each literal with the relation that it reads
+    types: Mapping[str, ir.Type]  # of the variables
+    each_tick: bool
+    head_types: list[ir.Type] = field(default_factory=list)
+    source: ir.Rule | None = None  # the program's rule, unless the planner made this one
+    raw: bool = False  # the head's values are already in the form of their columns
+    copy: bool = False  # it only copies rows
+    grouping: Grouping | None = None  # if it has aggregates

@@ -1,0 +1,365 @@
+"""The join plans of one rule: the steps that the engine runs.
+
+A rule is planned once for each occasion on which it runs: in full, driven by the changes of one
+literal, and backward from its head.  `order` decides which literal comes next.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Literal, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.binding import assigned, is_positive, order
+from bloomish.ir.walk import mentions, variables_of
+from bloomish.lattices.structure import leaves, takes_none
+from bloomish.runtime.evaluate.plan.data import (
+    DELTA,
+    PRIMARY,
+    SCAN,
+    AtomStep,
+    BoundPlan,
+    Data,
+    EachStep,
+    HeadValue,
+    Order,
+    RelationPlan,
+    Step,
+    TestStep,
+    ValueStep,
+)
+from bloomish.runtime.evaluate.plan.expressions import ANY
+from bloomish.runtime.evaluate.plan.order import bounds, prefer, sought, usable
+from bloomish.runtime.evaluate.plan.rule import PlannedRule
+
+WIDEST = 16
+"""The most columns that an index may have."""
+
+
+def full_steps(planned: PlannedRule) -> list[Step]:
+    """Return the steps that find all matches of the body."""
+    return _Steps(planned).run()
+
+
+def delta_steps(planned: PlannedRule, driver: int) -> list[Step]:
+    """Return the steps that find the matches with a changed row of one literal."""
+    return _Steps(planned).run(driver)
+
+
+def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
+    """Return the plan that asks whether a head row is derived, given its first columns."""
+    rule = planned.rule
+    start = planned.fresh(planned.relations[rule.head].arity)
+    steps = _Steps(planned)
+    same_form = _columns_in_form(planned)
+    for place, arg in enumerate(rule.args[:width]):
+        assert not isinstance(arg, ir.Aggregate)
+        if isinstance(arg, ir.Var) and (
+            same_form[place]
+            or (arg.name in planned.ranged and _never_converts(rule.head_types[place]))
+        ):
+            steps.given(arg, start + place)
+        else:
+            steps.compare_later(start + place, arg, None if rule.raw else rule.head_types[place])
+    return BoundPlan(width, start, steps.run())
+
+
+def _never_converts(type_: ir.Type) -> bool:
+    """Return whether a column takes values as they are.  Floats and Decimals are made of ints."""
+    parts = leaves(type_)
+    return all(isinstance(one, ir.Plain) and one.name not in ("float", "Decimal") for one in parts)
+
+
+def derives_once(planned: PlannedRule) -> bool:
+    """Return whether a head row says which rows it is derived from."""
+    pairs = zip(planned.rule.args, _columns_in_form(planned), strict=True)
+    shown = {arg for arg, in_form in pairs if in_form}
+    return all(
+        arg in shown or isinstance(arg, ir.Const) or (isinstance(arg, ir.Wild) and atom.negated)
+        for atom in planned.literals
+        if isinstance(atom, ir.Atom)
+        for arg in atom.args
+    )
+
+
+def head_values(planned: PlannedRule) -> list[HeadValue]:
+    """Return the head's values: the plain columns, then the value and `by` of each aggregate."""
+    same_form = _columns_in_form(planned)
+    values: list[HeadValue] = []
+    aggregated: list[ir.Expr | None] = []
+    for place, arg in enumerate(planned.rule.args):
+        if isinstance(arg, ir.Aggregate):
+            aggregated += [arg.value, arg.by]
+        elif same_form[place]:
+            values.append(HeadValue(planned.compile(arg), known=False))
+        else:
+            values.append(_conformed(planned, place, arg))
+    for expr in aggregated:
+        data = ("const", None) if expr is None else planned.compile(expr)
+        values.append(HeadValue(data, known=False))
+    return values
+
+
+def _columns_in_form(planned: PlannedRule) -> list[bool]:
+    """Return for each head column whether its value is certainly in the column's form."""
+    rule = planned.rule
+    if rule.raw:
+        return [True] * len(rule.args)
+    return [pair in planned.forms for pair in zip(rule.args, rule.head_types, strict=True)]
+
+
+def _conformed(planned: PlannedRule, place: int, arg: ir.Expr) -> HeadValue:
+    """Return the value of a head column, brought into the column's form."""
+    source, type_ = planned.rule.source, planned.rule.head_types[place]
+    assert source is not None
+    data = planned.compile(arg)
+    if type_ == ANY or _has_form(planned, arg, type_):
+        return HeadValue(data, known=False)
+    misfit = planned.callbacks.misfit(source.head, f"{place}", type_)
+    conformed = ("conform", planned.type_data(type_), misfit, data)
+    return HeadValue(conformed, known=not takes_none(type_))
+
+
+def _has_form(planned: PlannedRule, arg: ir.Expr, type_: ir.Type) -> bool:
+    """Return whether an expression certainly gives a value of this type, and never a bottom."""
+    match arg:
+        case ir.Here():
+            return type_ == ir.Plain("Address")
+        case ir.Now():
+            return type_ == ir.Plain("float")
+        case ir.Const(value):
+            return type_ == ir.Plain(type(value).__name__)
+        case ir.TupleExpr(items) if isinstance(type_, ir.TupleOf):
+            return len(items) == len(type_.items) and all(
+                kind == ANY or (item, kind) in planned.forms or _has_form(planned, item, kind)
+                for item, kind in zip(items, type_.items, strict=True)
+            )
+        case ir.Field(of, _, ir.Plain() | ir.TupleOf() as given) if given == type_:
+            return not planned.callbacks.expressions.may_be_none(of, planned.rule.types)
+    return False
+
+
+class _Lookup(NamedTuple):
+    """How the rows of an atom are found: see AtomStep."""
+
+    access: int
+    columns: list[int]
+    key: list[Data]
+    checks: list[tuple[int, Data]]
+
+
+class _Steps:
+    """One join plan in the making."""
+
+    def __init__(self, planned: PlannedRule) -> None:
+        self._planned = planned
+        self._bound: set[str] = set()
+        self._steps: list[Step] = []
+        self._is_in_loop = False
+        """Whether the next step may run several times."""
+        self._later: list[tuple[int, ir.Expr, ir.Type | None]] = []
+
+    def run(self, driver: int | None = None) -> list[Step]:
+        """Return the steps of the whole body; `driver` is the literal whose changes it follows."""
+        planned = self._planned
+        done: tuple[int, ...] = ()
+        if driver is not None:
+            atom, relation = planned.rule.body[driver]
+            assert isinstance(atom, ir.Atom)
+            self._rows(driver, atom, relation, driven=True)
+            # The change of a negated relation does not say whether the row is absent now.
+            done = () if atom.negated else (driver,)
+        for place in order(planned.literals, partial(prefer, planned), self._bound, done):
+            self._compare()
+            self._literal(place)
+        self._compare(all_rows=True)
+        return self._steps
+
+    def given(self, variable: ir.Var, register: int) -> None:
+        """Take a variable's value from a register; if it is bound already, compare the two."""
+        if variable.name in self._bound:
+            self._same(register, variable, None)
+        else:
+            self._let(variable.name, ("reg", register), [])
+
+    def compare_later(self, register: int, expr: ir.Expr, type_: ir.Type | None) -> None:
+        """Compare a register with an expression as soon as the expression's variables are bound."""
+        self._later.append((register, expr, type_))
+
+    def _compare(self, all_rows: bool = False) -> None:
+        waiting = []
+        for register, expr, type_ in self._later:
+            if variables_of(expr) <= self._bound and (all_rows or not mentions(expr, ir.Random)):
+                self._same(register, expr, type_)
+            else:
+                waiting.append((register, expr, type_))
+        self._later = waiting
+
+    def _same(self, register: int, expr: ir.Expr, type_: ir.Type | None) -> None:
+        planned = self._planned
+        form = None if type_ is None else planned.type_data(type_)
+        value = planned.compile(expr)
+        self._steps.append(ValueStep("same", register, value, form, planned.uses(expr)))
+
+    def _let(self, name: str, value: Data, uses: list[int]) -> None:
+        self._steps.append(ValueStep("let", self._planned.register(name), value, None, uses))
+        self._bound.add(name)
+
+    # ------------------------------------------------------------- literals
+
+    def _literal(self, place: int) -> None:
+        planned = self._planned
+        literal, relation = planned.rule.body[place]
+        if isinstance(literal, ir.Atom):
+            if literal.negated:
+                self._absent(place, literal, relation)
+            else:
+                self._rows(place, literal, relation)
+        elif isinstance(literal, ir.Each):
+            self._each(place, literal)
+        elif (pair := assigned(literal, self._bound)) is not None:
+            name, value = pair
+            self._let(name, planned.compile(value), planned.uses(value))
+        else:
+            test = planned.compile(literal.test)
+            self._steps.append(TestStep("test", test, planned.uses(literal.test)))
+
+    def _rows(self, place: int, atom: ir.Atom, relation: int, driven: bool = False) -> None:
+        planned = self._planned
+        spec, types = planned.relations[relation], planned.column_types(atom, relation)
+        known: dict[int, Data] = {}
+        binds: list[tuple[int, int]] = []
+        equal: list[tuple[int, int]] = []
+        first: dict[str, int] = {}
+        for column, arg in enumerate(atom.args):
+            if planned.needs_all_values and is_positive(atom):
+                binds.append((column, planned.row_value(place, column)))
+            if isinstance(arg, ir.Wild):
+                continue
+            if isinstance(arg, ir.Var) and arg.name not in self._bound:
+                if arg.name in first:
+                    equal.append((first[arg.name], column))
+                    continue
+                first[arg.name] = column
+                if not driven:
+                    value = sought(planned, arg, types[column], self._bound)
+                    if value is not None:
+                        known[column] = self._operand(value, types[column])
+                binds.append((column, planned.register(arg.name)))
+            elif usable(arg, self._bound):
+                known[column] = self._operand(arg, types[column])
+            else:
+                register = planned.fresh()
+                binds.append((column, register))
+                self.compare_later(register, arg, types[column])
+        in_order = None if driven else self._order(atom, spec, known)
+        self._bound |= first.keys()
+        # Reading the rows of an event once is quicker than building an index for them.
+        read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
+        if driven or read_once:
+            lookup = _Lookup(DELTA if driven else SCAN, [], [], list(known.items()))
+        elif in_order is not None:
+            columns = sorted(known)
+            lookup = _Lookup(spec.index_on(columns), columns, [known[n] for n in columns], [])
+        else:
+            lookup = _lookup(spec, known)
+        self._is_in_loop |= bool(binds) or planned.rule.grouping is not None
+        ordered = relation in planned.stratum and spec.kind == "view"
+        self._atom_step("rows", place, relation, ordered, lookup, binds, equal, in_order)
+
+    def _order(self, atom: ir.Atom, spec: RelationPlan, known: dict[int, Data]) -> Order | None:
+        """Return how to read an atom in order, if it asks for that and may have many rows."""
+        planned, advice = self._planned, atom.order
+        if advice is None or spec.ephemeral or not planned.rule.each_tick:
+            return None
+        by_key = known.keys() >= set(range(spec.key))
+        if by_key or advice.column in known or len(known) > WIDEST:
+            return None
+        stop = planned.stop_after if self._bound >= set(advice.after) else None
+        found = bounds(planned, atom.args[advice.column], self._bound)
+        least, most = (
+            self._operand(found[side], ANY) if side in found else None for side in ("least", "most")
+        )
+        start = self._operand(ir.Var(stop.start), ANY) if stop and stop.start else None
+        return Order(advice.column, advice.descending, stop.rows if stop else 0, least, most, start)
+
+    def _absent(self, place: int, atom: ir.Atom, relation: int) -> None:
+        planned = self._planned
+        types = planned.column_types(atom, relation)
+        known = {
+            column: self._operand(arg, types[column])
+            for column, arg in enumerate(atom.args)
+            if not isinstance(arg, ir.Wild)
+        }
+        lookup = _lookup(planned.relations[relation], known)
+        self._atom_step("absent", place, relation, False, lookup, [], [])
+
+    def _atom_step(
+        self,
+        kind: Literal["rows", "absent"],
+        place: int,
+        relation: int,
+        ordered: bool,
+        lookup: _Lookup,
+        binds: list[tuple[int, int]],
+        equal: list[tuple[int, int]],
+        in_order: Order | None = None,
+    ) -> None:
+        same = relation in self._planned.stratum
+        access, columns, key, checks = lookup
+        found = (access, columns, key, binds, checks, equal, in_order)
+        self._steps.append(AtomStep(kind, place, relation, same, ordered, *found))
+
+    def _each(self, place: int, literal: ir.Each) -> None:
+        planned = self._planned
+        binds: list[tuple[int, int]] = []
+        same: list[tuple[int, Data]] = []
+        equal: list[tuple[int, Data]] = []
+        first: set[str] = set()
+        for at, item in enumerate(literal.items):
+            if planned.needs_all_values:
+                binds.append((at, planned.row_value(place, at)))
+            if isinstance(item, ir.Wild):
+                continue
+            if isinstance(item, ir.Var) and item.name not in self._bound | first:
+                first.add(item.name)
+                binds.append((at, planned.register(item.name)))
+            elif isinstance(item, ir.Const):
+                equal.append((at, planned.compile(item)))
+            elif isinstance(item, ir.Var):
+                same.append((at, planned.compile(item)))
+            else:
+                register = planned.fresh()
+                binds.append((at, register))
+                self.compare_later(register, item, ANY)
+        source, uses = planned.compile(literal.source), planned.uses(literal.source)
+        width = len(literal.items)
+        self._steps.append(EachStep("each", place, source, width, binds, same, equal, uses))
+        self._bound |= first
+        self._is_in_loop = True
+
+    def _operand(self, arg: ir.Expr, type_: ir.Type) -> Data:
+        """Return a register or constant that holds a known argument in the form of its column."""
+        planned = self._planned
+        if isinstance(arg, ir.Var):
+            return ("reg", planned.register(arg.name))
+        if isinstance(arg, ir.Const):
+            return planned.constant(arg.value, type_)
+        register, form = planned.fresh(), planned.type_data(type_)
+        value = planned.compile(arg)
+        self._steps.append(ValueStep("let", register, value, form, planned.uses(arg)))
+        return ("reg", register)
+
+
+def _lookup(spec: RelationPlan, known: dict[int, Data]) -> _Lookup:
+    """Choose how to find the rows with known values in some columns."""
+    columns: list[int] = []
+    if known.keys() >= set(range(spec.key)) and spec.key <= WIDEST:
+        access, columns = PRIMARY, list(range(spec.key))
+    elif known:
+        columns = sorted(known)[:WIDEST]
+        access = spec.index_on(columns)
+    else:
+        access = SCAN
+    checks = [(column, value) for column, value in known.items() if column not in columns]
+    return _Lookup(access, columns, [known[column] for column in columns], checks)

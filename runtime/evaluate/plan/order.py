@@ -1,0 +1,152 @@
+"""The order in which a plan joins: which literal should run next, among those that can.
+
+Atoms without variables come first, because they are tested only once.  Then come assignments,
+atoms with known columns, `each`, and all other atoms.  An `each` goes before an atom whose key it
+completes, because that atom may have many rows with a part of the key.
+
+A failure (division by zero, say) counts only if every other literal agrees.  So no rows are looked
+up by a value whose computation can fail.  `field` and sums are exceptions, because they hardly ever
+fail.
+"""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.ir.binding import Names, assigned, assignments, firmness, is_positive, ranged
+from bloomish.ir.walk import conjuncts, variables_of, walk
+from bloomish.runtime.evaluate.plan.expressions import equals_exactly
+from bloomish.runtime.evaluate.plan.rule import PlannedRule
+
+_BEFORE_PARTIAL_KEYS = (2, True)
+"""Below the rank of each atom that is found by its key, and above that of the others."""
+
+
+def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, ...]:
+    """Rank a literal that can run next; the greatest rank is the best."""
+    literal, relation = planned.rule.body[place]
+    if isinstance(literal, ir.Each):
+        return _BEFORE_PARTIAL_KEYS if _completes_a_key(planned, literal, bound) else (1,)
+    if isinstance(literal, ir.Atom):
+        if literal.order is not None and not bound >= set(literal.order.after):
+            return (-2,)
+        if _is_guard(planned, literal):
+            return (4,)
+        known = _known_columns(planned, literal, relation, bound)
+        return (2 if known else 0, *_worth(planned, relation, known))
+    pair = assigned(literal, bound)
+    return (3, *firmness(pair[1])) if pair is not None and _may_bind(planned, *pair) else (-1,)
+
+
+def usable(arg: ir.Expr, bound: Names) -> bool:
+    """Return whether rows can be looked up by an argument."""
+    if isinstance(arg, ir.Var):
+        return arg.name in bound
+    return not isinstance(arg, ir.Wild) and variables_of(arg) <= bound and _is_quick(arg)
+
+
+def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> ir.Expr | None:
+    """Return a known expression that a condition `Var == expr` gives a free variable.
+
+    Rows can be looked up by it if `==` means the same as equal columns.  The condition is tested
+    all the same.
+    """
+    if not isinstance(arg, ir.Var) or arg.name in bound or not equals_exactly(type_):
+        return None
+    expressions, types = planned.callbacks.expressions, planned.rule.types
+    for literal in planned.literals:
+        if not isinstance(literal, ir.Condition):
+            continue
+        for name, value in assignments(literal.test):
+            if name == arg.name and isinstance(value, (ir.Field, ir.Binary)):
+                if usable(value, bound) and expressions.type(value, types) == type_:
+                    return value
+    return None
+
+
+def bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> dict[str, ir.Expr]:
+    """Return known values that the conditions say a variable is at "least", and at "most"."""
+    found = {}
+    for literal in planned.literals:
+        for test in conjuncts(literal.test) if isinstance(literal, ir.Condition) else ():
+            if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
+                low, high = (test.left, test.right)[:: 1 if "<" in test.op else -1]
+                for name, side, value in (("most", low, high), ("least", high, low)):
+                    if side == arg and usable(value, bound):
+                        found[name] = value
+    return found
+
+
+def _is_guard(planned: PlannedRule, atom: ir.Atom) -> bool:
+    """Return whether an atom only asks if some row exists, whatever the other rows are."""
+    if planned.rule.grouping is not None or planned.needs_all_values:
+        return False
+    return all(isinstance(arg, (ir.Wild, ir.Const, ir.Here)) for arg in atom.args)
+
+
+def _completes_a_key(planned: PlannedRule, each: ir.Each, bound: Names) -> bool:
+    """Return whether the elements let a table be read by its key, and not by a part of that."""
+    for atom, relation in planned.rule.body:
+        if is_positive(atom) and not planned.relations[relation].ephemeral:
+            key = set(range(planned.relations[relation].key))
+            known = _known_columns(planned, atom, relation, bound)
+            later = _known_columns(planned, atom, relation, bound | ranged(each))
+            if known and not key <= known and key <= later:
+                return True
+    return False
+
+
+def _known_columns(
+    planned: PlannedRule, atom: ir.Atom, relation: int, bound: Names
+) -> frozenset[int]:
+    types = planned.column_types(atom, relation)
+    return frozenset(
+        column
+        for column, arg in enumerate(atom.args)
+        if usable(arg, bound) or sought(planned, arg, types[column], bound) is not None
+    )
+
+
+def _worth(
+    planned: PlannedRule, relation: int, known: frozenset[int]
+) -> tuple[bool, int, bool, bool]:
+    """Rank an atom: found by its key, many known columns, few rows.
+
+    What a recursion derives tends to have more rows than what it derives from.
+    """
+    spec = planned.relations[relation]
+    by_key = spec.key > 0 and known.issuperset(range(spec.key))
+    return by_key, len(known), spec.ephemeral, relation not in planned.stratum
+
+
+def _may_bind(planned: PlannedRule, name: str, expr: ir.Expr) -> bool:
+    """Return whether an assignment may run before the literals that range over its variable.
+
+    It may if `==` means the same as equal columns, and the expression cannot fail.
+    """
+    if name not in planned.ranged:
+        return True
+    types = planned.rule.types
+    type_ = types.get(name)
+    if not isinstance(type_, ir.Plain) or not equals_exactly(type_):
+        return False
+    if isinstance(expr, ir.Var):
+        return types.get(expr.name) == type_
+    if isinstance(expr, ir.Const):
+        return type(expr.value).__name__ == ("str" if type_.name == "Address" else type_.name)
+    return False
+
+
+def _is_quick(expr: ir.Expr) -> bool:
+    """Return whether an expression is computed without Python, and hardly ever fails."""
+    quick = (ir.Var, ir.Const, ir.TupleExpr, ir.Here, ir.Field)
+    return all(isinstance(part, quick) or _is_sum(part) for part in walk(expr))
+
+
+def _is_sum(part: ir.HeadArg) -> bool:
+    """Return whether an expression is arithmetic that fails by overflow alone."""
+    match part:
+        case ir.Binary("+" | "-" | "*") | ir.Method("to_datetime"):
+            return True
+        case ir.Binary("//" | "%", _, ir.Const(divisor)):
+            return divisor not in (0, -1)
+    return False

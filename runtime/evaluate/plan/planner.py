@@ -1,0 +1,555 @@
+"""From a program to its plan: which relations there are, and which rules fill them in what order.
+
+Each collection becomes one or more relations, and each relation is of one kind:
+
+- `base`: filled from outside the rules (arrivals, facts, rows of the last tick);
+- `table`: rows that `<=` derives stay;
+- `view`: follows its rules from tick to tick;
+- `event`: empty at the start of each tick.
+
+If both ephemeral and other rules feed a collection, it is an event that copies a view.  A rule
+with aggregates fills a relation of its own, and a second rule copies that to the head.  Rows for
+the next tick (`<+`, `<-`, `<+-`) and rows to be sent (`<~`) have relations of their own too.  So
+the engine maintains all of them like any view, and their changes say what the next tick has to do.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
+from bloomish.checks.strata import components
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.binding import is_positive
+from bloomish.ir.externals import Externals
+from bloomish.ir.schema import Schema
+from bloomish.ir.service import CALL_ID, TIMED
+from bloomish.ir.walk import atoms_of
+from bloomish.lattices.values import Values
+from bloomish.runtime.evaluate.budget import budget_of
+from bloomish.runtime.evaluate.lenient import lenient_rules
+from bloomish.runtime.evaluate.plan.aggregates import aggregate_plan, grouping_of
+from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
+from bloomish.runtime.evaluate.plan.chains import split_chain
+from bloomish.runtime.evaluate.plan.data import (
+    NO_RELATION,
+    ArrivalPlan,
+    BudgetPlan,
+    DeltaPlan,
+    FactsPlan,
+    OutputPlan,
+    Plan,
+    RelationPlan,
+    RelationRule,
+    RulePlan,
+    SendPlan,
+    StagedPlan,
+    StratumPlan,
+    TablePlan,
+)
+from bloomish.runtime.evaluate.plan.joins import (
+    bound_plan,
+    delta_steps,
+    derives_once,
+    full_steps,
+    head_values,
+)
+from bloomish.runtime.evaluate.plan.rule import PlannedRule
+from bloomish.runtime.evaluate.plan.types import type_data
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema
+
+ARRIVING = ("channel", "input", "periodic")
+SHOWN = ("output", "invariant")
+
+
+def plan(
+    program: ir.Program,
+    externals: Externals,
+    rosters: Mapping[str, Sequence[str]],
+    node: str = "node-0",
+    seed: int = 0,
+) -> tuple[Plan, CallbackTable]:
+    """Return the plan of a program for one node, and the Python functions that the plan calls.
+
+    `rosters` has the addresses of each role.
+    """
+    callbacks = CallbackTable(program, externals, rosters, node, seed)
+    return _Planner(program, callbacks.values, callbacks, rosters).run(), callbacks
+
+
+class _Planner:
+    def __init__(
+        self,
+        program: ir.Program,
+        values: Values,
+        callbacks: CallbackTable,
+        rosters: Mapping[str, Sequence[str]],
+    ) -> None:
+        self._program = program
+        self._values = values
+        self._callbacks = callbacks
+        self._rosters = rosters
+        schema = Schema(program)
+        self._collections = schema.collections
+        self._types = RuleChecker(schema, values)
+        self._schemas = {c.name: CollectionSchema(c, values) for c in program.collections}
+        ephemeral = ephemeral_collections(program)
+        self._ephemeral = {r.name for r in program.rules if is_ephemeral(program, r, ephemeral)}
+        self._feeding: dict[str, list[ir.Rule]] = defaultdict(list)
+        for rule in program.rules:
+            self._feeding[rule.head].append(rule)
+        self._places = {rule.name: place for place, rule in enumerate(program.rules)}
+        self._visible: dict[str, int] = {}
+        """The relation that rules see when they read a collection."""
+        self._events: dict[str, int] = {}
+        """The relation that a collection's ephemeral rules fill."""
+        self._views: dict[str, int] = {}
+        """The relation that a collection's other rules fill."""
+        self._remembered: dict[tuple[str, int], int] = {}
+        """The relation with a collection's rows at one tick."""
+        self._rules: list[RelationRule] = []
+        self._plan = Plan()
+
+    def run(self) -> Plan:
+        mirrors = self._mirrors()
+        for collection in self._program.collections:
+            if collection.name not in mirrors:
+                self._declare(collection)
+        for name, (copy, table) in mirrors.items():
+            self._plan.contents.append((name, self._visible[table]))
+            self._plan.outputs.append(OutputPlan(name, view=self._visible[table], shares=copy))
+        names = list(self._collections)
+        self._plan.outputs.sort(key=lambda output: names.index(output.name))
+        for name, at in self._absolute_times():
+            self._remember(name, at)
+        for facts in self._program.facts:
+            self._facts(facts)
+        for rule in self._program.rules:
+            if rule.head not in mirrors:
+                self._rule(rule)
+        self._meter()
+        for relation_rule in self._rules:
+            self._track(relation_rule)
+        self._split_chains()
+        self._stratify()
+        return self._plan
+
+    # ------------------------------------------------------------ relations
+
+    def _add(self, relation: RelationPlan) -> int:
+        self._plan.relations.append(relation)
+        return len(self._plan.relations) - 1
+
+    def _relation(
+        self, collection: ir.Collection, kind: str, *, as_set: bool = False, ephemeral: bool = False
+    ) -> int:
+        """Add a relation with a collection's columns.
+
+        Its key is the collection's.  With `as_set`, all columns are the key and nothing merges.
+        """
+        schema = self._schemas[collection.name]
+        merged = dict(schema.merged)
+        types = [type_data(self._values, type_) for type_ in schema.types]
+        return self._add(
+            RelationPlan(
+                name=collection.name,
+                arity=len(types),
+                key=len(types) if as_set else len(schema.key_places),
+                kind=kind,
+                types=types,
+                merges=[]
+                if as_set
+                else [
+                    (place, types[place])
+                    for place, type_ in enumerate(schema.types)
+                    if isinstance(type_, ir.Lattice) and place in merged
+                ],
+                plain=[] if as_set else list(schema.plain_places),
+                ephemeral=ephemeral or kind == "event",
+                sourced=bool(schema.plain_places),
+            )
+        )
+
+    def _declare(self, c: ir.Collection) -> None:
+        """Add the relation that rules see when they read a collection."""
+        match c.kind:
+            case "channel" | "input" | "periodic":
+                relation = self._relation(c, "base", ephemeral=True)
+                wire = (c.wire or c.name) if c.kind == "channel" else None
+                self._plan.arrivals.append(ArrivalPlan(c.name, relation, wire))
+            case "table":
+                relation = self._relation(c, "table")
+                self._plan.tables.append(TablePlan(relation, c.name, c.durable))
+            case "roster":
+                relation = self._relation(c, "base")
+                addresses = dict.fromkeys(self._rosters.get(c.role, ()))
+                rows: list[tuple[object, ...]] = [(address,) for address in addresses]
+                self._plan.facts.append(FactsPlan(relation, rows, roster=True))
+            case "const":
+                relation = self._relation(c, "base")
+            case _:
+                relation = self._declare_view(c)
+        self._visible[c.name] = relation
+        self._plan.contents.append((c.name, relation))
+
+    def _mirrors(self) -> dict[str, tuple[str, str]]:
+        """Return the outputs that only show a table, each with its rule and that table.
+
+        They need no relation of their own.
+        """
+        read = {atom.collection for rule in self._program.rules for atom in atoms_of(rule)}
+        read.update(facts.collection for facts in self._program.facts)
+        found = {}
+        for name, rules in self._feeding.items():
+            match self._collections[name], rules:
+                case ir.Collection(kind="output") as c, [
+                    ir.Rule(op="<=", body=(ir.Atom(negated=False, at=None) as atom,)) as rule
+                ] if name not in read and rule.args == atom.args:
+                    table = self._collections[atom.collection]
+                    if (
+                        table.kind == "table"
+                        and len({arg for arg in atom.args if isinstance(arg, ir.Var)})
+                        == len(atom.args)
+                        and _types(c) == _types(table)
+                        and not (self._schemas[name].merged or self._schemas[name].plain_places)
+                    ):
+                        found[name] = rule.name, table.name
+        return found
+
+    def _meter(self) -> None:
+        if (budget := budget_of(self._program)) is not None:
+            for name in budget.metered:
+                self._plan.relations[self._visible[name]].metered = True
+            tables = [self._visible[name] for name in budget.tables]
+            self._plan.budget = BudgetPlan(budget.values, tables, budget.message)
+            for rule in self._rules:
+                if rule.grouping is not None and rule.source and rule.source.head in budget.metered:
+                    self._plan.relations[rule.head].metered = True  # its matches count
+
+    def _declare_view(self, c: ir.Collection) -> int:
+        feeding = [rule for rule in self._feeding[c.name] if rule.op in ("<=", "<+")]
+        events = any(rule.name in self._ephemeral for rule in feeding)
+        facts = any(facts.collection == c.name for facts in self._program.facts)
+        view = facts or any(rule.name not in self._ephemeral for rule in feeding)
+        shown = c.kind in SHOWN
+        if events and view:
+            relation = self._relation(c, "event")
+            self._views[c.name] = self._relation(c, "view")
+            self._copy(self._views[c.name], relation, c, each_tick=True)
+            self._events[c.name] = self._relation(c, "event") if shown else relation
+            if shown:
+                self._copy(self._events[c.name], relation, c, each_tick=True)
+        elif events:
+            relation = self._events[c.name] = self._relation(c, "event")
+        else:
+            relation = self._views[c.name] = self._relation(c, "view")
+        if shown:
+            output = OutputPlan(c.name, self._events.get(c.name), self._views.get(c.name))
+            self._plan.outputs.append(output)
+        return relation
+
+    def _copy(
+        self, source: int, head: int, c: ir.Collection, *, each_tick: bool, name: str = ""
+    ) -> None:
+        """Add a rule that copies one relation of a collection to another."""
+        columns = _variables(len(c.columns))
+        rules = [rule.name for rule in self._feeding[c.name]]
+        self._rules.append(
+            RelationRule(
+                name or ", ".join(rules),
+                head,
+                columns,
+                ((ir.Atom(c.name, columns), source),),
+                _types(c),
+                each_tick,
+                raw=True,
+                copy=True,
+            )
+        )
+
+    def _absolute_times(self) -> list[tuple[str, int]]:
+        """Return each (collection, tick number) that rules read."""
+        program = self._program
+        atoms = [lit for rule in program.rules for lit in rule.body if isinstance(lit, ir.Atom)]
+        read = sorted({(a.collection, a.at) for a in atoms if a.at is not None})
+        times = [at for _, at in read] + [f.at for f in program.facts if f.at is not None]
+        self._plan.last_time = max(times, default=0)
+        return read
+
+    def _remember(self, name: str, at: int) -> None:
+        """Add a relation that keeps the rows of a collection at one tick."""
+        c = self._collections[name]
+        relation = self._relation(c, "table", as_set=True)
+        self._remembered[name, at] = relation
+        columns = _variables(len(c.columns))
+        test = ir.Condition(ir.Binary("==", ir.TickNumber(), ir.Const(at)))
+        body = ((test, NO_RELATION), (ir.Atom(name, columns), self._visible[name]))
+        self._rules.append(
+            RelationRule(name, relation, columns, body, _types(c), each_tick=True, raw=True)
+        )
+
+    def _facts(self, facts: ir.Facts) -> None:
+        c = self._collections[facts.collection]
+        rows = [self._schemas[c.name].row(row) for row in facts.rows]
+        relation = self._visible[c.name]
+        if c.kind == "table":
+            spec = FactsPlan(relation, rows, facts.at, table=True, durable=c.durable)
+        elif c.kind in ARRIVING or (c.kind in ("const", "roster") and facts.at is None):
+            spec = FactsPlan(relation, rows, facts.at)
+        else:
+            base = self._relation(c, "base")
+            head = self._views.get(c.name, relation)
+            self._copy(base, head, c, each_tick=False, name="a fact")
+            spec = FactsPlan(base, rows, facts.at)
+        self._plan.facts.append(spec)
+
+    # ---------------------------------------------------------------- rules
+
+    def _rule(self, rule: ir.Rule) -> None:
+        ephemeral = rule.name in self._ephemeral
+        c = self._collections[rule.head]
+        relation_rule = RelationRule(
+            rule.name,
+            self._head(rule, c, ephemeral),
+            rule.args,
+            tuple((literal, self._read(literal)) for literal in rule.body),
+            self._types.rule(rule),
+            ephemeral,
+            head_types=[column.type for column in c.columns],
+            source=rule,
+        )
+        if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
+            self._aggregated(relation_rule, c)
+        else:
+            self._rules.append(relation_rule)
+
+    def _read(self, literal: ir.Literal) -> int:
+        """Return the relation that a literal reads."""
+        if not isinstance(literal, ir.Atom):
+            return NO_RELATION
+        if literal.at is not None:
+            return self._remembered[literal.collection, literal.at]
+        return self._visible[literal.collection]
+
+    def _aggregated(self, rule: RelationRule, c: ir.Collection) -> None:
+        """Add a relation for the rule's results, and a rule that copies them to the head."""
+        grouping = grouping_of(rule)
+        order = grouping.order
+        arity = len(order) + grouping.running
+        relation = self._add(
+            RelationPlan(
+                name=c.name,
+                arity=arity,
+                key=len(order) if grouping.ranks else grouping.group,
+                kind="event" if rule.each_tick else "view",
+                types=[("any",)] * arity,
+                ephemeral=rule.each_tick,
+                indexes=[list(range(grouping.group))] if grouping.ranks else [],
+            )
+        )
+        self._callbacks.untyped.add(relation)
+        args = tuple(rule.args[place] for place in order)
+        self._rules.append(replace(rule, head=relation, args=args, grouping=grouping, raw=True))
+        results = _variables(len(order))
+        self._rules.append(
+            RelationRule(
+                rule.name,
+                rule.head,
+                tuple(results[order.index(place)] for place in range(len(order))),
+                ((ir.Atom(c.name, results + (ir.Wild(),) * grouping.running), relation),),
+                {},
+                rule.each_tick,
+                head_types=rule.head_types,
+                source=rule.source,
+            )
+        )
+
+    def _head(self, rule: ir.Rule, c: ir.Collection, ephemeral: bool) -> int:
+        """Return the relation that a rule fills, according to its operator."""
+        kind = "event" if ephemeral else "view"
+        if rule.op == "<=":
+            part = self._events if ephemeral else self._views
+            return part.get(c.name, self._visible[c.name])
+        if rule.op == "<~":
+            return self._sent(c, ephemeral)
+        if c.kind == "table":
+            table = next(t for t in self._plan.tables if t.name == c.name)
+            return self._table_change(rule.op, table, c, kind)
+        plans = self._plan.staged
+        staged = next((s for s in plans if s.relation == self._visible[c.name]), None)
+        if staged is None:
+            staged = StagedPlan(self._visible[c.name])
+            plans.append(staged)
+        pair = staged.events if ephemeral else staged.view
+        if pair is None:
+            base = self._relation(c, "base", as_set=True, ephemeral=ephemeral)
+            pair = (self._relation(c, kind, as_set=True), base)
+            part = self._events if ephemeral else self._views
+            name = "<+ of the last tick"
+            self._copy(base, part[c.name], c, each_tick=ephemeral, name=name)
+            if ephemeral:
+                staged.events = pair
+            else:
+                staged.view = pair
+        return pair[0]
+
+    def _table_change(self, op: ir.Operator, table: TablePlan, c: ir.Collection, kind: str) -> int:
+        """Return the relation with the rows that `op` adds to a table or deletes from it."""
+        relations = self._plan.relations
+        known = {
+            "<-": table.minus,
+            "<+-": table.replace,
+            "<+": [relation for relation, _ in table.plus],
+        }[op]
+        for relation in known:
+            if relations[relation].kind == kind:
+                return relation
+        relation = self._relation(c, kind, as_set=op != "<+-")
+        if op == "<-":
+            table.minus.append(relation)
+        elif op == "<+-":
+            table.replace.append(relation)
+        else:
+            key = relations[table.relation].key
+            by_key = key < relations[table.relation].arity
+            index = relations[relation].index_on(list(range(key))) if by_key else None
+            table.plus.append((relation, index))
+        return relation
+
+    def _sent(self, c: ir.Collection, ephemeral: bool) -> int:
+        """Return the relation with the rows that are sent on a channel."""
+        wire = c.wire or c.name
+        send = next((s for s in self._plan.sends if s.wire == wire), None)
+        if send is None:
+            send = SendPlan(wire, self._visible[c.name], durable=c.durable)
+            self._plan.sends.append(send)
+        relation = send.events if ephemeral else send.standing
+        if relation is None:
+            # Several rows with one key are all sent, but values of lattices merge.
+            merges = bool(self._schemas[c.name].merged)
+            relation = self._relation(c, "event" if ephemeral else "view", as_set=not merges)
+            if ephemeral:
+                send.events = relation
+            else:
+                send.standing = relation
+        return relation
+
+    def _track(self, rule: RelationRule) -> None:
+        """Mark the ephemeral relations whose changes a maintained rule follows."""
+        if rule.each_tick:
+            return
+        for literal, relation in rule.body:
+            if isinstance(literal, ir.Atom) and self._plan.relations[relation].ephemeral:
+                self._plan.relations[relation].tracked = True
+
+    # --------------------------------------------------------------- strata
+
+    def _groups(self) -> list[list[int]]:
+        """Return the groups of relations that depend on each other, each after those it reads."""
+        reads: dict[str, list[str]] = {}
+        for rule in self._rules:
+            sources = [str(relation) for _, relation in rule.body if relation != NO_RELATION]
+            reads.setdefault(str(rule.head), []).extend(sources)
+        nodes = [str(relation) for relation in range(len(self._plan.relations))]
+        return [sorted(map(int, group)) for group in components(nodes, reads)]
+
+    def _split_chains(self) -> None:
+        """Give the partial results of long recursive joins views of their own."""
+        group_of = {relation: group for group in self._groups() for relation in group}
+        self._rules = [
+            part
+            for rule in self._rules
+            for part in split_chain(
+                rule, group_of[rule.head], self._plan.relations, self._callbacks
+            )
+        ]
+
+    def _stratify(self) -> None:
+        """Plan each rule, and group the relations into strata."""
+        relations = self._plan.relations
+        groups = self._groups()
+        stratum_of = {relation: set(group) for group in groups for relation in group}
+        filling: dict[int, list[int]] = {}
+        for number, rule in enumerate(self._rules):
+            filling.setdefault(rule.head, []).append(number)
+        for rule in self._rules:
+            is_alone = len(filling[rule.head]) == len(stratum_of[rule.head]) == 1
+            self._plan.rules.append(self._planned(rule, stratum_of[rule.head], is_alone))
+        for group in groups:
+            rules = sorted(number for head in group for number in filling.get(head, ()))
+            if not rules:
+                continue
+            recursive = any(
+                relation in group for number in rules for _, relation in self._rules[number].body
+            )
+            self._plan.strata.append(StratumPlan(group, rules, recursive))
+            views = [relation for relation in group if relations[relation].kind == "view"]
+            if recursive and len(views) > 1:
+                for view in views:
+                    relations[view].ranked = True
+
+    def _planned(self, rule: RelationRule, stratum: set[int], is_alone: bool) -> RulePlan:
+        """Plan a rule.  `is_alone` says that its stratum has no other rule."""
+        planned = PlannedRule(rule, self._plan.relations, stratum, self._values, self._callbacks)
+        args = head_values(planned)
+        full = full_steps(planned)
+        deltas = []
+        for literal, (atom, relation) in enumerate(rule.body):
+            if not isinstance(atom, ir.Atom):
+                continue
+            same = relation in stratum
+            if same and not atom.negated or not rule.each_tick:
+                steps = delta_steps(planned, literal)
+                deltas.append(DeltaPlan(literal, relation, atom.negated, same, steps))
+        head = self._plan.relations[rule.head]
+        is_plain_view = head.kind == "view" and not head.merges and rule.grouping is None
+        bound = None
+        # If a row has only one derivation, the engine need not look for another one.
+        if not (rule.each_tick or (is_alone and is_plain_view and derives_once(planned))):
+            bound = bound_plan(planned, self._identifying(rule))
+        aggregate = None
+        if rule.grouping is not None:
+            aggregate = aggregate_plan(rule, rule.grouping, self._places[rule.name])
+        return RulePlan(
+            name=rule.name,
+            head=rule.head,
+            each_tick=rule.each_tick,
+            registers=planned.registers,
+            names=planned.names(),
+            args=args,
+            full=full,
+            deltas=deltas,
+            bound=bound,
+            aggregate=aggregate,
+            reads=[relation for literal, relation in rule.body if is_positive(literal)],
+            copies=rule.body[0][1] if rule.copy else None,
+            calls=_calls(rule),
+            lenient=rule.name in lenient_rules(self._program),
+        )
+
+    def _identifying(self, rule: RelationRule) -> int:
+        """Return how many head columns say which row or group it is."""
+        head = self._plan.relations[rule.head]
+        if head.merges:
+            return head.key
+        return head.arity if rule.grouping is None else rule.grouping.group
+
+
+def _calls(rule: RelationRule) -> list[int]:
+    """Return the literals that say which call a match belongs to, if the rule has a time limit."""
+    return [
+        place
+        for place, (literal, _) in enumerate(rule.body if rule.name.startswith(TIMED) else ())
+        if is_positive(literal) and literal.args[0] == ir.Var(CALL_ID)
+    ]
+
+
+def _variables(count: int) -> tuple[ir.Var, ...]:
+    return tuple(ir.Var(f"c{place}") for place in range(count))
+
+
+def _types(c: ir.Collection) -> dict[str, ir.Type]:
+    return {f"c{place}": column.type for place, column in enumerate(c.columns)}

@@ -1,0 +1,87 @@
+"""Plans that are made once: for the nodes of a simulated cluster, or for all starts of a node."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.remembered import remembered_object
+from bloomish.checks.waking import waking_events
+from bloomish.ir.externals import Externals
+from bloomish.ir.once import once_per_key
+from bloomish.runtime.evaluate.plan.callbacks import CallbackTable, Function, Recipes
+from bloomish.runtime.evaluate.plan.data import Plan
+from bloomish.runtime.evaluate.plan.expressions import whole_name
+from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema
+
+if TYPE_CHECKING:
+    from bloomish._engine import ReadPlan
+
+
+class Planned(NamedTuple):
+    """What the engine needs to run a program."""
+
+    plan: Plan
+    read: ReadPlan
+    callbacks: CallbackTable
+    functions: Sequence[Function]
+    schemas: Mapping[str, CollectionSchema]
+    waking: Sequence[str]
+
+
+class _Shared(NamedTuple):
+    """The parts of `Planned` that depend on no node and no seed."""
+
+    plan: Plan
+    read: ReadPlan
+    recipes: Recipes
+    waking: Sequence[str]
+
+
+class SharedPlans:
+    """Plans each program once, because that takes longer than many a simulated run.
+
+    A plan is the same for all nodes and seeds, unless the program uses `random()`.  All instances
+    in a process share what they have planned.  If there is only one program, `version` may name
+    its rules.  Then other processes find the plan, too.
+    """
+
+    def __init__(self, rosters: Mapping[str, Sequence[str]], version: str = "") -> None:
+        self._rosters, self._version = rosters, version
+        self._known: dict[int, tuple[ir.Program, Planned]] = {}
+        """The plans by the identity of their programs, which must therefore stay alive."""
+
+    def plan(self, program: ir.Program, externals: Externals, node: str, seed: int) -> Planned:
+        """Return the plan of a program, and the Python functions that it calls."""
+        if id(program) in self._known:
+            return self._known[id(program)][1]
+
+        callbacks = CallbackTable(program, externals, self._rosters, node, seed)
+        made, read, callbacks.recipes, waking = self._shared(program, externals)
+        schemas = {c.name: CollectionSchema(c, callbacks.values) for c in program.collections}
+        planned = Planned(made, read, callbacks, callbacks.functions(), schemas, waking)
+        if "random" not in callbacks.recipes.names:
+            self._known[id(program)] = program, planned
+        return planned
+
+    def _shared(self, program: ir.Program, externals: Externals) -> _Shared:
+        if program.lattices:  # the plan holds their bottoms, which no key covers
+            return self._read(program, externals, "")
+        rosters = str(sorted(self._rosters.items()))
+        question = self._version and f"plan {self._version} {rosters}"
+        names = map(whole_name, externals.functions.values())  # the engine knows some functions
+        key = ("plan", rosters, *names)
+        return once_per_key(program, key, lambda: self._read(program, externals, question))
+
+    def _read(self, program: ir.Program, externals: Externals, question: str) -> _Shared:
+        """Plan a program for the engine.  With a `question`, the cache on disk keeps the plan."""
+        from bloomish._engine import ReadPlan  # an installation may lack the engine
+
+        def anew() -> tuple[Plan, Recipes, Sequence[str]]:
+            made, callbacks = plan(program, externals, self._rosters)
+            return made, callbacks.recipes, waking_events(program)
+
+        made, recipes, waking = remembered_object(question, anew) if question else anew()
+        return _Shared(made, ReadPlan(made), recipes, waking)

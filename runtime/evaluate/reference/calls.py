@@ -1,0 +1,105 @@
+"""What the rows that a call derives mean: what happens to each key, and what the answer is.
+
+The model of a service and `why` both use this.  The compiler and the prover are tested against it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from bloomish import ir
+from bloomish.ir.order import order_key
+from bloomish.lattices.values import Misfit
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema
+
+COUNTER_LIMIT = 1 << 62
+NOT_DUE, REPEATED = "not due", "repeated"
+
+
+@dataclass
+class KeyWrites:
+    """What the rules of one call want to do to one key."""
+
+    inserted: list[Row] = field(default_factory=list)
+    replacing: list[Row] = field(default_factory=list)
+    added: list[Row] = field(default_factory=list)
+    cells: list[tuple[int, object]] = field(default_factory=list)
+    """The new values of single columns, each with its place."""
+    dropped: bool = False
+
+    def note(self, rule: ir.Rule, table: str, row: Row) -> None:
+        """Add a row that a rule has derived for a table."""
+        if rule.op == "<-":
+            self.dropped = True
+        elif rule.sets:
+            named = enumerate(rule.sets, len(row) - len(rule.sets))
+            self.cells += ((place, row[place]) for place, name in named if name)
+        elif rule.head != table:
+            self.added.append(row)
+        else:
+            (self.inserted if rule.op == "<+" else self.replacing).append(row)
+
+    def next_rows(self, schema: CollectionSchema, old: Row | None) -> list[Row] | None:
+        """Return the rows of the key after the call, which may merge; None if the writes conflict.
+
+        Raise Misfit if a counter overflows.
+        """
+        if self.cells:
+            return None if self.inserted or self.replacing or self.dropped else self._set(old)
+        stays = [] if old is None else [old]
+        merged, inserted = (self.inserted, []) if schema.merged else ([], self.inserted)
+        puts = {schema.identity(row): row for row in (*inserted, *self.replacing)}
+        if len(puts) + bool(merged) + bool(self.added) + (self.dropped and not puts) > 1:
+            return None
+        if self.added:
+            before = sum(map(amount_of, stays))
+            total = before + sum(map(amount_of, self.added))
+            if abs(total) > max(COUNTER_LIMIT, abs(before)):
+                raise Misfit(f"the counter {schema.name} would go beyond 2**62")
+            return [(*self.added[0][:-1], total)]
+        if merged:
+            return stays + merged
+        gives_way = old is None or self.dropped or self.replacing or schema.identity(old) in puts
+        return list(puts.values()) if gives_way else None
+
+    def _set(self, old: Row | None) -> list[Row] | None:
+        """Return the old row with its new cells; None if a column gets two values."""
+        new = dict(self.cells)
+        if old is None or any(order_key(new[at]) != order_key(one) for at, one in self.cells):
+            return None
+        return [tuple(new.get(place, one) for place, one in enumerate(old))]
+
+
+def amount_of(row: Row) -> int:
+    """Return the number in a row of a counter."""
+    assert isinstance(row[-1], int)
+    return row[-1]
+
+
+def answer_of(
+    operation: ir.Operation,
+    schema: CollectionSchema,
+    derived: Iterable[Row],
+    after: Row | None = None,
+) -> list[Row]:
+    """Return the sorted answer.  Rows that are equal in all plain columns merge their lattices.
+
+    With `first`, it has the rows that would follow the row `after`.
+    """
+    merges, found = dict(schema.merged), dict[object, Row]()
+    for row in derived:
+        key = order_key(tuple(one for place, one in enumerate(row) if place not in merges))
+        known = found.setdefault(key, row)
+        found[key] = tuple(
+            merges[place](known[place], one) if place in merges else one
+            for place, one in enumerate(row)
+        )
+    rows = sorted([*found.values(), *([] if after is None else [after])], key=order_key)
+    if not operation.first:
+        return rows
+    place = [column.name for column in schema.collection.columns].index(operation.by)
+    rows.sort(key=lambda row: order_key(row[place]), reverse=operation.descending)
+    start = 0 if after is None else max(n for n, row in enumerate(rows) if row is after) + 1
+    return rows[start : start + operation.first]

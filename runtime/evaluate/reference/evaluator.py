@@ -1,0 +1,739 @@
+"""The reference evaluator: the definition of what a tick does.
+
+A tick (after Dedalus, Alvaro et al., 2010) has three steps:
+
+1. It starts with the tables, the facts, the arrivals, and the `<+` rows of the last tick.
+2. It runs the `<=` rules until nothing changes, stratum by stratum.
+3. It runs the `<+`, `<-`, `<+-` and `<~` rules on the result.
+
+Every rule is evaluated anew in each round, unless nothing that it reads has changed since.  A tick
+computes a new state beside the old one, so a tick that fails changes nothing.
+
+Programs run on this evaluator if the engine was not built.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import dataclass, field, replace
+from hashlib import blake2b
+from itertools import count, islice
+from typing import Any
+
+from bloomish import ir
+from bloomish.checks.endless import endless_rules
+from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
+from bloomish.checks.expression_types import COMPARISONS
+from bloomish.checks.strata import strata
+from bloomish.checks.types import RuleChecker
+from bloomish.checks.waking import waking_events
+from bloomish.ir import limits
+from bloomish.ir.binding import is_positive
+from bloomish.ir.externals import Externals
+from bloomish.ir.order import order_key
+from bloomish.ir.service import CALL_ID, TIMED
+from bloomish.ir.walk import LEAVES, walk
+from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.evaluate.budget import budget_of
+from bloomish.runtime.evaluate.evaluator import (
+    FRAME_LIMIT,
+    Arrival,
+    LeftOut,
+    Received,
+    Row,
+    RowRefused,
+    Series,
+    Tick,
+    TickFailed,
+)
+from bloomish.runtime.evaluate.lenient import lenient_rules
+from bloomish.runtime.evaluate.reference.expressions import Expressions, Moment, pack
+from bloomish.runtime.evaluate.reference.frames import decode, encode
+from bloomish.runtime.evaluate.reference.relation import (
+    CollectionSchema,
+    Conflict,
+    Relation,
+    difference,
+)
+from bloomish.runtime.evaluate.reference.rules import LenientRule, RuleEvaluator, too_many_matches
+from bloomish.runtime.evaluate.reference.series import series
+from bloomish.runtime.evaluate.selection import WORK, Selection, TooBig
+from bloomish.runtime.evaluate.stopwatch import Overdue, Stopwatch
+
+ARRIVING = ("channel", "input", "periodic")
+SHOWN = ("output", "invariant")
+NAIVE_ROUNDS = 50
+"""After this many rounds, a recursion reads only new rows.  Else its cost would be quadratic."""
+TESTING = (*COMPARISONS, "and", "or")
+
+
+def computes(rule: ir.Rule) -> bool:
+    """Return whether a rule can make values that are in none of the rows that it reads."""
+    return any(
+        not isinstance(part, (*LEAVES, ir.Here))
+        and not (isinstance(part, ir.Binary) and part.op in TESTING)
+        for part in walk(rule)
+    )
+
+
+@dataclass(frozen=True)
+class Staged:
+    """The `<+` rows of a collection that is not a table, from ephemeral and from other rules."""
+
+    events: tuple[Row, ...] = ()
+    view: tuple[Row, ...] = ()
+
+
+@dataclass(frozen=True)
+class NodeState:
+    """The state after a tick.  It is never changed in place."""
+
+    number: int = 0
+    loaded: bool = False
+    tables: dict[str, Relation] = field(default_factory=dict)  # at the start of the next tick
+    staged: dict[str, Staged] = field(default_factory=dict)
+    standing: dict[str, Relation] = field(default_factory=dict)  # sends that are still derived
+    views: dict[str, Relation] = field(default_factory=dict)
+    history: dict[tuple[str, int], Relation] = field(default_factory=dict)
+    contents: dict[str, Relation] = field(default_factory=dict)  # at the end of the last tick
+
+
+class ReferenceEvaluator:
+    """The evaluator of one node."""
+
+    name = "reference"
+
+    def __init__(
+        self,
+        program: ir.Program,
+        externals: Externals | None = None,
+        *,
+        node: str = "node-0",
+        rosters: Mapping[str, Sequence[str]] | None = None,
+        seed: int = 0,
+    ) -> None:
+        self.node = node
+        self.program = program
+        self._budget = budget_of(program)
+        self.stopwatch, self.left_out = Stopwatch(), LeftOut()
+        self._overdue: dict[object, TickFailed] = {}
+        """The calls that make the next tick fail, because they take too long."""
+        values = Values(program.lattices, externals.lattices if externals else {})
+        self._schemas = {c.name: CollectionSchema(c, values) for c in program.collections}
+        self._wires = {c.wire or c.name: c.name for c in self._of_kind("channel")}
+        self._durable_channels = {c.name for c in self._of_kind("channel") if c.durable}
+        self._rosters = {
+            c.name: [self._schemas[c.name].row((a,)) for a in (rosters or {}).get(c.role, ())]
+            for c in self._of_kind("roster")
+        }
+        sizes = {name: len(set(rows)) for name, rows in self._rosters.items()}
+        self._moment = Moment(node, seed, sizes)
+        self._facts = [
+            (facts, [self._schemas[facts.collection].row(row) for row in facts.rows])
+            for facts in program.facts
+        ]
+        expressions = Expressions(program, externals or Externals(), values, self._moment)
+        types = RuleChecker(program, values)
+        self._rules = {
+            rule.name: (LenientRule if rule.name in lenient_rules(program) else RuleEvaluator)(
+                rule,
+                self._schemas[rule.head],
+                self._schemas,
+                types.rule(rule),
+                expressions,
+            )
+            for rule in program.rules
+        }
+        ephemeral = ephemeral_collections(program)
+        self._ephemeral = {r.name for r in program.rules if is_ephemeral(program, r, ephemeral)}
+        self._waking = waking_events(program)
+        self._strata = [self._rules_of(group) for group in strata(program)]
+        self._empty = {name: Relation(schema) for name, schema in self._schemas.items()}
+        self._last_rules: dict[ir.Operator, list[RuleEvaluator]] = {}
+        """The rules that run on the result of the fixpoint, by operator."""
+        shown = {c.name for c in self._of_kind(*SHOWN)}
+        for rule in program.rules:
+            if rule.op != "<=" or rule.head in shown:
+                self._last_rules.setdefault(rule.op, []).append(self._rules[rule.name])
+        self._kept: dict[tuple[str, str], tuple[int, Sequence[Row], Relation]] = {}
+        """By collection and origin: the version before rows were added, these, and the result."""
+        atoms = [lit for rule in program.rules for lit in rule.body if isinstance(lit, ir.Atom)]
+        self._remembered = {(a.collection, a.at) for a in atoms if a.at is not None}
+        times = [at for _, at in self._remembered] + [f.at for f in program.facts if f.at]
+        self._last_time = max(times, default=0)
+        self._arrivals: dict[str, dict[Any, Row]] = {}
+        self._queue: dict[Any, tuple[str, str, Row]] = {}
+        tables = {c.name: Relation(self._schemas[c.name]) for c in self._of_kind("table")}
+        self._state = NodeState(tables=tables)
+        self._stood: set[tuple[str, object]] = set()
+        self._tells = True
+        self._hidden: Set[str] = frozenset()
+
+    def _of_kind(self, *kinds: str) -> list[ir.Collection]:
+        return [c for c in self.program.collections if c.kind in kinds]
+
+    def _rules_of(self, group: Iterable[str]) -> tuple[list[RuleEvaluator], bool]:
+        """Return the `<=` rules of a stratum, and whether they depend on each other."""
+        members = set(group)
+        rules = [r for r in self.program.rules if r.op == "<=" and r.head in members]
+        recursive = any(
+            isinstance(literal, ir.Atom) and literal.collection in members
+            for rule in rules
+            for literal in rule.body
+        )
+        return [self._rules[rule.name] for rule in rules], recursive
+
+    # ------------------------------------------------------------- arrivals
+
+    def insert(self, collection: str, rows: Sequence[Row]) -> None:
+        schema = self._schemas.get(collection)
+        if schema is None or schema.collection.kind not in ARRIVING:
+            kind = schema.collection.kind if schema else "no collection of this program"
+            raise RowRefused(f"{collection} is {kind}: rows go into an input")
+        try:
+            conformed = [schema.row(row) for row in rows]
+        except (Misfit, TypeError) as error:
+            raise RowRefused(str(error)) from None
+        self._arrive(schema, conformed)
+
+    def _arrive(self, schema: CollectionSchema, rows: Iterable[Row]) -> None:
+        there = self._arrivals.setdefault(schema.name, {})
+        for row in rows:
+            there[schema.identity(row)] = row
+
+    def receive(self, frame: bytes) -> Received:
+        channels = {wire: self._schemas[name] for wire, name in self._wires.items()}
+        sender, taken, refused = decode(frame, self.node, channels)
+        for collection, row in taken:
+            self._arrive(self._schemas[collection], [row])
+        return Received(len(taken), tuple(refused), sender)
+
+    def arrivals(self) -> list[Arrival]:
+        return [
+            (collection, row)
+            for collection in sorted(self._arrivals)
+            for row in sorted(self._arrivals[collection].values(), key=order_key)
+        ]
+
+    def set_arrivals(self, arrivals: Sequence[Arrival]) -> None:
+        before, self._arrivals = self._arrivals, {}
+        try:
+            for collection, row in arrivals:
+                self.insert(collection, [row])
+        except RowRefused:
+            self._arrivals = before
+            raise
+
+    def load(self, tables: Mapping[str, Iterable[Row]]) -> None:
+        if self._state.number:
+            raise RuntimeError("load comes before the first tick")
+        loaded = dict(self._state.tables)
+        for name, rows in tables.items():
+            if name not in loaded or not self._schemas[name].collection.durable:
+                raise RowRefused(f"{name} is not a durable table of this program")
+            try:
+                loaded[name] = Relation(self._schemas[name], map(self._schemas[name].row, rows))
+            except (Misfit, Conflict) as error:
+                raise RowRefused(str(error)) from None
+        self._state = replace(self._state, loaded=True, tables=loaded, contents=dict(loaded))
+
+    # ----------------------------------------------------------------- tick
+
+    def tick(self, now: float = 0.0) -> Tick:
+        arrivals = self.arrivals()
+        state, tick, sends = TickRun(self, now, arrivals).run()
+        self._state = state
+        self._arrivals, self._overdue = {}, {}
+        self._send(sends)
+        for shown in (tick.events, tick.added, tick.removed):
+            shown.update({name: [] for name in shown if name in self._hidden})
+        return tick
+
+    def series(self, now: float, limit: int, patience: float, until_sent: bool = False) -> Series:
+        return series(self.tick, now, limit, patience)
+
+    def probe(self, now: float, arrivals: Sequence[Arrival]) -> TickFailed | None:
+        try:
+            TickRun(self, now, [(c, self._schemas[c].row(row)) for c, row in arrivals]).run()
+        except TickFailed as failure:
+            return failure
+        return None
+
+    # ---------------------------------------------------------------- sends
+
+    def _send(self, rows: Iterable[tuple[str, Row]]) -> int:
+        count = 0
+        for channel, row in rows:
+            schema = self._schemas[channel]
+            wire = schema.collection.wire or channel
+            self._queue[wire, schema.identity(row)] = (str(row[0]), wire, row)
+            count += 1
+        return count
+
+    def sends(self) -> list[tuple[str, str, Row]]:
+        queued = sorted(self._queue.values(), key=order_key)
+        self._queue = {}
+        return queued
+
+    def frames(self, limit: int = FRAME_LIMIT) -> list[tuple[str, bytes]]:
+        peers: dict[str, list[tuple[str, Row]]] = {}
+        for peer, wire, row in self.sends():
+            peers.setdefault(peer, []).append((wire, row))
+        return [
+            (peer, frame)
+            for peer, rows in peers.items()
+            for frame in encode(self.node, rows, limit)
+        ]
+
+    def resend(self) -> int:
+        return self._send(self._repeated())
+
+    def resend_stood(self) -> tuple[int, int]:
+        standing = {(name, order_key(row)): (name, row) for name, row in self._repeated()}
+        stood, self._stood = self._stood, set(standing)
+        count = self._send(row for key, row in standing.items() if key in stood)
+        return count, len(standing)
+
+    def _repeated(self) -> Iterator[tuple[str, Row]]:
+        """Yield the standing sends that no durable channel repeats."""
+        for name, relation in self._state.standing.items():
+            if name not in self._durable_channels:
+                yield from ((name, row) for row in relation)
+
+    def keep_to_itself(self) -> None:
+        self._tells = False
+
+    def keep_only(self, collections: Set[str]) -> None:
+        for name in self._state.contents.keys() - collections:
+            del self._state.contents[name]
+
+    def hide(self, outputs: Set[str]) -> None:
+        self._hidden = outputs
+
+    # ---------------------------------------------------------------- state
+
+    def contents(self, collection: str) -> list[Row]:
+        if collection not in self._schemas:
+            raise KeyError(f"no collection {collection!r}")
+        relation = self._state.contents.get(collection)
+        return relation.ordered() if relation is not None else []
+
+    def count(self, collection: str) -> int:
+        return len(self.contents(collection))
+
+    def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
+        copies: dict[str, list[Row]] = {}
+        work = work or WORK
+        for name in dict.fromkeys(one.collection for one in selections):
+            rows = self._state.contents.get(name, ())
+            if (work := work - 16 * len(rows)) < 0:  # a reference to a row takes as long
+                raise TooBig(name)
+            copies[name] = list(rows)
+        return [one.steps(copies[one.collection]) for one in selections]
+
+    def fired(self) -> frozenset[str]:
+        return frozenset(name for name, rule in self._rules.items() if rule.fired)
+
+    def fingerprint(self) -> bytes:
+        """Return a hash of everything that future ticks depend on.
+
+        The tick number counts only up to the last one that a rule or fact names.
+        """
+        state = self._state
+        parts = [
+            _digestible(state.tables),
+            sorted((name, _keys(s.events), _keys(s.view)) for name, s in state.staged.items()),
+            _digestible(state.standing),
+            _digestible(state.views),
+            sorted(
+                (name, at, relation.ordered()) for (name, at), relation in state.history.items()
+            ),
+            state.loaded and not state.number,
+            min(state.number, max(1, self._last_time)),
+            [order_key(arrival) for arrival in self.arrivals()],
+            _keys(self._queue.values()),
+        ]
+        return blake2b(pack(parts), digest_size=16).digest()
+
+    def snapshot(self) -> object:
+        arrivals = {name: dict(rows) for name, rows in self._arrivals.items()}
+        return (self._state, arrivals, dict(self._queue))
+
+    def restore(self, snapshot: object) -> None:
+        assert isinstance(snapshot, tuple)
+        self._state, arrivals, queue = snapshot
+        self._arrivals = {name: dict(rows) for name, rows in arrivals.items()}
+        self._queue = dict(queue)
+
+
+class TickRun:
+    """One tick, computed beside the state before it."""
+
+    def __init__(self, node: ReferenceEvaluator, now: float, arrivals: list[Arrival]) -> None:
+        self._node = node
+        self._before = node._state
+        self._number = node._state.number + 1
+        self._arrivals = arrivals
+        self._db = node._empty | self._before.tables
+        self._own: set[str] = set()  # collections that this tick has copied
+        self._origins: dict[tuple[str, Any], str] = {}  # what derived the row of a key
+        self._replacers: dict[tuple[str, Any], ir.Rule] = {}
+        self._deleted: list[tuple[str, Row]] = []
+        self._stirred: set[str] = set()  # collections that events change in the next tick
+        self._metered: dict[str, int] = {}  # the values that count towards the budget
+        node._moment.now, node._moment.tick = now, self._number
+
+    def run(self) -> tuple[NodeState, Tick, list[tuple[str, Row]]]:
+        before = self._before
+        self._start()
+        for rules, recursive in self._node._strata:
+            self._fixpoint(rules, recursive)
+        tables = self._next_tables()
+        staged = self._staged()
+        standing, sends = self._sends()
+        events, views = self._shown()
+        history = dict(before.history)
+        for name, at in self._node._remembered:
+            if at == self._number:
+                history[name, at] = self._db[name]
+        shown = self._changes(views, before.views)
+        durable = {
+            c.name: changed
+            for c in self._node._of_kind("table")
+            if c.durable
+            and self._node._tells
+            and any(changed := difference(tables[c.name], before.tables[c.name]))
+        }
+        tick = Tick(
+            number=self._number,
+            again=self._again(tables, staged),
+            events={name: rel.ordered() for name, rel in sorted(events.items()) if len(rel)},
+            added={name: added for name, (_, added) in shown.items() if added},
+            removed={name: removed for name, (removed, _) in shown.items() if removed},
+            durable=durable,
+            rows_in=len(self._arrivals),
+            rows_out=len(sends),
+        )
+        state = NodeState(
+            number=self._number,
+            loaded=before.loaded,
+            tables=tables,
+            staged=staged,
+            standing=standing,
+            views=views,
+            history=history,
+            contents=self._db,
+        )
+        return state, tick, sends
+
+    # --------------------------------------------------- 1. rows at the start
+
+    def _start(self) -> None:
+        for name, rows in self._node._rosters.items():
+            self._put(name, rows, "the roster")
+        for facts, rows in self._node._facts:
+            if self._holds(facts):
+                self._put(facts.collection, rows, "a fact", facts.span)
+        for collection, row in self._arrivals:
+            self._insert(self._changing(collection), [row], "an arrival")
+        for name, staged in self._before.staged.items():
+            waiting = staged.events + staged.view
+            self._insert(self._changing(name), waiting, "<+ of the last tick")
+
+    def _holds(self, facts: ir.Facts) -> bool:
+        collection = self._node._schemas[facts.collection].collection
+        if facts.at is not None:
+            return facts.at == self._number
+        if collection.kind != "table":
+            return True
+        return self._number == 1 and not (collection.durable and self._before.loaded)
+
+    def _changing(self, name: str) -> Relation:
+        """Return the rows of a collection, as a copy that this tick may change."""
+        if name not in self._own:
+            self._own.add(name)
+            self._db[name] = self._db[name].copy()
+        return self._db[name]
+
+    def _put(
+        self, name: str, rows: Sequence[Row], origin: str, span: ir.Span | None = None
+    ) -> bool:
+        """Add rows to a collection, and return whether that changed anything.
+
+        The same rows in the same relation give the same result, which is therefore kept.  But
+        tables keep their rows themselves, and an error must name who derived rows that conflict.
+        """
+        relation, kept = self._changing(name), self._node._kept
+        before = relation.version
+        version, added, result = kept.get((name, origin), (None, None, relation))
+        if version == before and added is rows:
+            self._db[name] = result.copy()
+            return result.version != before
+        changed = self._insert(relation, rows, origin, span)
+        if name not in self._before.tables and not relation.schema.plain_places:
+            kept[name, origin] = before, rows, relation.copy()
+        return changed
+
+    def _insert(
+        self, relation: Relation, rows: Iterable[Row], origin: str, span: ir.Span | None = None
+    ) -> bool:
+        """Add rows that `origin` derived, and return whether anything changed.
+
+        Two rows with one key fail the tick.
+        """
+        schema = relation.schema
+        changed = False
+        for row in rows:
+            try:
+                new = relation.insert(row)
+            except Conflict as conflict:
+                raise self._conflict(schema, conflict, origin, span) from None
+            except Misfit as misfit:
+                raise TickFailed(origin, [(schema.name, row)], str(misfit), span) from None
+            if new:
+                changed = True
+                if schema.plain_places:
+                    self._origins[schema.name, schema.key(row)] = origin
+        return changed
+
+    def _conflict(
+        self, schema: CollectionSchema, conflict: Conflict, origin: str, span: ir.Span | None
+    ) -> TickFailed:
+        first = self._origins.get((schema.name, schema.key(conflict.there)), "the table")
+        key = tuple(conflict.new[place] for place in schema.key_places)
+        return TickFailed(
+            origin if first in (origin, "the table") else f"{first}, {origin}",
+            [(schema.name, conflict.there), (schema.name, conflict.new)],
+            f"key conflict in {schema.name}: two rows have the key {key!r} "
+            f"(one by {first}, one by {origin})",
+            span,
+        )
+
+    # --------------------------------------------------------- 2. the fixpoint
+
+    def _lookup(self, atom: ir.Atom) -> Relation:
+        if atom.at is None or atom.at == self._number:
+            return self._db[atom.collection]
+        there = self._before.history.get((atom.collection, atom.at))
+        return there or Relation(self._node._schemas[atom.collection])
+
+    def _fixpoint(self, rules: list[RuleEvaluator], recursive: bool) -> None:
+        for _ in range(NAIVE_ROUNDS):
+            changed = False
+            for rule, rows in self._fire(rules):
+                changed |= self._put(rule.head, rows, rule.name, rule.span)
+                self._meter(rule)
+            if not (changed and recursive):
+                return
+        self._long_fixpoint(rules)
+
+    def _meter(self, rule: ir.Rule) -> None:
+        """Fail if a rule has taken the calls of a service beyond their budget."""
+        budget = self._node._budget
+        if budget is None or rule.head not in budget.metered:
+            return
+
+        def values(name: str) -> int:
+            return len(self._db[name]) * max(2, len(self._db[name].schema.types))
+
+        self._metered[rule.head] = values(rule.head)
+        used = max(sum(self._metered.values()), 3 * self._node._rules[rule.name].aggregated)
+        if used > budget.values and used > budget.values + sum(map(values, budget.tables)):
+            raise TickFailed(rule.name, (), budget.message, rule.span)
+
+    def _long_fixpoint(self, rules: list[RuleEvaluator]) -> None:
+        """Go on semi-naively: each match of a round has a row that the last round added."""
+        endless = {rule.name for rule in endless_rules(self._node.program)}
+        room = limits.tick_matches()
+        news = {one.rule.head: self._changing(one.rule.head) for one in rules}
+        for rounds in count(NAIVE_ROUNDS):
+            derived = [(one.rule, one.derive_from(news, self._lookup)) for one in rules]
+            news = {head: Relation(relation.schema) for head, relation in news.items()}
+            for rule, rows in derived:
+                relation = self._db[rule.head]
+                for row in rows:
+                    if not self._insert(relation, (row,), rule.name, rule.span):
+                        continue
+                    if rule.name in endless or (rounds >= limits.ROUNDS and computes(rule)):
+                        raise TickFailed(rule.name, (), limits.too_many_rounds(), rule.span)
+                    if (room := room - 1) < 0:
+                        raise too_many_matches(rule)
+                    news[rule.head].insert(relation.rows[relation.schema.key(row)])
+                self._meter(rule)
+            if not any(news.values()):
+                return
+
+    def _fire(self, rules: Iterable[RuleEvaluator]) -> Iterator[tuple[ir.Rule, list[Row]]]:
+        """Yield the rules that derive rows now, and these rows."""
+        for evaluator in rules:
+            # Most rules wait for an event, and most of the time there is none.
+            if evaluator.event and not self._db[evaluator.event].rows:
+                continue
+            is_timed = evaluator.rule.name.startswith(TIMED)
+            rows = self._in_time(evaluator) if is_timed else evaluator.derive(self._lookup)
+            if isinstance(evaluator, LenientRule) and evaluator.failure is not None:
+                self._node.left_out.note(evaluator.failure)
+            if rows:
+                yield evaluator.rule, rows
+
+    def _in_time(self, evaluator: RuleEvaluator) -> list[Row]:
+        """Run a rule of calls.  If it takes too long, all of its calls fail."""
+        rule, overdue = evaluator.rule, self._node._overdue
+        atoms = (one for one in filter(is_positive, rule.body) if one.args[0] == ir.Var(CALL_ID))
+        calls = [row[0] for atom in islice(atoms, 1) for row in self._db[atom.collection]]
+        for call in overdue.keys() & calls:
+            raise overdue[call]
+        try:
+            return self._node.stopwatch.run(evaluator.derive, self._lookup)
+        except Overdue as why:
+            failure = TickFailed(rule.name, (), str(why), rule.span)
+            overdue |= dict.fromkeys(calls, failure)
+            raise failure from None
+
+    # ----------------------------------------------------- 3. the next tick
+
+    def _derived(self, op: ir.Operator) -> Iterator[tuple[ir.Rule, list[Row]]]:
+        """Yield the rules with an operator that derive rows, and these rows."""
+        for rule, rows in self._fire(self._node._last_rules.get(op, ())):
+            if rule.name in self._node._ephemeral:
+                self._stirred.add(rule.head)
+            yield rule, rows
+
+    def _next_tables(self) -> dict[str, Relation]:
+        """Return the tables after `<-`, `<+-` and `<+`, in this order.
+
+        Inserted rows and replacing rows with one key are a conflict.
+        """
+        schemas = self._node._schemas
+        tables = {name: self._db[name].copy() for name in self._before.tables}
+        for rule, rows in self._derived("<-"):
+            for row in rows:
+                if row in tables[rule.head]:
+                    tables[rule.head].remove_key(row)
+                    self._deleted.append((rule.head, row))
+        replacing: dict[str, Relation] = {}
+        for rule, rows in self._derived("<+-"):
+            head = rule.head
+            relation = replacing.setdefault(head, Relation(schemas[head]))
+            self._insert(relation, rows, rule.name, rule.span)
+            for row in rows:
+                self._replacers.setdefault((head, relation.schema.key(row)), rule)
+        for name, relation in replacing.items():
+            for row in relation:
+                tables[name].remove_key(row)
+        for rule, rows in self._derived("<+"):
+            if rule.head in tables:
+                self._insert(tables[rule.head], rows, rule.name, rule.span)
+        for name, relation in replacing.items():
+            for row in relation:
+                by = self._replacers[name, relation.schema.key(row)]
+                self._insert(tables[name], [row], by.name, by.span)
+        return tables
+
+    def _staged(self) -> dict[str, Staged]:
+        """Return the `<+` rows of collections that are not tables."""
+        staged: dict[str, Relation] = {}
+        parts: dict[str, Staged] = {}
+        for rule, rows in self._derived("<+"):
+            head = rule.head
+            if head in self._before.tables:
+                continue
+            relation = staged.setdefault(head, Relation(self._node._schemas[head]))
+            self._insert(relation, rows, rule.name, rule.span)
+            part = parts.get(head, Staged())
+            if rule.name in self._node._ephemeral:
+                part = replace(part, events=self._distinct(head, part.events, rows))
+            else:
+                part = replace(part, view=self._distinct(head, part.view, rows))
+            parts[head] = part
+        return {name: part for name, part in parts.items() if part.events or part.view}
+
+    def _distinct(self, name: str, *rows: Iterable[Row]) -> tuple[Row, ...]:
+        identity = self._node._schemas[name].identity
+        return tuple({identity(row): row for group in rows for row in group}.values())
+
+    def _again(self, tables: dict[str, Relation], staged: dict[str, Staged]) -> bool:
+        """Return whether the next tick would start with other rows than this one."""
+        if any(self._db[name].rows for name in self._node._waking):
+            return True
+        if any(any(difference(tables[name], self._db[name])) for name in tables):
+            return True
+        # An event may have saved a row, and the next tick deletes it without the event.
+        if any(name in self._stirred and row in tables[name] for name, row in self._deleted):
+            return True
+        for name in staged.keys() | self._before.staged.keys():
+            identity = self._node._schemas[name].identity
+            before = self._before.staged.get(name, Staged())
+            part = staged.get(name, Staged())
+            had = set(map(identity, before.events + before.view))
+            will = set(map(identity, part.events + part.view))
+            # An event that ends is not a change, but a row that a view loses is one.
+            if not had >= will or not will.issuperset(map(identity, before.view)):
+                return True
+        return False
+
+    def _sends(self) -> tuple[dict[str, Relation], list[tuple[str, Row]]]:
+        """Return the sends that are still derived, and the rows to send now.
+
+        Events are sent at each tick, the others when they are new.
+        """
+        schemas = self._node._schemas
+        standing: dict[str, Relation] = {}
+        leaving: dict[str, Relation] = {}
+        for rule, rows in self._derived("<~"):
+            ephemeral = rule.name in self._node._ephemeral
+            part = leaving if ephemeral else standing
+            relation = part.setdefault(rule.head, Relation(SentSchema(schemas[rule.head])))
+            self._insert(relation, rows, rule.name, rule.span)
+        for name, relation in standing.items():
+            before = self._before.standing.get(name, Relation(relation.schema))
+            new = difference(relation, before)[1]
+            self._insert(leaving.setdefault(name, Relation(relation.schema)), new, name)
+        sends = [(name, row) for name, relation in leaving.items() for row in relation]
+        return standing, sends
+
+    def _shown(self) -> tuple[dict[str, Relation], dict[str, Relation]]:
+        """Return the events and the views of outputs and invariants."""
+        events: dict[str, Relation] = {}
+        views: dict[str, Relation] = {}
+        for collection in self._node._of_kind(*SHOWN):
+            name = collection.name
+            schema = self._node._schemas[name]
+            staged = self._before.staged.get(name, Staged())
+            events[name] = Relation(schema, staged.events)
+            views[name] = Relation(schema, staged.view)
+            for facts, rows in self._node._facts:
+                if facts.collection == name and self._holds(facts):
+                    self._insert(views[name], rows, "a fact")
+        for rule, rows in self._derived("<="):
+            head = rule.head
+            if head in views:
+                part = events if rule.name in self._node._ephemeral else views
+                self._insert(part[head], rows, rule.name, rule.span)
+        return events, views
+
+    def _changes(
+        self, views: dict[str, Relation], before: dict[str, Relation]
+    ) -> dict[str, tuple[list[Row], list[Row]]]:
+        return {
+            name: difference(view, before.get(name, Relation(view.schema)))
+            for name, view in sorted(views.items())
+        }
+
+
+class SentSchema(CollectionSchema):
+    """The schema of rows to be sent: lattices merge, but rows with one key are all sent."""
+
+    def __init__(self, schema: CollectionSchema) -> None:
+        self.__dict__.update(schema.__dict__)
+        if not self.merged:
+            self.key_places = tuple(range(len(self.types)))
+            self.plain_places = ()
+
+
+def _keys(rows: Iterable[Any]) -> list[Any]:
+    return sorted(map(order_key, rows))
+
+
+def _digestible(relations: Mapping[str, Relation]) -> list[tuple[str, list[Any]]]:
+    return [(name, _keys(relation)) for name, relation in sorted(relations.items())]

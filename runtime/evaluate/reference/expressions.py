@@ -1,0 +1,552 @@
+"""The definition of expressions: the value of each operator, and when it fails a tick.
+
+An expression is compiled to a function of a match, which is the tuple of all values that the body
+has bound so far.  `None` is a bottom: nothing is known yet.  Arithmetic with a bottom gives a
+bottom, and no `<` or `>` holds with it.  So a Max or Min without a value passes no threshold.
+"""
+
+from __future__ import annotations
+
+import math
+import operator
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from decimal import Decimal
+from functools import partial
+from hashlib import blake2b
+from typing import Any, assert_never
+
+from bloomish import ir
+from bloomish.checks.expression_types import Clash, ExpressionChecker
+from bloomish.checks.type_relations import ANY, BOOL, plain
+from bloomish.ir import limits, scalars
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.ir.order import order_key
+from bloomish.ir.service import SCANNING, TIMED
+from bloomish.ir.sets import set_of, union
+from bloomish.ir.text import expr_text, type_text
+from bloomish.lattices.methods import method_of
+from bloomish.lattices.plain_methods import PlainMethod, plain_methods
+from bloomish.lattices.records import with_records
+from bloomish.lattices.structure import is_optional
+from bloomish.lattices.values import INT_MAX, INT_MIN, Misfit, Values, shortened
+from bloomish.runtime.evaluate.machine_faults import ERRORS, WATCH, Cause, Unfinished
+
+Match = tuple[Any, ...]
+Compiled = Callable[[Match], Any]
+
+
+class Failure(Exception):
+    """The reason why a tick fails, as text.  The evaluator adds the rule and the rows."""
+
+
+class Unknown:
+    """The place of a value that could not be computed."""
+
+    def __init__(self, failure: Failure) -> None:
+        self.failure = failure
+
+
+@dataclass(slots=True)
+class Moment:
+    """Everything that expressions can read besides the rows."""
+
+    node: str
+    seed: int
+    rosters: Mapping[str, int]
+    now: float = 0.0
+    tick: int = 0
+
+
+class Expressions:
+    """Compiles the expressions of one program."""
+
+    def __init__(
+        self, program: ir.Program, externals: Externals, values: Values, moment: Moment
+    ) -> None:
+        self.values = values
+        self.moment = moment
+        self.externals = externals
+        self._functions = {decl.name: decl for decl in program.functions}
+        self._typing = ExpressionChecker(program)
+
+    def compile(
+        self,
+        expr: ir.Expr,
+        slots: Mapping[str, int],
+        types: Mapping[str, ir.Type],
+        rule: str = "",
+        trail: Sequence[int] = (),
+    ) -> Compiled:
+        """Return the expression as a function of a match.
+
+        `slots` has the place of each variable in the match, and `types` its type.  `trail` has the
+        places of all values of the body's rows, in the order of the rule's text.
+        """
+
+        def sub(inner: ir.Expr) -> Compiled:
+            return self.compile(inner, slots, types, rule, trail)
+
+        match expr:
+            case ir.Var(name):
+                return _variable(slots[name])
+            case ir.Const(value):
+                constant = self.values.conform(ir.Plain("Any"))(value)
+                return lambda match: constant
+            case ir.Unary("-", operand):
+                return _apply(_negative, sub(operand))
+            case ir.Unary(_, operand):
+                return _apply(lambda value: not truth(value), sub(operand))
+            case ir.Binary("and", left, right):
+                first, second = sub(left), sub(right)
+                return lambda match: truth(first(match)) and truth(second(match))
+            case ir.Binary("or", left, right):
+                first, second = sub(left), sub(right)
+                return lambda match: truth(first(match)) or truth(second(match))
+            case ir.Binary("|", left, right):
+                return self._merge(expr, sub(left), sub(right), types)
+            case ir.Binary(op, left, right):
+                return _apply(_BINARY[op], sub(left), sub(right))
+            case ir.When(test, then, otherwise):
+                holds, yes, no = sub(test), sub(then), sub(otherwise)
+                if (common := self.widened(expr, types)) is not None:
+                    widen = partial(_call, "when", self.values.conform(common))
+                    yes, no = _apply(widen, yes), _apply(widen, no)
+                return lambda match: yes(match) if truth(holds(match)) else no(match)
+            case ir.Call(function, args):
+                return _apply(self._function(function, rule), *map(sub, args))
+            case ir.Method() if (spelled := self.spelled_out(expr, types)) is not None:
+                return sub(spelled)
+            case ir.Method(_, receiver, args):
+                return _apply(self.method(expr, types), sub(receiver), *map(sub, args))
+            case ir.Size(of):
+                if isinstance(of, str):
+                    roster = of
+                    return lambda match: self.moment.rosters[roster]
+                return self._size(of, sub(of), types)
+            case ir.Here():
+                return lambda match: self.moment.node
+            case ir.Now():
+                return lambda match: self.moment.now
+            case ir.TickNumber():
+                return lambda match: self.moment.tick
+            case ir.Random():
+                places = tuple(trail)
+                return lambda match: self._random(rule, [match[place] for place in places])
+            case ir.TupleExpr(items):
+                return _apply(lambda *parts: parts, *map(sub, items))
+            case ir.SetExpr(items):
+                return _apply(lambda *parts: set_of(parts), *map(sub, items))
+            case ir.MapExpr(items):
+                pairs = [(sub(key), sub(value)) for key, value in items]
+                return lambda match: tuple(
+                    sorted(((key(match), value(match)) for key, value in pairs), key=order_key)
+                )
+            case ir.Field(of, place, type_):
+                known = self.may_be_none(of, types)
+                return _apply(self.field(place, type_, known), sub(of))
+            case ir.Wild():
+                raise TypeError("`_` has no value")
+            case _:
+                assert_never(expr)
+
+    # ------------------------------------------------------------- lattices
+
+    def lattice(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> ir.Lattice | None:
+        """Return the lattice of an expression's value, or None if it is plain or unknown."""
+        type_ = self.type(expr, types)
+        return type_ if isinstance(type_, ir.Lattice) else None
+
+    def type(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> ir.Type:
+        """Return the type of an expression; Any if it has none, which only Dedalus allows."""
+        try:
+            return self._typing.expr(expr, types)
+        except Clash:
+            return ir.Plain("Any")
+
+    def widened(self, expr: ir.When, types: Mapping[str, ir.Type]) -> ir.Type | None:
+        """Return the type to which `when` converts its value, as 0 to 0.0, or None."""
+        common = self.type(expr, types)
+        sides = {plain(self.type(side, types)) for side in (expr.then, expr.otherwise)}
+        return None if common == ANY or sides == {plain(common)} else common
+
+    def _merge(
+        self, expr: ir.Expr, left: Compiled, right: Compiled, types: Mapping[str, ir.Type]
+    ) -> Compiled:
+        lattice = self.lattice(expr, types)
+        if lattice is None:
+            return _apply(_union, left, right)
+        operations, conform = self.values.operations(lattice), self.values.conform(lattice)
+        return _apply(
+            lambda a, b: _call("merge", operations.merge, conform(a), conform(b)), left, right
+        )
+
+    def method(
+        self, expr: ir.Method, types: Mapping[str, ir.Type], is_normal: bool = False
+    ) -> Callable[..., Any]:
+        """Return a method as a function of its receiver and its arguments.
+
+        `is_normal` says that the receiver has the normal form of its lattice already.
+        """
+        name, lattice = expr.name, self.lattice(expr.receiver, types)
+        if lattice is None:
+            found = plain_methods(plain(self.type(expr.receiver, types))).get(name)
+            if found is None:
+                raise BloomishError(
+                    f"`{expr_text(expr)}`: a value of type Any has no method `{name}`\n"
+                    "  help: give its column a lattice type, there or with `use(...)`"
+                )
+            return self._plain_method(name, found, self.type(expr, types))
+        spec = method_of(self.values.declared, lattice, name)
+        function = spec.bind(self.values, lattice)
+        result = self.values.conform(self.type(expr, types))
+        receive = self.values.conform(lattice)
+
+        def method(value: Any, *arguments: Any) -> Any:
+            receiver = value if is_normal else receive(value)
+            return _revealed(name, result, _call(name, function, receiver, *arguments))
+
+        return method
+
+    def _plain_method(self, name: str, found: PlainMethod, result: ir.Type) -> Callable[..., Any]:
+        """Return a method of a plain value.  Like arithmetic, it makes None of None."""
+        conform, of_none = self.values.conform(result), False if result == BOOL else None
+
+        def method(value: Any, *arguments: Any) -> Any:
+            if value is None:
+                return of_none
+            return _revealed(name, conform, _call(name, found.run, value, *arguments))
+
+        return method
+
+    def spelled_out(self, expr: ir.Method, types: Mapping[str, ir.Type]) -> ir.Expr | None:
+        """Return `x.to_datetime()` as arithmetic, which the engine computes once for equal `x`."""
+        if expr.name != "to_datetime" or self.lattice(expr.receiver, types) is not None:
+            return None
+        since = ir.Binary("*", ir.Const(scalars.SECOND), expr.receiver)
+        return ir.Binary("+", ir.Const(scalars.EPOCH), since)
+
+    def may_be_none(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> bool:
+        """Return whether a tuple may be a bottom, or an optional one.  Its items are then None."""
+        return self.lattice(expr, types) is not None or self.is_optional(expr, types)
+
+    def is_optional(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> bool:
+        """Return whether an expression is a `T | None`, or an item of one."""
+        inside = isinstance(expr, ir.Field) and self.is_optional(expr.of, types)
+        return inside or is_optional(self.type(expr, types))
+
+    def field(self, place: int, type_: ir.Type, lattice: bool) -> Callable[[Any], Any]:
+        """Return the function that reads an item of a tuple.
+
+        With `lattice`, the value may be a bottom, and then the item is one too.
+        """
+        conform = self.values.conform(type_)
+
+        def field(value: Any) -> Any:
+            if value is None and lattice:
+                return None
+            call = f"field({shortened(value)}, {place}, {type_text(type_)})"
+            if not isinstance(value, tuple):
+                raise Failure(f"{call}: it is not a tuple")
+            if place >= len(value):
+                raise Failure(f"{call}: its length is {len(value)}")
+            try:
+                return conform(value[place])
+            except Misfit as misfit:
+                raise Failure(f"{call}: {misfit}") from None
+
+        return field
+
+    def _size(self, of: ir.Expr, inner: Compiled, types: Mapping[str, ir.Type]) -> Compiled:
+        lattice = self.lattice(of, types)
+        if self.is_optional(of, types):
+            return _apply(lambda value: None if value is None else _length(value), inner)
+        if lattice is None:
+            return _apply(_length, inner)
+        spec = method_of(self.values.declared, lattice, "size")
+        return _apply(spec.bind(self.values, lattice), inner)
+
+    # ------------------------------------------------------ functions, chance
+
+    def _function(self, name: str, rule: str) -> Callable[..., Any]:
+        params = self._functions[name].params
+        function = with_records(self.externals.functions[name], params, self.values.declared)
+        result = self.values.conform(self._functions[name].result)
+        module = getattr(self.externals.functions[name], "__module__", None) or ""
+        is_watched = not (module.startswith("bloomish.") or rule.startswith((TIMED, SCANNING)))
+
+        def call(*args: Any) -> Any:
+            watch = WATCH.get() if is_watched else None
+            value = _call(name, partial(watch.run, name, function) if watch else function, *args)
+            try:
+                return result(value)
+            except Misfit as misfit:
+                raise Failure(f"{name} returned {misfit}") from None
+
+        return call
+
+    def _random(self, rule: str, body: list[Any]) -> float:
+        """Return a number that depends on seed, node, tick, rule and rows: 53 bits of a hash."""
+        moment = self.moment
+        digest = keyed(moment.seed, [moment.node, moment.tick, rule, *body])
+        return (int.from_bytes(digest, "big") >> 11) / (1 << 53)
+
+
+def keyed(seed: int, values: list[Any]) -> bytes:
+    """Return 8 bytes that depend only on the seed and the values."""
+    text = (seed & ((1 << 64) - 1)).to_bytes(8, "little") + pack(values)
+    return blake2b(text, digest_size=8).digest()
+
+
+def pack(value: Any) -> bytes:
+    """Return a value as MessagePack; a set becomes a sorted array."""
+    import msgpack  # late, because the engine hardly ever needs it and starts faster without it
+
+    return bytes(msgpack.packb(value, default=_packable, use_bin_type=True))
+
+
+def _packable(value: Any) -> Any:
+    import msgpack
+
+    if isinstance(value, frozenset):
+        return sorted(value, key=order_key)
+    return msgpack.ExtType(*scalars.to_extension(value))
+
+
+def truth(value: Any) -> bool:
+    """Return the value of a condition; raise Failure if it is not a bool."""
+    if value is True or value is False:
+        return bool(value)
+    raise Failure(f"{value!r} is used as a condition and is not a bool")
+
+
+def _variable(place: int) -> Compiled:
+    return lambda match: computed(match[place])
+
+
+def computed(value: Any) -> Any:
+    """Return a value of a match, or raise the failure of its computation."""
+    if type(value) is Unknown:
+        raise value.failure
+    return value
+
+
+def _apply(function: Callable[..., Any], *args: Compiled) -> Compiled:
+    if len(args) == 2:
+        first, second = args
+        return lambda match: function(first(match), second(match))
+    return lambda match: function(*[arg(match) for arg in args])
+
+
+def _call(name: str, function: Callable[..., Any], *args: Any) -> Any:
+    """Call a user's function; turn any exception into a Failure with the arguments."""
+    try:
+        return function(*args)
+    except Failure:
+        raise
+    except Unfinished as fault:
+        raise Failure(str(fault)) from None
+    except Exception as error:
+        how = f"raised {type(error).__name__}: {error}"
+        if isinstance(error, ERRORS) and (watch := WATCH.get()):
+            watch.note(name, args, Cause.ERROR, how)
+        shown = ", ".join(map(repr, args))
+        raise Failure(f"{name}({shown}) {how}") from error
+
+
+def _revealed(name: str, conform: Callable[[object], Any], value: Any) -> Any:
+    if value is None:  # a bottom
+        return None
+    try:
+        return conform(value)
+    except Misfit as misfit:
+        raise Failure(f"{name} returned {misfit}") from None
+
+
+# ------------------------------------------------------------------ arithmetic
+
+
+def is_number(value: Any) -> bool:
+    return type(value) is int or type(value) is float
+
+
+def whole(value: int) -> int:
+    """Return an int if it fits into 64 bits; raise Failure."""
+    if INT_MIN <= value <= INT_MAX:
+        return value
+    raise Failure(f"int overflow: {value} does not fit 64 bits")
+
+
+def number(value: Any) -> Any:
+    """Return a result of arithmetic: ints have 64 bits, NaN fails, -0.0 becomes 0.0."""
+    if type(value) is int:
+        return whole(value)
+    if value != value:
+        raise Failure("the result is not a number (NaN)")
+    return value + 0.0
+
+
+def _of_scalars(function: Callable[[str, Sequence[Any]], Any], name: str, *values: Any) -> Any:
+    try:
+        result = function(name, values)
+    except ValueError as fault:
+        raise Failure(str(fault)) from None
+    return number(result) if is_number(result) else result
+
+
+def _arithmetic(name: str, function: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
+    def apply(a: Any, b: Any) -> Any:
+        if a is None or b is None:
+            return None
+        if not (is_number(a) and is_number(b)):
+            return _of_scalars(scalars.computed, name, a, b)
+        try:
+            return number(function(a, b))
+        except ZeroDivisionError:
+            raise Failure(f"{a!r} {name} {b!r}: division by zero") from None
+        except OverflowError:
+            raise Failure(f"{a!r} {name} {b!r}: overflow") from None
+
+    return apply
+
+
+def _plus(a: Any, b: Any) -> Any:
+    if type(a) is type(b) and isinstance(a, (str, bytes, tuple)):
+        if len(a) + len(b) > 1024 and len(a) + len(b) > (most := limits.tick_values()):
+            raise Failure(limits.too_many_rows(most))
+        return a + b
+    return _ADD(a, b)
+
+
+def _truncate(a: Any, b: Any) -> Any:
+    if type(a) is not int or type(b) is not int:
+        raise Failure(f"{a!r} div {b!r}: not two ints")
+    quotient = abs(a) // abs(b)
+    return quotient if (a < 0) == (b < 0) else -quotient
+
+
+def _negative(value: Any) -> Any:
+    if value is None:
+        return None
+    if not is_number(value):
+        return _of_scalars(scalars.computed, "-", value)
+    return number(-value)
+
+
+def _union(a: Any, b: Any) -> Any:
+    if isinstance(a, frozenset) and isinstance(b, frozenset):
+        return union(a, b)
+    raise Failure(f"{a!r} | {b!r}: not two values of one lattice")
+
+
+def _length(value: Any) -> Any:
+    if isinstance(value, (frozenset, tuple, str, bytes)):
+        return len(value)
+    raise Failure(f"size({value!r}): it has no size")
+
+
+_ADD = _arithmetic("+", operator.add)
+
+# ----------------------------------------------------------------- comparison
+
+
+def _by_value(a: Any, b: Any) -> bool:
+    """Return whether two values compare as numbers.  A Decimal and a float do not."""
+    if is_number(a) and is_number(b):
+        return True
+    return (type(a), type(b)) in ((int, Decimal), (Decimal, int))
+
+
+def equal(a: Any, b: Any) -> bool:
+    """Return whether `a == b` in rules: 1 == 1.0, but other kinds are different."""
+    if _by_value(a, b):
+        return bool(a == b)
+    return order_key(a) == order_key(b)
+
+
+def _comparison(holds: Callable[[Any, Any], bool]) -> Callable[[Any, Any], bool]:
+    def compare(a: Any, b: Any) -> bool:
+        if a is None or b is None:
+            return False
+        if _by_value(a, b):
+            return holds(a, b)
+        return holds(order_key(a), order_key(b))
+
+    return compare
+
+
+COMPARISONS = {
+    "<": _comparison(operator.lt),
+    "<=": _comparison(operator.le),
+    ">": _comparison(operator.gt),
+    ">=": _comparison(operator.ge),
+}
+_BINARY: dict[str, Callable[[Any, Any], Any]] = {
+    "+": _plus,
+    "-": _arithmetic("-", operator.sub),
+    "*": _arithmetic("*", operator.mul),
+    "/": _arithmetic("/", operator.truediv),
+    "//": _arithmetic("//", operator.floordiv),
+    "%": _arithmetic("%", operator.mod),
+    "div": _arithmetic("div", _truncate),
+    "==": equal,
+    "!=": lambda a, b: not equal(a, b),
+    **COMPARISONS,
+}
+
+# ----------------------------------------------------------------- aggregates
+
+
+def aggregate(
+    name: ir.AggregateName,
+    pairs: list[tuple[Any, Any]],
+    priority: Callable[[Any], bytes],
+) -> Any:
+    """Return the aggregate of a group that is not empty, given a pair (value, by) per match."""
+    values = [value for value, _ in pairs]
+    known = [value for value in values if value is not None]
+    match name:
+        case "count":
+            return len({order_key(value) for value in values})
+        case "collect":
+            return tuple(distinct(values))
+        case "choose":
+            return min(values, key=lambda value: (priority(value), order_key(value)))
+        case "argmax":
+            return max(pairs, key=lambda pair: (order_key(pair[1]), order_key(pair[0])))[0]
+        case "argmin":
+            return min(pairs, key=lambda pair: (order_key(pair[1]), order_key(pair[0])))[0]
+        case "sum" | "avg" if any(type(value) in scalars.BY_CLASS for value in known):
+            return _of_scalars(scalars.total, name, *known)
+        case "sum":
+            return _sum(known) if known else None
+        case "avg":
+            return number(_sum(known, exact=True) / len(known)) if known else None
+        case "min":
+            return min(known, key=order_key, default=None)
+        case "max":
+            return max(known, key=order_key, default=None)
+        case "index":
+            raise TypeError("`index` ranks rows, and does not make one row of a group")
+        case _:
+            assert_never(name)
+
+
+def distinct(values: list[Any]) -> list[Any]:
+    """Return the different values, sorted."""
+    different = {order_key(value): value for value in values}
+    return [different[key] for key in sorted(different)]
+
+
+def _sum(values: list[Any], exact: bool = False) -> Any:
+    """Add up values; the order never changes the result, because floats are rounded once."""
+    for value in values:
+        if not is_number(value):
+            raise Failure(f"sum of {value!r}, which is not a number")
+    if all(type(value) is int for value in values):
+        return sum(values) if exact else whole(sum(values))
+    try:
+        return number(math.fsum(sorted(values)))
+    except (OverflowError, ValueError) as error:
+        raise Failure(f"sum: {error}") from None

@@ -1,0 +1,187 @@
+"""The rows of a collection in the reference evaluator."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from itertools import count
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.order import order_key
+from bloomish.lattices.structure import has_any
+from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.evaluate.evaluator import Row
+
+EMPTY = 0
+"""The version of a relation into which nothing was ever inserted."""
+_versions = count(1)
+
+
+class Conflict(Exception):
+    """Two rows of equal key with different plain values."""
+
+    def __init__(self, there: Row, new: Row) -> None:
+        super().__init__(there, new)
+        self.there = there
+        self.new = new
+
+
+class CollectionSchema:
+    """The columns of a collection: their types, the key, and how lattice columns merge.
+
+    With a lattice column, a collection has one row per key, and rows with one key merge.  Without
+    one, it is a set of rows, in which no two rows may have one key.
+    """
+
+    def __init__(self, collection: ir.Collection, values: Values) -> None:
+        self.collection = collection
+        self.name = collection.name
+        self.persists = collection.kind in ("table", "const", "roster")
+        self.types = tuple(column.type for column in collection.columns)
+        self._conform = tuple(values.conform(type_) for type_ in self.types)
+        self.merged = tuple(
+            (place, values.operations(type_).merge)
+            for place, type_ in enumerate(self.types)
+            if isinstance(type_, ir.Lattice)
+        )
+        key = tuple(place for place, column in enumerate(collection.columns) if column.key)
+        self.key_places = key if key or self.merged else tuple(range(len(self.types)))
+        self.plain_places = tuple(
+            place
+            for place, type_ in enumerate(self.types)
+            if place not in self.key_places and not isinstance(type_, ir.Lattice)
+        )
+        # The order key tells values apart that Python takes for equal, such as 1 and True.
+        self._tagged = any(has_any(type_) for type_ in self.types)
+
+    def row(self, values: Iterable[object]) -> Row:
+        """Return the row in the form of the columns; raise Misfit."""
+        cells = tuple(values)
+        if len(cells) != len(self._conform):
+            raise Misfit(f"{self.name} has {len(self._conform)} columns, the row has {len(cells)}")
+        row = []
+        for conform, value, column in zip(
+            self._conform, cells, self.collection.columns, strict=True
+        ):
+            try:
+                row.append(conform(value))
+            except Misfit as misfit:
+                raise Misfit(f"{self.name}.{column.name}: {misfit}") from None
+        return tuple(row)
+
+    def key(self, row: Row) -> Any:
+        """Return the key of a row: two rows with one key cannot both be there."""
+        key = tuple(row[place] for place in self.key_places)
+        return order_key(key) if self._tagged else key
+
+    def identity(self, row: Row) -> Any:
+        """Return a value that is equal for equal rows only."""
+        return order_key(row) if self._tagged else row
+
+    def merge(self, there: Row, new: Row) -> Row:
+        """Merge two rows with the same key; raise Conflict if a plain column differs."""
+        if any(order_key(there[place]) != order_key(new[place]) for place in self.plain_places):
+            raise Conflict(there, new)
+        if not self.merged:
+            return there
+        row = list(there)
+        for place, merge in self.merged:
+            row[place] = merge(there[place], new[place])
+        return tuple(row)
+
+
+class Relation:
+    """Rows of one collection, with indexes that are built on demand.
+
+    A copy shares everything with its original until one of them changes.  So what did not change
+    in a tick costs nothing, and `version` tells that it did not.
+    """
+
+    __slots__ = ("_indexes", "_shared", "rows", "schema", "version")
+
+    def __init__(self, schema: CollectionSchema, rows: Iterable[Row] = ()) -> None:
+        self.schema = schema
+        self.rows: dict[Any, Row] = {}
+        self.version = EMPTY
+        """Relations with the same version hold the same rows."""
+        self._shared = False
+        self._indexes: dict[object, Any] = {}
+        """What was computed from the rows: indexes, and the sorted rows."""
+        for row in rows:
+            self.insert(row)
+
+    def __iter__(self) -> Iterator[Row]:
+        return iter(self.rows.values())
+
+    def __len__(self) -> int:
+        return len(self.rows)
+
+    def copy(self) -> Relation:
+        other = Relation(self.schema)
+        other.rows, other.version = self.rows, self.version
+        other._indexes = self._indexes
+        self._shared = other._shared = True
+        return other
+
+    def ordered(self) -> list[Row]:
+        """Return the rows, sorted."""
+        if "ordered" not in self._indexes:
+            self._indexes["ordered"] = sorted(self.rows.values(), key=order_key)
+        return list(self._indexes["ordered"])
+
+    def identities(self) -> dict[Any, Row]:
+        return {self.schema.identity(row): row for row in self.rows.values()}
+
+    def insert(self, row: Row) -> bool:
+        """Add or merge a row, and return whether that changed anything; raise Conflict."""
+        key = self.schema.key(row)
+        there = self.rows.get(key)
+        if there is not None:
+            merged = self.schema.merge(there, row)
+            if self.schema.identity(merged) == self.schema.identity(there):
+                return False
+            row = merged
+        self._change()
+        self.rows[key] = row
+        return True
+
+    def __contains__(self, row: Row) -> bool:
+        there = self.rows.get(self.schema.key(row))
+        return there is not None and self.schema.identity(there) == self.schema.identity(row)
+
+    def remove_key(self, row: Row) -> None:
+        """Remove the row that has the key of this one."""
+        key = self.schema.key(row)
+        if key in self.rows:
+            self._change()
+            del self.rows[key]
+
+    def _change(self) -> None:
+        if self._shared:
+            self.rows, self._indexes, self._shared = dict(self.rows), {}, False
+        elif self._indexes:
+            self._indexes = {}
+        self.version = next(_versions)
+
+    def index(
+        self, places: tuple[int, ...], keys: tuple[Callable[[Any], Any], ...]
+    ) -> dict[Any, list[Row]]:
+        """Return the rows by their values in `places`, each mapped by its key function."""
+        index: dict[Any, list[Row]] | None = self._indexes.get((places, keys))
+        if index is None:
+            index = {}
+            for row in self.rows.values():
+                at = tuple(key(row[place]) for place, key in zip(places, keys, strict=True))
+                index.setdefault(at, []).append(row)
+            self._indexes[places, keys] = index
+        return index
+
+
+def difference(new: Relation, old: Relation) -> tuple[list[Row], list[Row]]:
+    """Return the rows that were removed and added between `old` and `new`, sorted."""
+    if new.version == old.version:
+        return [], []
+    before, after = old.identities(), new.identities()
+    removed = [row for identity, row in before.items() if identity not in after]
+    added = [row for identity, row in after.items() if identity not in before]
+    return sorted(removed, key=order_key), sorted(added, key=order_key)

@@ -1,0 +1,270 @@
+"""The definition of a rule: the matches of its body, and the head rows that they derive.
+
+A match is a combination of body rows (and elements of `each`) that agree.  Each variable has one
+value, every condition holds, and no negated atom has a row.
+
+A condition may be impossible to compute for a match: division by zero, overflow, a function that
+raises.  That fails the tick, unless another literal excludes the match.  So the order of literals
+never changes the result.  To be fast, a rule first runs in an order that joins early.  If that
+fails, it runs again in the order that decides, which is plain.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir import limits
+from bloomish.ir.order import order_key
+from bloomish.ir.walk import mentions
+from bloomish.lattices.structure import takes_none
+from bloomish.lattices.values import Misfit
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.reference.expressions import (
+    Compiled,
+    Expressions,
+    Failure,
+    Match,
+    aggregate,
+    distinct,
+    keyed,
+)
+from bloomish.runtime.evaluate.reference.matches import BodyPlan, Lookup, TooManyMatches
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Relation
+
+MOMENTARY = (ir.Now, ir.TickNumber, ir.Random)
+"""What differs from tick to tick, even if no row does."""
+
+
+def too_many_matches(rule: ir.Rule) -> TickFailed:
+    """Return the failure of a rule that exceeds the limit of a tick."""
+    message = limits.too_many_rows(limits.tick_matches(), "matches in the reference evaluator")
+    return TickFailed(rule.name, (), message, rule.span)
+
+
+class RuleEvaluator:
+    """A compiled rule."""
+
+    def __init__(
+        self,
+        rule: ir.Rule,
+        head: CollectionSchema,
+        schemas: Mapping[str, CollectionSchema],
+        types: Mapping[str, ir.Type],
+        expressions: Expressions,
+    ) -> None:
+        self.rule = rule
+        self.head = head
+        self._seed = expressions.moment.seed
+        self._plan = partial(BodyPlan, rule, schemas, types, expressions)
+        self._quick = self._plan(quick=True)
+        self._deciding: BodyPlan | None = None
+        self.aggregates = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
+        self.fired = False
+        """Has the rule ever derived a row?"""
+        self.aggregated = 0
+        """How many matches the aggregates of the head have had last."""
+        self._atoms = [literal for literal in rule.body if isinstance(literal, ir.Atom)]
+        waited = (a.collection for a in self._atoms if not a.negated and a.at is None)
+        events = (name for name in waited if not schemas[name].persists)
+        self.event = next(events, "")
+        """A collection without which the rule derives nothing, and which is often empty."""
+        self._moment = expressions.moment if mentions(rule, *MOMENTARY) else None
+        self._last: tuple[object, list[Row]] = None, []
+
+    def derive(self, lookup: Lookup) -> list[Row]:
+        """Return the head rows of all matches; raise TickFailed.
+
+        If nothing that the rule reads has changed, these are the same rows as the last time.
+        """
+        read: list[object] = []
+        for atom in self._atoms:
+            relation = lookup(atom)
+            if not relation.rows and not atom.negated:
+                return []
+            read.append(relation.version)
+        if self._moment is not None:
+            read += (self._moment.now, self._moment.tick)
+        if read != self._last[0]:
+            self._last = read, self._derive(lookup)
+            self.fired |= bool(self._last[1])
+        return self._last[1]
+
+    def derive_from(self, news: Mapping[str, Relation], lookup: Lookup) -> list[Row]:
+        """Return at least the head rows of the matches that have one of these new rows."""
+        drivers = [atom for atom in self._atoms if news.get(atom.collection) and not atom.negated]
+        if drivers and (self.aggregates or any(atom.at is not None for atom in drivers)):
+            return self.derive(lookup)
+
+        def driven(driver: ir.Atom, atom: ir.Atom) -> Relation:
+            return news[atom.collection] if atom is driver else lookup(atom)
+
+        return [row for driver in drivers for row in self.derive(partial(driven, driver))]
+
+    def _derive(self, lookup: Lookup) -> list[Row]:
+        try:
+            return self._rows(lookup)
+        except TooManyMatches:
+            raise too_many_matches(self.rule) from None
+
+    def _rows(self, lookup: Lookup) -> list[Row]:
+        plan = self._quick
+        try:
+            matches = plan.matches(lookup)
+        except Failure:
+            if self._deciding is None:
+                self._deciding = self._plan(quick=False)
+            plan = self._deciding
+            matches = plan.matches(lookup)
+            for match in matches:
+                if match[0] is not None:
+                    raise self.failed(str(match[0]), plan, match) from match[0]
+        if self.aggregates:
+            self.aggregated = len(matches)
+            return self._grouped(plan, matches)
+        rows = []
+        for match in matches:
+            row = self._row(plan, match, [arg(match) for arg in self._heads(plan, match)])
+            if row is not None:
+                rows.append(row)
+        return rows
+
+    def _heads(self, plan: BodyPlan, match: Match) -> Iterator[Compiled]:
+        for compiled in plan.head:
+
+            def guarded(at: Match, compiled: Compiled = compiled) -> Any:
+                try:
+                    return compiled(at)
+                except Failure as failure:
+                    raise self.failed(str(failure), plan, match) from failure
+
+            yield guarded
+
+    def _row(self, plan: BodyPlan, match: Match, values: list[Any]) -> Row | None:
+        """Return the head row, or None if a plain column would be a bottom."""
+        for value, type_ in zip(values, self.head.types, strict=True):
+            if value is None and not takes_none(type_):
+                return None
+        try:
+            return self.head.row(values)
+        except Misfit as misfit:
+            raise self.failed(str(misfit), plan, match) from None
+
+    def _grouped(self, plan: BodyPlan, matches: list[Match]) -> list[Row]:
+        """Return head rows with aggregates: one per group, or with `index` one per match."""
+        args = self.rule.args
+        plain = [place for place, arg in enumerate(args) if not isinstance(arg, ir.Aggregate)]
+        groups: dict[Any, list[tuple[Match, list[Any]]]] = {}
+        for match in matches:
+            # A plain column has its value, an aggregate a pair (value, by).
+            values = [arg(match) for arg in self._heads(plan, match)]
+            group = order_key(tuple(values[place] for place in plain))
+            groups.setdefault(group, []).append((match, values))
+        ranks = self._ranks([values for members in groups.values() for _, values in members])
+        rows = []
+        for members in groups.values():
+            match, first = members[0]
+            values = list(first)
+            key = [first[place] for place in plain]
+            for place, arg in enumerate(args):
+                if isinstance(arg, ir.Aggregate) and arg.name != "index":
+                    pairs = [values_of[place] for _, values_of in members]
+                    values[place] = self._aggregate(plan, match, arg, key, pairs)
+            kept = members if ranks else members[:1]
+            for match, values_of in kept:
+                for place, rank in ranks.items():
+                    values[place] = rank(values_of)
+                row = self._row(plan, match, list(values))
+                if row is not None:
+                    rows.append(row)
+        return rows
+
+    def _aggregate(
+        self, plan: BodyPlan, match: Match, arg: ir.Aggregate, key: list[Any], pairs: list[Any]
+    ) -> Any:
+        def priority(value: Any) -> bytes:
+            named = [self.rule.head, self.rule.name, *key, value]
+            return keyed(self._seed, named)
+
+        if arg.name == "count" and arg.value is None:
+            return len(pairs)
+        try:
+            return aggregate(arg.name, pairs, priority)
+        except Failure as failure:
+            raise self.failed(str(failure), plan, match) from failure
+
+    def _ranks(self, rows: Sequence[list[Any]]) -> dict[int, Callable[[list[Any]], int]]:
+        """Return for each `index(v, per=g)` the function from a row's values to the rank of its v.
+
+        Without `per`, all rows have the same g, None.
+        """
+        ranks: dict[int, Callable[[list[Any]], int]] = {}
+        for place, arg in enumerate(self.rule.args):
+            if not isinstance(arg, ir.Aggregate) or arg.name != "index":
+                continue
+            ranked: dict[Any, list[Any]] = {}
+            for values in rows:
+                value, group = values[place]
+                ranked.setdefault(order_key(group), []).append(value)
+            order = {
+                group: {order_key(v): rank for rank, v in enumerate(distinct(values))}
+                for group, values in ranked.items()
+            }
+
+            def rank(
+                values: list[Any], place: int = place, order: dict[Any, dict[Any, int]] = order
+            ) -> int:
+                value, group = values[place]
+                return order[order_key(group)][order_key(value)]
+
+            ranks[place] = rank
+        return ranks
+
+    def failed(self, message: str, plan: BodyPlan, match: Match) -> TickFailed:
+        """Return the failure of the tick, with the body rows of the match."""
+        if message.startswith(limits.TOO_MANY_ROWS):
+            return TickFailed(self.rule.name, (), message, self.rule.span)
+        rows = []
+        for literal, (start, end) in sorted(plan.layout.places.items()):
+            atom = self.rule.body[literal]
+            if isinstance(atom, ir.Atom):
+                rows.append((atom.collection, match[start:end]))
+        return TickFailed(self.rule.name, rows, message, self.rule.span)
+
+
+class LenientRule(RuleEvaluator):
+    """A rule that leaves out the matches which cannot be computed."""
+
+    failure: TickFailed | None = None
+    """Why it has left out a match, when it last ran."""
+
+    def derive(self, lookup: Lookup) -> list[Row]:
+        if not all(lookup(atom).rows for atom in self._atoms if not atom.negated):
+            self.failure, self._last = None, (None, [])
+        return super().derive(lookup)
+
+    def _rows(self, lookup: Lookup) -> list[Row]:
+        self.failure = None
+        try:
+            return super()._rows(lookup)
+        except TickFailed as failure:
+            self.failure = failure
+        plan = self._plan(quick=False)
+        parts: dict[Any, list[Match]] = {}
+        plain = [
+            compiled
+            for compiled, arg in zip(plan.head, self.rule.args, strict=True)
+            if not isinstance(arg, ir.Aggregate)
+        ]
+        for match in plan.matches(lookup):
+            if match[0] is None:
+                with suppress(Failure):
+                    parts.setdefault(order_key(tuple(c(match) for c in plain)), []).append(match)
+        rows = []
+        for matches in parts.values():
+            with suppress(TickFailed):
+                rows += self._grouped(plan, matches)
+        return rows

@@ -1,0 +1,417 @@
+"""Rewrites a SELECT so that it computes exactly with Decimals, or refuses it.
+
+Each expression gets a kind.  Where kinds meet, in arithmetic, a comparison, a CASE or a UNION, the
+values are converted to one: a float wins over a Decimal, and a Decimal over all else.  A Decimal in
+a place that is not known here is an error, so SQLite never takes its bytes for something else.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from enum import IntEnum
+
+from sqlglot import exp, parse_one
+from sqlglot.errors import SqlglotError
+from sqlglot.optimizer.qualify import qualify
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.inspect.query.decimals import encoded
+
+
+class Kind(IntEnum):
+    """What an expression gives.  A later kind wins over an earlier one."""
+
+    OTHER = 0
+    FRACTION = 1
+    """A literal such as 0.1.  It is exact unless it meets a float."""
+    DECIMAL = 2
+    FLOAT = 3
+
+
+Columns = list[tuple[str, Kind]]
+
+_OF_TYPES = {"Decimal": Kind.DECIMAL, "float": Kind.FLOAT}
+_OPERATORS = {"add": "+", "sub": "-", "mul": "*", "div": "/", "mod": "%"}
+_COMPARISONS = {"eq", "neq", "lt", "lte", "gt", "gte", "is", "nullsafeeq", "nullsafeneq"}
+_COMPARISONS |= {"between", "in"}
+_IN_PYTHON = {"neg", "abs", "sign", "round", "floor", "ceil", "trunc", "sum", "avg"}
+_CHOICES = {
+    **dict.fromkeys(("paren", "pos", "alias", "window", "filter", "nthvalue"), ("this",)),
+    **dict.fromkeys(("lag", "lead", "firstvalue", "lastvalue"), ("this", "default")),
+    **dict.fromkeys(("min", "max", "least", "greatest", "coalesce"), ("this", "expressions")),
+    "nullif": ("this", "expression"),
+    "distinct": ("expressions",),
+    "if": ("true", "false"),
+}
+"""Expressions that give one of their arguments, and the names of those arguments."""
+_SORTING = {"count", "ordered", "group", "window"}
+_TESTING = {"where", "having", "join", "and", "or", "not", "if"}
+_OF_TEXT = {"dpipe", "like", "glob", "length", "substring", "replace", "trim", "lower", "upper"}
+_OF_TEXT |= {"groupconcat", "strposition", "concat", "typeof", "quote"}
+_OF_FLOATS = {"sqrt", "pow", "exp", "ln", "log", "total", "pi", "julianday", "sin", "cos", "tan"}
+
+
+def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> str:
+    """Return a statement for the functions of `decimals.py`.  Raise BloomishError if there is none.
+
+    `types` has the name of the type of each column, by table.
+    """
+    schema: dict[str, object] = {name: dict.fromkeys(one, "TEXT") for name, one in types.items()}
+    tree = tree.copy()
+    for rows in tree.find_all(exp.Values):  # sqlglot would give the columns other names
+        if isinstance(rows.parent, (exp.From, exp.Join)):
+            name, columns = (
+                exp.to_identifier(rows.alias or None),
+                map(exp.to_identifier, _names(rows)),
+            )
+            rows.set("alias", exp.TableAlias(this=name, columns=[*columns]))
+    _name_quoted_expressions(tree)
+    try:
+        tree = qualify(tree, dialect="sqlite", schema=schema, validate_qualify_columns=False)
+    except SqlglotError as fault:
+        raise BloomishError(
+            f"the query cannot be computed exactly: {fault}\n  help: name the table of each column"
+        ) from None
+    tables = {
+        table.lower(): [(name.lower(), _OF_TYPES.get(of, Kind.OTHER)) for name, of in one.items()]
+        for table, one in types.items()
+    }
+    _Scope(tables).query(tree)
+    return tree.sql("sqlite")
+
+
+def _name_quoted_expressions(tree: exp.Query) -> None:
+    """Give an alias to each result that the query names by its text, as in `"sum(price)"`.
+
+    The rewrite changes that text, and SQLite takes an unknown name in quotes for a string.
+    """
+    quoted = {one.name for one in tree.find_all(exp.Column) if one.this.args.get("quoted")}
+    for name in sorted(quoted):
+        with suppress(SqlglotError):
+            meant = parse_one(name, read="sqlite")
+            for select in [*tree.find_all(exp.Select)]:
+                for cell in select.expressions:
+                    if cell == meant and not isinstance(cell, (exp.Column, exp.Alias, exp.Star)):
+                        cell.replace(exp.alias_(cell, name, quoted=True))
+
+
+def _names(rows: exp.Values) -> list[str]:
+    return [f"column{n}" for n, _ in enumerate(rows.expressions[0].expressions, 1)]
+
+
+def _refuse(node: exp.Expr, fix: str = "") -> BloomishError:
+    what = node.name if isinstance(node, exp.Anonymous) else node.key
+    fix = fix or "write `CAST(x AS REAL)` if a float will do, or `CAST(x AS TEXT)` for the digits"
+    return BloomishError(
+        f"the query cannot be computed exactly: `{what.upper()}` takes no Decimal here\n"
+        f"  help: {fix}"
+    )
+
+
+@dataclass(frozen=True)
+class _Scope:
+    """The tables that a query may name, and the columns in sight, from the innermost query out."""
+
+    tables: Mapping[str, Columns]
+    sources: Sequence[Mapping[str, Columns]] = ()
+    kinds: dict[int, tuple[exp.Expr, Kind]] = field(default_factory=dict)
+    """The kind of each rewritten expression, by its identity."""
+
+    # ---------------------------------------------------------------- queries
+
+    def query(self, node: exp.Expr) -> Columns:
+        """Rewrite a query in place, and return its columns."""
+        scope = self
+        for table in getattr(node, "ctes", ()):
+            scope = scope._with(table)
+        if isinstance(node, exp.Select):
+            return scope._select(node)
+        if isinstance(node, exp.Subquery):
+            return _renamed(scope.query(node.this), node)
+        if isinstance(node, exp.SetOperation):
+            left, right = scope.query(node.this), scope.query(node.expression)
+            if len(left) != len(right) and Kind.DECIMAL in dict(left + right).values():
+                raise _refuse(node, "name the columns instead of `*`")
+            names = [name for name, _ in left]
+        elif isinstance(node, exp.Values):
+            for row in node.expressions:
+                for cell in [*row.expressions]:
+                    scope._unify([scope._value(cell)])
+            names = _names(node)
+        else:
+            raise _refuse(node, "write the joins without brackets")
+        kinds = [scope._unify(_cells(node, place)) for place in range(len(names))]
+        return _renamed([*zip(names, kinds, strict=True)], node)
+
+    def _with(self, table: exp.CTE) -> _Scope:
+        """Rewrite a table of WITH.  If it reads itself, try until its kinds stay the same."""
+        name = table.alias.lower()
+        read = {one.name.lower() for one in table.find_all(exp.Table) if not one.db}
+        scope = self
+        while name in read:
+            columns = _renamed(scope.query(table.this.copy()), table)
+            if columns == scope.tables.get(name):
+                break
+            scope = replace(self, tables={**self.tables, name: columns})
+        columns = _renamed(scope.query(table.this), table)
+        return replace(self, tables={**self.tables, name: columns})
+
+    def _select(self, node: exp.Select) -> Columns:
+        sources: dict[str, Columns] = {}
+        scope = replace(self, sources=(sources, *self.sources))
+        first, joins = node.args.get("from_"), node.args.get("joins") or []
+        for source in (one.this for one in ([first, *joins] if first else ())):
+            if not isinstance(source, exp.Table):
+                columns = self.query(source)
+            elif isinstance(source.this, exp.Identifier):
+                columns = self.tables.get(source.name.lower(), [])
+            else:
+                columns = []
+                scope._value(source.this)
+            sources[source.alias_or_name.lower()] = columns
+        in_sight = [column for columns in sources.values() for column in columns]
+        found: Columns = []
+        for cell in [*node.expressions]:
+            if isinstance(cell, (exp.Star, exp.Column)) and cell.is_star:
+                found += sources.get(cell.text("table").lower(), in_sight)
+            else:
+                found.append((cell.alias_or_name.lower(), scope._unify([scope._value(cell)])))
+        sources[" results"] = found
+        for join in joins:
+            if (join.method or join.args.get("using")) and Kind.DECIMAL in dict(in_sight).values():
+                raise _refuse(join, "write the condition with ON")
+            if condition := join.args.get("on"):
+                scope._give(scope._value(condition), join)
+        for clause in [*node.iter_expressions()]:
+            if clause.arg_key not in ("with_", "from_", "joins", "expressions"):
+                scope._value(clause)
+        return found
+
+    # ------------------------------------------------------------ expressions
+
+    def _kind(self, node: exp.Expr) -> Kind:
+        return self.kinds.get(id(node), (node, Kind.OTHER))[1]
+
+    def _note(self, node: exp.Expr, kind: Kind) -> exp.Expr:
+        self.kinds[id(node)] = node, kind
+        return node
+
+    def _value(self, node: exp.Expr) -> exp.Expr:
+        """Rewrite an expression in place, and return what stands there now."""
+        if isinstance(node, exp.Column):
+            return self._note(node, self._column(node))
+        if node.is_number:
+            return self._note(node, _literal(node))
+        if isinstance(node, (exp.Query, exp.Values)):
+            kinds = [kind for _, kind in self.query(node)]
+            if isinstance(node.parent, exp.Exists):
+                return node
+            if len(kinds) > 1 and Kind.DECIMAL in kinds:
+                raise _refuse(node, "compare one column at a time, or use EXISTS")
+            return self._note(node, kinds[0] if len(kinds) == 1 else Kind.OTHER)
+        parts = [self._value(part) for part in [*node.iter_expressions()]]
+        name = node.name.lower() if isinstance(node, exp.Anonymous) else node.key
+        if name in _OPERATORS or name in _IN_PYTHON:
+            return self._computed(node, name, parts)
+        if isinstance(node, exp.Cast):
+            return self._cast(node)
+        if name in _COMPARISONS:
+            self._compare(node, parts)
+            return node
+        if isinstance(node, exp.Case):
+            return self._case(node)
+        if isinstance(node, exp.Tuple) and node.parent and node.parent.key in _COMPARISONS:
+            return node
+        if name in ("if", "distinct") and not _is_value(node):
+            return node
+        if isinstance(node, exp.Window):
+            self._check_frame(node)
+            if total := self._total_of_no_rows(node):
+                return total
+        chosen = [part for part in parts if part.arg_key in _CHOICES.get(name, ())]
+        for part in [part for part in parts if part.arg_key not in _CHOICES.get(name, ())]:
+            self._give(part, node)
+        return self._note(node, Kind.FLOAT if name in _OF_FLOATS else self._unify(chosen))
+
+    def _column(self, node: exp.Column) -> Kind:
+        table, name = node.table.lower(), node.name.lower()
+        for sources in self.sources:
+            for source, columns in sources.items():
+                for column, kind in columns if table in ("", source) else ():
+                    if column == name:
+                        return kind
+            if table in sources:
+                break
+        return Kind.OTHER
+
+    def _call(self, name: str, node: exp.Expr, kind: Kind, *arguments: exp.Expr) -> exp.Expr:
+        """Replace an expression by a function of `decimals.py`, by default of that expression."""
+        call = exp.Anonymous(this=f"decimal_{name}")
+        node.replace(call)
+        call.set("expressions", [*arguments] or [node])
+        return self._note(call, kind)
+
+    def _convert(self, node: exp.Expr, kind: Kind) -> exp.Expr:
+        """Let an expression give a Decimal or a float."""
+        old = self._kind(node)
+        if isinstance(node, exp.Alias) and old != kind:
+            self._convert(node.this, kind)
+        elif kind == Kind.DECIMAL and old == Kind.FRACTION:
+            return self._call("of", node, kind, exp.Literal.string(str(node.to_py())))
+        elif kind == Kind.DECIMAL != old and not isinstance(node, exp.Null):
+            if node.is_star:
+                raise _refuse(node, "name the columns instead of `*`")
+            return self._call("of", node, kind)
+        elif kind == Kind.FLOAT and old == Kind.DECIMAL:
+            return self._call("float", node, kind)
+        return self._note(node, kind)
+
+    def _unify(self, nodes: Sequence[exp.Expr]) -> Kind:
+        """Convert expressions to one kind, and return it."""
+        kind = max(map(self._kind, nodes), default=Kind.OTHER)
+        kind = Kind.DECIMAL if kind == Kind.FRACTION else kind
+        for node in nodes:
+            self._convert(node, kind)
+        return kind
+
+    def _give(self, part: exp.Expr, node: exp.Expr) -> None:
+        """Make a Decimal fit for an expression that does not compute with it."""
+        name = node.name.lower() if isinstance(node, exp.Anonymous) else node.key
+        if self._kind(part) != Kind.DECIMAL or name in _SORTING:
+            return
+        if isinstance(part, (exp.Distinct, exp.Order)):
+            (part,) = part.expressions if isinstance(part, exp.Distinct) else [part.this]
+        if name in _TESTING:
+            self._call("is_true", part, Kind.OTHER)
+        elif name in _OF_TEXT or name.startswith("json"):
+            self._call("text", part, Kind.OTHER)
+        elif name in _OF_FLOATS:
+            self._convert(part, Kind.FLOAT)
+        else:
+            raise _refuse(node)
+
+    def _computed(self, node: exp.Expr, name: str, parts: Sequence[exp.Expr]) -> exp.Expr:
+        if name in _OPERATORS:
+            if (kind := self._unify(parts)) != Kind.DECIMAL:
+                return self._note(node, kind)
+            op = exp.Literal.string(_OPERATORS[name])
+            return self._call("arithmetic", node, kind, op, node.this, node.expression)
+        for places in parts[1:]:
+            self._give(places, node)
+        if (kind := self._unify(parts[:1])) != Kind.DECIMAL:
+            return self._note(node, Kind.FLOAT if name == "avg" else kind)
+        arguments = node.iter_expressions()
+        return self._call(name, node, Kind.OTHER if name == "sign" else kind, *arguments)
+
+    def _cast(self, node: exp.Cast) -> exp.Expr:
+        value, target = node.this, node.to
+        if target.is_type("DECIMAL"):
+            value, scale = self._convert(value, Kind.DECIMAL), target.expressions[1:]
+            if scale:
+                return self._call("round", node, Kind.DECIMAL, value, scale[0].this)
+            return self._call("of", node, Kind.DECIMAL, value)
+        is_float = target.is_type(*exp.DataType.FLOAT_TYPES)
+        if self._kind(value) == Kind.DECIMAL:
+            if is_float:
+                self._convert(value, Kind.FLOAT)
+            elif target.is_type(*exp.DataType.INTEGER_TYPES):
+                self._call("int", value, Kind.OTHER)
+            elif target.is_type(*exp.DataType.TEXT_TYPES):
+                self._call("text", value, Kind.OTHER)
+            else:
+                raise _refuse(node)
+        return self._note(node, Kind.FLOAT if is_float else Kind.OTHER)
+
+    def _case(self, node: exp.Case) -> exp.Expr:
+        branches = node.args["ifs"]
+        if node.this is None:
+            for branch in branches:
+                self._give(branch.this, branch)
+        else:
+            self._compare(node, [node.this, *(branch.this for branch in branches)])
+        results = [*(branch.args["true"] for branch in branches), node.args.get("default")]
+        return self._note(node, self._unify([one for one in results if one is not None]))
+
+    def _compare(self, node: exp.Expr, parts: Sequence[exp.Expr]) -> None:
+        if isinstance(node, exp.Is) and isinstance(node.expression, exp.Boolean):
+            return self._give(node.this, exp.Not())
+        if all(isinstance(part, exp.Tuple) for part in parts):
+            for column in [*zip(*(part.expressions for part in parts), strict=True)]:
+                self._compare(node, column)
+            return None
+        inner = [cell for part in parts if isinstance(part, exp.Tuple) for cell in part.expressions]
+        if Kind.DECIMAL in map(self._kind, inner):
+            raise _refuse(node, "compare one column at a time, or use EXISTS")
+        if isinstance(node, exp.In) and node.args.get("field"):
+            name = node.args["field"].name.lower()
+            if Kind.DECIMAL in (self._kind(node.this), *dict(self.tables.get(name, ())).values()):
+                raise _refuse(node, f"write `IN (SELECT ... FROM {name})`")
+        if Kind.DECIMAL in map(self._kind, parts):
+            if isinstance(node, exp.In) and (query := node.args.get("query")):
+                parts = [node.this, *_cells(query, 0)]
+            self._unify(parts)
+        return None
+
+    def _total_of_no_rows(self, node: exp.Window) -> exp.Expr | None:
+        """Let SQLite collect the numbers of a sum or an average whose frame may be empty.
+
+        Python's `sqlite3` crashes if a window function has to answer before its first row.
+        """
+        is_filtered = isinstance(node.this, exp.Filter)
+        call = node.this.this if is_filtered else node.this
+        if call.name not in ("decimal_sum", "decimal_avg") or not isinstance(call, exp.Anonymous):
+            return None
+        if not (is_filtered or any(map(_may_be_empty, node.root().find_all(exp.WindowSpec)))):
+            return None
+        numbers = exp.Anonymous(this="decimal_text", expressions=call.expressions)
+        call.replace(exp.GroupConcat(this=numbers))
+        return self._call(f"{call.name.removeprefix('decimal_')}_of", node, Kind.DECIMAL)
+
+    def _check_frame(self, node: exp.Window) -> None:
+        """Refuse the frames that need a distance between Decimals."""
+        frame, order = node.args.get("spec"), node.args.get("order")
+        if frame and frame.text("kind").upper() == "RANGE" and frame.find(exp.Literal):
+            keys: Iterable[exp.Expr] = order.expressions if order else ()
+            if not keys or any(self._kind(key.this) == Kind.DECIMAL for key in keys):
+                raise _refuse(node, "order by `CAST(x AS REAL)` in the window that has the RANGE")
+
+
+def _may_be_empty(frame: exp.WindowSpec) -> bool:
+    start, end = (frame.text(side).upper() for side in ("start_side", "end_side"))
+    return start == "FOLLOWING" or end == "PRECEDING" or bool(frame.args.get("exclude"))
+
+
+def _literal(node: exp.Expr) -> Kind:
+    number = node.to_py()
+    if isinstance(number, int) and abs(number) < 2**63:
+        return Kind.OTHER
+    try:
+        encoded(number)
+    except ValueError:
+        return Kind.FLOAT
+    return Kind.FRACTION
+
+
+def _is_value(node: exp.Expr) -> bool:
+    """Return whether an `If` or a `Distinct` gives a value, and is no part of CASE or SELECT."""
+    return node.arg_key not in ("ifs", "distinct")
+
+
+def _renamed(columns: Columns, node: exp.Expr) -> Columns:
+    names = [name.lower() for name in node.alias_column_names]
+    return [(name, kind) for name, (_, kind) in zip(names, columns, strict=False)] or columns
+
+
+def _cells(query: exp.Expr, place: int) -> list[exp.Expr]:
+    """Return the expressions that fill one column of a query."""
+    if isinstance(query, exp.Subquery):
+        return _cells(query.this, place)
+    if isinstance(query, exp.SetOperation):
+        return _cells(query.this, place) + _cells(query.expression, place)
+    if isinstance(query, exp.Values):
+        return [row.expressions[place] for row in query.expressions]
+    if any(isinstance(cell, (exp.Star, exp.Column)) and cell.is_star for cell in query.expressions):
+        raise _refuse(query, "name the columns instead of `*`")
+    return [query.expressions[place]]

@@ -1,0 +1,70 @@
+"""Applies the writes of free calls that a replica has answered, and that its log lacks so far.
+
+A query of the service sees them, too: `analysis/services/compiler/states.py` does this with rules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from bloomish.ir.order import order_key
+from bloomish.ir.service import SERVING, Written
+from bloomish.lattices.values import Values
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema
+from bloomish.runtime.evaluate.selection import Selection
+
+UNLOGGED = Selection(f"{SERVING}.unlogged")
+"""The pending writes: rows of a number and of (table, kind of write, values...)."""
+
+
+def pending_tables(service: Written) -> set[str]:
+    """Return the tables that free operations write."""
+    rules = (rule for name in service.service.free for rule in service.rules_of(name))
+    return {table for table, _ in filter(None, map(service.write_of, rules))}
+
+
+def of_base(service: Written, wanted: Selection, spare: int) -> Selection:
+    """Return the rows of the base from which a selection follows, with up to `spare` writes."""
+    table, tests, limit = wanted
+    if table in service.counters or service.merges(table) or service.set_columns(table):
+        tests = tuple(test for test in tests if test.column < service.key_size(table))
+    return Selection(
+        table, tests, None if limit is None or tests != wanted.tests else limit + spare
+    )
+
+
+def with_pending(
+    service: Written,
+    table: str,
+    base: list[Row],
+    unlogged: Sequence[Any],
+    values: Callable[[], Values],
+) -> list[Row]:
+    """Return rows of a table after the writes.  A call first drops, and then puts."""
+    writes = [(number, *write[1:]) for number, write in unlogged if write[0] == table]
+    if not writes:
+        return base
+    schema, size = CollectionSchema(service.collections[table], values()), service.key_size(table)
+    rows: dict[object, Any] = {order_key(row[:size]): row for row in base}
+    for _, kind, *cells in sorted(writes, key=lambda one: (one[0], _STAGES.index(one[1]))):
+        if kind == "drop":
+            rows.pop(order_key(tuple(cells)), None)
+            continue
+        if kind == "set":
+            *named, place, value = cells
+            if (old := rows.get(key := order_key(tuple(named)))) is not None:
+                rows[key] = schema.row((*old[:place], value, *old[place + 1 :]))
+            continue
+        row: Any = schema.row(cells)
+        key = order_key(row[:size])
+        if kind == "add" and key in rows:
+            row = (*row[:size], rows[key][size] + row[size])
+        elif kind == "merge" and key in rows:
+            row = schema.merge(rows[key], row)
+        rows[key] = row
+    return list(rows.values())
+
+
+_STAGES = ("drop", "put", "add", "merge", "set")

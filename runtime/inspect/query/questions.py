@@ -1,0 +1,249 @@
+"""What `bloomish query` asks: a collection with filters, a rule body, or a SQL SELECT."""
+
+from __future__ import annotations
+
+import ast
+import asyncio
+import re
+import time
+from collections import Counter
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+from decimal import Decimal
+from functools import partial
+from itertools import repeat
+from typing import Any
+
+from bloomish import ir
+from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.walk import atoms_of
+from bloomish.lattices.values import Values
+from bloomish.readers.names import unique
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.input.cells import Numbers, cell_parser
+from bloomish.runtime.input.json_values import json_value
+from bloomish.runtime.inspect.query.source import Source
+from bloomish.runtime.inspect.query.views import within_limit
+
+SECONDS = 30.0
+"""How long the process that asks may compute one answer."""
+PAUSE = 0.2
+"""The least number of seconds between two looks at an answer that is followed."""
+SQL = re.compile(
+    r"(?>(\s|--.*|/\*(?s:.*?)\*/)*)(select|with|insert|update|delete|drop|create|alter)[\s*]", re.I
+)
+_FILTER = re.compile(r"\s*(\w+)\s*(==|!=|<>|<=|>=|=|<|>)\s*(.*?)\s*", re.DOTALL)
+_SECOND_FILTER = re.compile(r"(?:\s(?:and|or)\s|[&,])\s*(\w+)\s*[=!<>]", re.IGNORECASE)
+
+
+@dataclass(frozen=True)
+class Answer:
+    """Rows whose cells are data for JSON, or a Decimal.  With `more`, a limit has cut them.
+
+    An answer of SQL has no `declared` columns.
+    """
+
+    columns: Sequence[str]
+    rows: Sequence[Sequence[Any]]
+    more: bool = False
+    declared: Sequence[ir.Column] = field(default=(), compare=False)
+
+    @staticmethod
+    def of(
+        columns: Sequence[ir.Column], rows: Sequence[Sequence[Any]], tagged: bool = False
+    ) -> Answer:
+        """Return rows of the language as an answer.  See `json_value` for `tagged`."""
+        types = [column.nullable or column.type for column in columns]
+        if not all(getattr(one, "name", "") in ("int", "str", "bool") for one in types):
+            rows = [tuple(map(_cell, row, types, repeat(tagged))) for row in rows]
+        return Answer([column.name for column in columns], rows, declared=columns)
+
+
+def _cell(value: Any, type_: ir.Type | None = None, tagged: bool = False) -> Any:
+    cell = json_value(value, type_, tagged=tagged)
+    return value if isinstance(value, Decimal) and isinstance(cell, str) else cell
+
+
+class Question:
+    """A text that can be asked again and again.  Raise BloomishError if it is wrong."""
+
+    def __init__(
+        self,
+        source: Source,
+        text: str,
+        filters: Sequence[str] = (),
+        limit: int | None = None,
+        seconds: float = SECONDS,
+        tagged: bool = False,
+    ) -> None:
+        self._answer_of = partial(Answer.of, tagged=tagged)
+        self._source, self._limit, self._seconds = source, limit, seconds
+        self._asked = None if limit is None else limit + 1
+        self._selection: Selection | None = None
+        self._ask: Callable[[], Awaitable[Answer]]
+        if re.fullmatch(r"[\w.]+", name := text.strip()):
+            self._check_holds_rows(name)
+            tests = tuple(comparison(source, name, one) for one in filters)
+            self._selection = Selection(name, tests, self._asked)
+            self._ask = self._of_collection(self._selection)
+        elif filters:
+            raise BloomishError(
+                "`--where` filters a collection\n  help: write the condition into the query"
+            )
+        else:
+            self._ask = self._of_sql(text) if SQL.match(text) else self._of_rule(text)
+
+    def _check_holds_rows(self, name: str) -> None:
+        kind, service = self._source.collection(name).kind, self._source.program.service
+        for one in service.operations if service and kind == "input" else ():
+            if one.name == name.partition(".")[0]:
+                raise BloomishError(
+                    f"{name} is no table and no view, but belongs to the {one.kind} {one.name}\n"
+                    f"  help: `bloomish call {one.name} ...` calls operations and queries"
+                )
+
+    def _of_collection(self, selection: Selection) -> Callable[[], Awaitable[Answer]]:
+        async def ask() -> Answer:
+            (rows,) = await self._source.rows([selection], self._seconds)
+            return self._answer_of(
+                self._source.collection(selection.collection).columns, within_limit(rows)
+            )
+
+        return ask
+
+    def _of_rule(self, text: str) -> Callable[[], Awaitable[Answer]]:
+        from bloomish.runtime.inspect.query.rule_text import ANSWER, unwrapped, with_rule
+
+        source = replace(self._source, program=with_rule(self._source.program, text))
+        for rule in source.program.rules[len(self._source.program.rules) :]:
+            for atom in atoms_of(rule):
+                if atom.collection in self._source.collections:
+                    self._check_holds_rows(atom.collection)
+
+        async def ask() -> Answer:
+            (rows,) = await source.rows([Selection(ANSWER, (), self._asked)], self._seconds)
+            return self._answer_of(*unwrapped(source.collection(ANSWER), within_limit(rows)))
+
+        return ask
+
+    def _of_sql(self, text: str) -> Callable[[], Awaitable[Answer]]:
+        from bloomish.runtime.inspect.query.sql import Select  # sqlglot takes long to import
+
+        source = self._source
+        select = Select(text, source.collections, Values(source.program.lattices))
+        for name in (*select.unknown, *select.tables):
+            self._check_holds_rows(name)
+
+        async def ask() -> Answer:
+            names, rows = select.answer(
+                await source.rows(select.needed, self._seconds), self._seconds, self._asked
+            )
+            taken: set[str] = set()
+            cells = [[v if isinstance(v, (list, dict)) else _cell(v) for v in row] for row in rows]
+            return Answer([unique(name, taken) for name in names], cells)
+
+        return ask
+
+    async def answer(self) -> Answer:
+        """Return the rows as they are now."""
+        found = await self._ask()
+        more = self._limit is not None and len(found.rows) > self._limit
+        return replace(found, rows=found.rows[: self._limit], more=more)
+
+    async def changes(self) -> AsyncIterator[tuple[Answer, Answer]]:
+        """Yield the rows that the answer has lost and gained; at first, all rows as gained.
+
+        An output of events yields every event.  Any other answer is asked for again and again, so a
+        row that comes and goes in between is not seen.
+        """
+        source, selection = self._source, self._selection
+        if source.remote is None:
+            raise BloomishError("a stopped store never changes\n  help: leave out `--follow`")
+        if selection and source.program.service is None:
+            if selection.collection in ephemeral_collections(source.program):
+                async for added in self._events(selection):
+                    yield replace(added, rows=[]), added
+                return
+        before: Sequence[Sequence[Any]] | None = None
+        while True:
+            began = time.monotonic()
+            now = await self.answer()
+            lost, gained = _without(before or (), now.rows), _without(now.rows, before or ())
+            if before is None or lost or gained:
+                yield replace(now, rows=lost), replace(now, rows=gained)
+            before = now.rows
+            await asyncio.sleep(max(PAUSE, 2 * (time.monotonic() - began)))
+
+    async def _events(self, selection: Selection) -> AsyncIterator[Answer]:
+        """Yield the events of an output, up to the limit."""
+        node, name = self._source.remote, selection.collection
+        assert node is not None
+        collection, values = self._source.collection(name), Values(self._source.program.lattices)
+        if collection.kind not in ("output", "invariant"):
+            raise BloomishError(
+                f"the rows of {name} last for one tick, and it is no output\n"
+                "  help: follow an output or a table, or write a trace with `--trace`"
+            )
+        watch, left = node.watch(name), self._limit
+        await node.why_not_ready()  # the node has begun the watch when it answers this
+        yield Answer.of(collection.columns, [])
+        async for cells in watch:
+            row: Row = tuple(map(values.lift, cells, (one.type for one in collection.columns)))
+            if all(test.holds(row) for test in selection.tests):
+                if left == 0:
+                    return
+                yield self._answer_of(collection.columns, [row])
+                if left is not None and (left := left - 1) == 0:
+                    return
+
+
+def _without(rows: Sequence[Sequence[Any]], others: Sequence[Sequence[Any]]) -> list[Sequence[Any]]:
+    """Return the rows that are not among the others.  An answer of SQL may repeat a row."""
+    left, found = Counter(map(repr, others)), []
+    for row in rows:
+        left[key := repr(row)] -= 1
+        if left[key] < 0:
+            found.append(row)
+    return found
+
+
+def comparison(source: Source, collection: str, text: str, option: str = "--where ") -> Comparison:
+    """Return the test that `price>=10` stands for.  An error begins with the `option`."""
+    found = _FILTER.fullmatch(text)
+    if found is None:
+        raise BloomishError(
+            f"{option}{text}: this is no comparison\n"
+            "  help: write a column, one of = != < <= > >=, and a value: `--where 'price>=10'`"
+        )
+    name, op, cell = found.groups()
+    op = {"=": "==", "<>": "!="}.get(op, op)
+    _, column = source.column(collection, name)
+    names = {one.name for one in source.collection(collection).columns}
+    if (quoted := _unquoted(cell)) is None and not names.isdisjoint(_SECOND_FILTER.findall(cell)):
+        raise BloomishError(
+            f"{option}{text}: this looks like several comparisons\n"
+            "  help: give each its own `--where`, or put quotes around the value"
+        )
+    if quoted is None and cell in ("None", "null", "NULL"):
+        with suppress(BloomishError):
+            return source.test(collection, name, op, None)
+    if quoted is not None:
+        with suppress(BloomishError):
+            return source.test(collection, name, op, quoted)
+    try:
+        value = cell_parser(column, Numbers())(cell if quoted is None else quoted)
+    except ValueError as fault:
+        raise BloomishError(f"{option}{text}: {fault}") from None
+    return source.test(collection, name, op, value)
+
+
+def _unquoted(cell: str) -> str | None:
+    """Return the text inside quotes, if the cell is that."""
+    if re.fullmatch(r"""(["']).*\1""", cell, re.DOTALL):
+        with suppress(ValueError, SyntaxError):
+            if isinstance(text := ast.literal_eval(cell), str):
+                return text
+    return None

@@ -1,0 +1,230 @@
+"""The rows of a running node or of a stopped store, by the names that the user wrote."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Container, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.ir.json import from_json
+from bloomish.ir.service import SERVING, Written
+from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.inspect.query.pending import UNLOGGED, of_base, pending_tables, with_pending
+from bloomish.runtime.inspect.query.views import Views
+from bloomish.targets.externals import find_external
+from bloomish.targets.load import Target
+
+Read = Callable[[Sequence[Selection]], Awaitable[list[list[Row]]]]
+"""Returns the rows of several selections at one moment, each in value order."""
+SPARE = 1_000
+"""How many pending writes a selection with a limit allows for, before it asks again."""
+
+
+@dataclass(frozen=True)
+class Source:
+    """A program, and the rows of its collections.  For a service, `program` is as it was written.
+
+    `read` can select from the collections that are `held`.  All others are computed from these.
+    `given` returns the user's Python functions, and is called only if some are needed.
+    """
+
+    program: ir.Program
+    node: str
+    read: Read
+    held: Container[str]
+    given: Callable[[], Externals] = Externals
+    rosters: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    remote: RemoteNode | None = None
+    """The node, if it runs."""
+
+    @staticmethod
+    async def of_node(node: RemoteNode, given: Callable[[], Externals] = Externals) -> Source:
+        """Return the rows of a running node, with the program that it runs."""
+        program = from_json(await node.program_text())
+        values, known = Values(program.lattices), node.collections
+
+        async def read(selections: Sequence[Selection]) -> list[list[Row]]:
+            found = await node.selected(selections)
+            for name, _, _ in selections:
+                if node.collections.get(name) != known[name]:
+                    raise BloomishError(
+                        f"a new version of the program has changed {name}\n  help: connect anew"
+                    )
+            return [
+                _conformed(rows, known[one.collection].columns, values)
+                for one, rows in zip(selections, found, strict=True)
+            ]
+
+        roles = {one.role: Selection(one.name) for one in program.collections if one.role}
+        found = await read([*roles.values()]) if roles else []
+        rosters = {
+            role: [str(row[0]) for row in rows] for role, rows in zip(roles, found, strict=True)
+        }
+        return Source(program, node.address, read, known, given, rosters, node)
+
+    @cached_property
+    def collections(self) -> dict[str, ir.Collection]:
+        """The collections of the program, by name."""
+        return {one.name: one for one in self.program.collections}
+
+    def collection(self, name: str) -> ir.Collection:
+        """Return a collection, or raise BloomishError."""
+        if name not in self.collections:
+            known = ", ".join(one.name for one in self.listed()) or "none"
+            raise BloomishError(f"{self.program.name} has no collection {name!r}; it has: {known}")
+        return self.collections[name]
+
+    def listed(self) -> list[ir.Collection]:
+        """Return the collections without those of embedded protocols, and of a service's calls."""
+        if service := self._service:
+            return [
+                one
+                for one in self.program.collections
+                if one.kind in ("table", "const")
+                or (one.name in service.views and "." not in one.name)
+            ]
+        inner = tuple(f"{guard.scope}." for guard in self.program.guards)
+        return [one for one in self.program.collections if not one.name.startswith(inner)]
+
+    @cached_property
+    def externals(self) -> Externals:
+        """The Python functions and lattices of the program."""
+        return self._externals_of(self.program)
+
+    def _externals_of(self, program: ir.Program) -> Externals:
+        """Return what a program needs.  What a node or a file names is imported only if ours."""
+
+        def find(declared: ir.FunctionDecl | ir.LatticeDecl) -> Any:
+            if declared.path.startswith(("bloomish.programs.", "bloomish.readers.")):
+                return find_external(declared)
+            given = self.given()
+            found = {**given.lattices, **given.functions}.get(declared.name)
+            if found is None:
+                raise BloomishError(
+                    f"this needs the Python code of `{declared.name}` ({declared.path})\n"
+                    "  help: name the program with `--cluster FILE` or `--program TARGET`"
+                )
+            return found
+
+        return Externals(
+            {one.name: find(one) for one in program.functions},
+            {one.name: find(one) for one in program.lattices},
+        )
+
+    # -- rows
+
+    async def select(
+        self, collection: str, where: Mapping[str, object] | None = None, limit: int | None = None
+    ) -> list[Row]:
+        """Return the first rows that have these values in these columns, in value order."""
+        tests = (self.test(collection, name, "==", value) for name, value in (where or {}).items())
+        self.collection(collection)
+        (rows,) = await self.rows([Selection(collection, tuple(tests), limit)])
+        return rows
+
+    def test(self, collection: str, column: str, op: str, value: object) -> Comparison:
+        """Return the comparison of a column with a value, or raise BloomishError."""
+        place, declared = self.column(collection, column)
+        try:
+            return Comparison(place, op, Values(self.program.lattices).lift(value, declared.type))
+        except Misfit as misfit:
+            raise BloomishError(f"{collection}.{column}: {misfit}") from None
+
+    def column(self, collection: str, name: str) -> tuple[int, ir.Column]:
+        """Return a column with its number, or raise BloomishError."""
+        columns = self.collection(collection).columns
+        for place, column in enumerate(columns):
+            if column.name == name:
+                return place, column
+        known = ", ".join(one.name for one in columns)
+        raise BloomishError(f"{collection} has no column {name!r}; it has: {known}")
+
+    async def rows(
+        self, wanted: Sequence[Selection], seconds: float | None = None
+    ) -> list[list[Row]]:
+        """Return the rows of several selections at one moment, each in value order.
+
+        Raise BloomishError if views take more than `seconds` to compute.
+        """
+        direct = [one for one in wanted if self.holds(one.collection)]
+        others = [one for one in wanted if not self.holds(one.collection)]
+        if not others:
+            return await self._held_rows(direct)
+        views = Views(self.program, others, self.holds)
+        found = await self._held_rows([*direct, *views.needed])
+        below = found[len(direct) :]
+        computed = iter(views.computed(below, self._externals_of, self.node, self.rosters, seconds))
+        held = iter(found)
+        return [next(held if self.holds(one.collection) else computed) for one in wanted]
+
+    @cached_property
+    def _service(self) -> Written | None:
+        return Written(self.program) if self.program.service is not None else None
+
+    @cached_property
+    def _pending(self) -> set[str]:
+        """The tables that may have pending writes."""
+        return pending_tables(self._service) if self._service else set()
+
+    def holds(self, name: str) -> bool:
+        """Return whether the rows of a collection are read, and not computed."""
+        return self._held_name(name) in self.held
+
+    def _held_name(self, name: str) -> str:
+        """Return the name under which a node would keep a collection."""
+        service = self._service
+        if service is None or name in service.tables:
+            return name
+        if self.collections[name].kind == "input":
+            return ""  # a call is there only while it runs
+        is_base = service.tables_below(name).isdisjoint(self._pending)
+        return name if is_base else f"{SERVING}.view.{name}"
+
+    async def _held_rows(self, wanted: Sequence[Selection], spare: int = SPARE) -> list[list[Row]]:
+        service, pending = self._service, self._pending
+        asked = [one._replace(collection=self._held_name(one.collection)) for one in wanted]
+        if service is None or pending.isdisjoint(one.collection for one in asked):
+            return await self.read(asked)
+        *found, unlogged = await self.read(
+            [
+                *(of_base(service, s, spare) if s.collection in pending else s for s in asked),
+                UNLOGGED,
+            ]
+        )
+        if len(unlogged) > spare and any(one.limit is not None for one in asked):
+            return await self._held_rows(wanted, 2 * len(unlogged))
+        return [
+            one.of(with_pending(service, one.collection, rows, unlogged, self.values))
+            if one.collection in pending
+            else rows
+            for one, rows in zip(asked, found, strict=True)
+        ]
+
+    def values(self) -> Values:
+        """Return the values of the program's types, with its own lattices."""
+        lattices = self._externals_of(replace(self.program, functions=())).lattices
+        return Values(self.program.lattices, lattices)
+
+
+def externals_in(target: Target, name: str) -> Externals:
+    """Return the Python code of the program with this name, or else that of the whole target."""
+    named = [one for one in target.programs if one.program.name == name] or target.programs
+    return Externals(
+        {key: found for one in named for key, found in one.externals.functions.items()},
+        {key: found for one in named for key, found in one.externals.lattices.items()},
+    )
+
+
+def _conformed(rows: list[Row], columns: Sequence[ir.Column], values: Values) -> list[Row]:
+    """Return rows from the wire with sets where they belong."""
+    if all(isinstance(column.type, ir.Plain) for column in columns):
+        return rows
+    forms = [values.conform(column.type) for column in columns]
+    return [tuple(form(cell) for form, cell in zip(forms, row, strict=True)) for row in rows]

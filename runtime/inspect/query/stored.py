@@ -1,0 +1,75 @@
+"""The rows of a stopped node: its durable tables, and the views over them."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.ir.service import SERVING
+from bloomish.lattices.values import Values
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.inspect.query.pending import UNLOGGED
+from bloomish.runtime.inspect.query.source import Source
+from bloomish.runtime.node.clients.reading import as_written
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.store.errors import IN_USE, StoreError
+from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import saved_note, saved_program
+
+FILES = (".sqlite", ".sqlite-wal", ".sqlite-journal", ".1.journal", ".2.journal", ".mark")
+
+
+def stored(
+    path: Path,
+    given: Callable[[], Externals] = Externals,
+    rosters: Callable[[str], Mapping[str, Sequence[str]]] = lambda node: {},
+) -> Source:
+    """Return the rows of a store, or raise BloomishError.  `rosters` gets the name of the node."""
+    node, program, tables = _read(path)
+
+    async def read(selections: Sequence[Selection]) -> list[list[Row]]:
+        return [one.of(tables[one.collection]) for one in selections]
+
+    whole = Source(replace(program, service=None), node, read, tables, given, rosters(node))
+    if program.service is None:
+        return whole
+    held = {name for name in tables if not name.startswith(f"{SERVING}.")} | {UNLOGGED.collection}
+    return replace(whole, program=as_written(program), read=whole.rows, held=held)
+
+
+def _read(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
+    """Return node, program and tables of a store.  Opening a store writes, so this opens a copy."""
+    with TemporaryDirectory(prefix="bloomish-") as folder:
+        copy = Path(folder) / "copy.sqlite"
+        try:
+            saved_note(path, "node")  # fails if a node has the file open
+            for suffix in FILES:
+                file = path.with_suffix(suffix.replace(".sqlite", path.suffix))
+                if file.is_file():
+                    shutil.copyfile(file, copy.with_suffix(suffix))
+            node, program = saved_note(copy, "node"), saved_program(copy)
+            if program is None:
+                raise BloomishError(
+                    f"{path}: this is no store of a node, or it is damaged\n"
+                    "  help: name a node's `.sqlite` file in the folder of `--data`"
+                )
+            store = Store(copy, node, program, Values(program.lattices), TABLES)
+            try:
+                tables = store.tables() or {}
+            finally:
+                store.close()
+        except StoreError as fault:
+            if IN_USE in str(fault):
+                raise BloomishError(
+                    f"{path}: its node runs\n  help: ask the node, with `--cluster FILE`"
+                ) from fault
+            raise BloomishError(str(fault).replace(str(copy), str(path))) from fault
+    durable = (one.name for one in program.collections if one.kind == "table" and one.durable)
+    return node, program, {name: tables.get(name, []) for name in durable}

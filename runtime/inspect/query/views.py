@@ -1,0 +1,245 @@
+"""Computes views from the rows that a node or a store holds.
+
+The tests of a selection are handed down through the rules, so that few rows are needed.  The views
+are then complete only where they are selected.
+"""
+
+from __future__ import annotations
+
+import multiprocessing
+import signal
+import time
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any, TypeVar, cast
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES
+from bloomish.ir.binding import is_positive
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.ir.walk import atoms_of, conjuncts, group_of, walk
+from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.evaluate.evaluator import MIB, Row, TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.evaluate.selection import Comparison, Selection
+
+Result = TypeVar("Result")
+MIRRORED = {"==": "==", "!=": "!=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
+"""Each comparison with its sides exchanged."""
+MOST_BYTES = 256 * MIB
+"""The most bytes in an answer that was computed.  A cell counts 8, and the length of its text."""
+FEW = 8
+"""A collection with more different selections is read whole."""
+
+
+class Views:
+    """What must be read and computed for some selections.
+
+    `is_held` says whether the rows of a collection can be read.  `needed` are those to read.
+    """
+
+    def __init__(
+        self, program: ir.Program, wanted: Sequence[Selection], is_held: Callable[[str], bool]
+    ) -> None:
+        self._program, self._wanted = program, wanted
+        self._values = Values(program.lattices)
+        self._collections = {one.name: one for one in program.collections}
+        self._rules: dict[str, list[ir.Rule]] = {}
+        self._seen: dict[str, list[set[Comparison]]] = defaultdict(list)
+        work = [(one.collection, set(one.tests)) for one in wanted]
+        while work:
+            name, tests = work.pop()
+            seen = self._seen[name]
+            if any(other <= tests for other in seen):
+                continue
+            tests = tests if len(seen) < FEW else set()
+            seen[:] = [*(other for other in seen if not tests <= other), tests]
+            for rule in () if is_held(name) else self._rules_of(name):
+                work += self._reads(rule, tests)
+        self.needed = [
+            Selection(name, tuple(tests))
+            for name, seen in self._seen.items()
+            if is_held(name)
+            for tests in seen
+        ]
+
+    def _rules_of(self, view: str) -> list[ir.Rule]:
+        """Return the rules that derive rows while nothing arrives."""
+        if view not in self._rules:
+            rules = self._rules[view] = [
+                rule
+                for rule in self._program.rules
+                if rule.head == view and rule.op != "<~" and not any(map(self._arrives, rule.body))
+            ]
+            if self._collections[view].kind == "table" or any(one.op != "<=" for one in rules):
+                raise BloomishError(
+                    f"the store lacks the rows of {view}, because they are not durable\n"
+                    "  help: ask the running node"
+                )
+        return self._rules[view]
+
+    def _arrives(self, literal: ir.Literal) -> bool:
+        return is_positive(literal) and self._collections[literal.collection].kind in SOURCES
+
+    def _reads(
+        self, rule: ir.Rule, tests: set[Comparison]
+    ) -> Iterator[tuple[str, set[Comparison]]]:
+        """Yield what a rule must read to derive all rows that pass the tests."""
+        columns = self._collections[rule.head].columns
+        merges = any(isinstance(one.type, ir.Lattice) for one in columns)
+        known = [*_compared(rule.body)]
+        for place, op, value in tests:
+            if place in group_of(rule.args) and (columns[place].key or not merges):
+                known.append((rule.args[place], op, value))
+        for atom in atoms_of(rule):
+            given = [(arg, "==", arg.value) for arg in atom.args if isinstance(arg, ir.Const)]
+            pairs = zip(atom.args, self._collections[atom.collection].columns, strict=True)
+            found = {
+                comparison(place, column, op, value, self._values)
+                for place, (arg, column) in enumerate(pairs)
+                for compared, op, value in (*known, *given)
+                if compared == arg and isinstance(arg, (ir.Var, ir.Const))
+            }
+            yield atom.collection, set(filter(None, found))
+        for part in walk(rule):
+            if isinstance(part, ir.Size) and isinstance(part.of, str):
+                yield part.of, set()
+
+    def computed(
+        self,
+        rows: Sequence[Sequence[Row]],
+        externals: Callable[[ir.Program], Externals],
+        node: str,
+        rosters: Mapping[str, Sequence[str]],
+        seconds: float | None,
+    ) -> list[list[Row]]:
+        """Return the rows of the wanted selections.  `rows` are those of `needed`."""
+        tables: dict[str, list[Row]] = defaultdict(list)
+        for selection, selected in zip(self.needed, rows, strict=True):
+            tables[selection.collection] += selected
+        collections = [
+            ir.Collection(name, "table", one.columns, durable=True) if name in tables else one
+            for name, one in self._collections.items()
+            if name in self._seen
+        ]
+        for one in collections:
+            if one.kind == "roster" and one.role not in rosters:
+                raise BloomishError(
+                    f"a store does not know the nodes of {one.name}\n  help: add `--cluster FILE`"
+                )
+        rules = [rule for rules in self._rules.values() for rule in rules]
+        called = {one.function for rule in rules for one in walk(rule) if isinstance(one, ir.Call)}
+        program = ir.Program(
+            self._program.name,
+            tuple(collections),
+            tuple(rules),
+            tuple(one for one in self._program.facts if one.collection in self._rules),
+            self._program.lattices,
+            tuple(one for one in self._program.functions if one.name in called),
+        )
+        evaluator = make_evaluator(program, externals(program), node=node, rosters=rosters)
+        evaluator.keep_to_itself()
+
+        def compute() -> list[list[Row]] | BloomishError:
+            evaluator.load(tables)
+            try:
+                evaluator.tick(time.time())
+            except TickFailed as failure:
+                return BloomishError(f"the query fails: {failure}")
+            return [one.of(evaluator.contents(one.collection)) for one in self._wanted]
+
+        found = compute() if seconds is None else _within(seconds, compute)
+        if isinstance(found, BloomishError):
+            raise found
+        return found
+
+
+def _within(seconds: float, compute: Callable[[], Result]) -> Result:
+    """Compute in a process of its own, because nothing can interrupt a tick of the engine."""
+
+    def child() -> None:
+        for number in (signal.SIGALRM, signal.SIGINT):
+            signal.signal(number, signal.SIG_DFL)
+        signal.setitimer(signal.ITIMER_REAL, min(seconds, 1e6))
+        result = compute()
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        sender.send(result)
+
+    context = multiprocessing.get_context("fork")
+    receiver, sender = context.Pipe(duplex=False)
+    process = context.Process(target=child, daemon=True)
+    with receiver:
+        with sender:
+            process.start()
+        try:
+            return cast(Result, receiver.recv())
+        except EOFError:
+            raise too_long(seconds) from None
+        finally:
+            process.kill()
+            process.join()
+
+
+def too_long(seconds: float) -> BloomishError:
+    """Return the error for a query that was given up."""
+    return BloomishError(
+        f"the query is too big: it was not computed within {seconds:g} s\n"
+        "  help: look for a join without a shared column, or allow more `--seconds`"
+    )
+
+
+def too_big(limit: str) -> BloomishError:
+    """Return the error for an answer above a limit."""
+    return BloomishError(
+        f"the query is too big: its answer has more than {limit}\n"
+        "  help: look for a join without a condition, or add a limit"
+    )
+
+
+def within_limit(rows: Iterable[Sequence[Any]]) -> list[Sequence[Any]]:
+    """Return the rows of an answer.  Raise BloomishError as soon as they have too many bytes."""
+    found, size = [], 0
+    for row in rows:
+        found.append(row)
+        size += _size(row)
+        if size > MOST_BYTES:
+            raise too_big(f"{MOST_BYTES // MIB} MiB")
+    return found
+
+
+def _size(cells: Iterable[Any]) -> int:
+    size = 0
+    for cell in cells:
+        if isinstance(cell, (str, bytes)):
+            size += len(cell)
+        elif isinstance(cell, (tuple, list, frozenset, dict)):
+            size += _size(cell.items() if isinstance(cell, dict) else cell)
+        size += 8
+    return size
+
+
+def comparison(
+    place: int, column: ir.Column, op: str, value: object, values: Values
+) -> Comparison | None:
+    """Return a test that a column passes wherever a rule finds the comparison true, if any."""
+    if not isinstance(column.type, ir.Plain) or value is None:
+        return None
+    if column.type.name == "Any" and (op != "==" or not isinstance(value, str)):
+        return None  # 1 and 1.0 compare as equal, and are two values
+    try:
+        lifted = values.lift(value, column.type)
+    except Misfit:
+        return None
+    return Comparison(place, op, lifted) if lifted == value else None
+
+
+def _compared(body: Sequence[ir.Literal]) -> Iterator[tuple[ir.HeadArg, str, object]]:
+    """Yield the comparisons of a body with constants."""
+    for literal in body:
+        for test in conjuncts(literal.test) if isinstance(literal, ir.Condition) else ():
+            match test:
+                case ir.Binary(op, ir.Var() as variable, ir.Const(value)) if op in MIRRORED:
+                    yield variable, op, value
+                case ir.Binary(op, ir.Const(value), ir.Var() as variable) if op in MIRRORED:
+                    yield variable, MIRRORED[op], value

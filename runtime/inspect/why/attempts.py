@@ -1,0 +1,138 @@
+"""How far a rule gets towards a row that is missing, and which rows come nearest to it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from difflib import SequenceMatcher
+from itertools import islice
+from typing import Any
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES
+from bloomish.ir.binding import is_positive
+from bloomish.ir.order import order_key
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.why.matching import Derived, Match, Matcher, Stop
+from bloomish.runtime.inspect.why.patterns import (
+    OPEN,
+    SMALL,
+    Pattern,
+    cell_text,
+    given_places,
+    key_of,
+    only,
+    same,
+)
+from bloomish.runtime.inspect.why.state import State
+
+SHOWN = 3
+"""How many matches, attempts or near rows are shown."""
+EFFORT = 20_000
+"""The work for one attempt, or for the nearest rows."""
+STATES = 5_000
+"""A rule is tried at no more than this many ticks, the last ones."""
+
+
+@dataclass
+class Attempt:
+    """What a rule does in one state, given the row that it should derive."""
+
+    state: State
+    assumed: Sequence[int]
+    """The literals that wait for a call or a message, in a state that cannot have one."""
+    match: Match | None = None
+    """A match of all other literals."""
+    derived: list[Derived] = field(default_factory=list)
+    stops: list[Stop] = field(default_factory=list)
+    """The first of the matches that got furthest before they failed."""
+    more_stops: bool = False
+    whole: bool = False
+    """Whether all matches were tried."""
+    agreement: int = -1
+    """In how many columns the best of the derived rows is right."""
+
+    @property
+    def progress(self) -> tuple[int, int]:
+        """Greater for an attempt that gets further."""
+        return self.agreement, len(self.stops[0].held) if self.stops else -1
+
+    def stopped(self, stop: Stop) -> None:
+        """Note a match that has failed."""
+        furthest = len(self.stops[0].held) if self.stops else -1
+        if len(stop.held) > furthest:
+            self.stops, self.more_stops = [stop], False
+        elif len(stop.held) == furthest and len(self.stops) < SHOWN:
+            self.stops.append(stop)
+        elif len(stop.held) == furthest:
+            self.more_stops = True
+
+
+def best_attempts(matcher: Matcher, states: Sequence[State], pattern: Pattern) -> list[Attempt]:
+    """Return the attempts that get furthest, the latest first; none if the head cannot match."""
+    if (table := matcher.rules.target(matcher.rule)) != matcher.rule.head:
+        pattern = only(pattern, matcher.rules.key_places(table))
+    start = matcher.start(pattern)
+    here = [
+        value for arg, value in zip(matcher.rule.args, pattern, strict=True) if arg == ir.Here()
+    ]
+    states = [state for state in states if all(value in (OPEN, state.node) for value in here)]
+    if start is None or not states:
+        return []
+    attempts = [_attempt(matcher, state, start, pattern) for state in reversed(states[-STATES:])]
+    best = max(one.progress for one in attempts)
+    return [one for one in attempts if one.progress == best]
+
+
+def _attempt(matcher: Matcher, state: State, start: Match, pattern: Pattern) -> Attempt:
+    rules = matcher.rules
+    sees_arrivals = state.has_past or bool(rules.operations)
+    assumed = [
+        place
+        for place, literal in enumerate(matcher.rule.body)
+        if is_positive(literal)
+        and rules.kind(literal.collection) in SOURCES
+        and not (sees_arrivals and state.source.has(literal.collection))
+    ]
+    attempt, places = Attempt(state, assumed), given_places(pattern)
+    with state.budget.at_most(EFFORT):
+        matches = matcher.matches(state, start, attempt.stopped, frozenset(assumed))
+        if assumed:
+            attempt.match = next(matches, None)
+        for derived in () if assumed else matcher.derive(state, matches):
+            agreement = sum(same(derived.row[place], pattern[place]) for place in places)
+            if agreement > attempt.agreement:
+                attempt.derived, attempt.agreement = [derived], agreement
+            elif agreement == attempt.agreement and len(attempt.derived) < SHOWN:
+                attempt.derived.append(derived)
+            if agreement == len(places):
+                break
+        attempt.whole = True
+    return attempt
+
+
+def nearest(states: Sequence[State], name: str, pattern: Pattern) -> list[Row]:
+    """Return the rows that differ least from a pattern: of a table now, of others at any time."""
+    state, places = states[-1], given_places(pattern)
+    states = [state] if state.rules.schemas[name].persists else states[::-1]
+    found: dict[object, Row] = {}
+    all_but_one = [[other for other in places if other != place] for place in places]
+    with state.budget.at_most(EFFORT):
+        for choices in (all_but_one, [[place] for place in places], [list[int]()]):
+            for kept in () if found else choices:
+                rows = (row for one in states for row in one.rows(name, only(pattern, kept)))
+                for row in islice(rows, SMALL // 4):
+                    found[key_of(row)] = row
+
+    def distance(row: Row) -> tuple[object, ...]:
+        differing = [(row[p], pattern[p]) for p in places if not same(row[p], pattern[p])]
+        return len(differing), sum(_distance(*pair) for pair in differing), order_key(row)
+
+    return sorted(found.values(), key=distance)[:SHOWN]
+
+
+def _distance(one: Any, other: Any) -> float:
+    """Return how much two values differ, from 0 to 1."""
+    if type(one) is type(other) and isinstance(one, int | float):
+        return 1 - 1 / (1 + float(abs(one - other)))
+    return 1 - SequenceMatcher(None, cell_text(one).lower(), cell_text(other).lower()).ratio()

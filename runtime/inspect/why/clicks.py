@@ -1,0 +1,52 @@
+"""The derivations that the page of a trace shows at a click.
+
+The page has no program, so they are found when it is drawn, as far as a fixed budget goes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.inspect.why.history import Tick
+from bloomish.runtime.inspect.why.patterns import WORK
+from bloomish.runtime.inspect.why.run import Run
+from bloomish.runtime.inspect.why.state import State
+from bloomish.runtime.inspect.why.steps import Step, lines
+from bloomish.runtime.trace.layout import Diagram, cells
+
+STEPS = 10_000
+"""A page gets no more derivations once it has this many steps."""
+
+
+def add_derivations(diagram: Diagram, run: Run) -> None:
+    """Explain the rows that tables and outputs get: violations first, then in the order of time."""
+    moments = {time: moment for moment, time in enumerate(diagram.moments)}
+    numbers: dict[Step, int] = {}
+    run.history.budget.left = WORK // 4
+    for is_harmless, time, state, tick, name, row in sorted(_new_rows(run), key=lambda r: r[:2]):
+        if len(numbers) >= STEPS or run.history.budget.left < 0:
+            break
+        with suppress(BloomishError):  # the page then shows the command, which says what is wrong
+            root = run.explainer.row(state, name, *tick.timeline.decoded(name, [row]))
+            for line in lines([root]):
+                numbers.setdefault(line.step, len(numbers))
+            place = f"{moments[time]}/{diagram.nodes.index(tick.node)}"
+            diagram.explained[f"{place}/{name}({cells(row)})"] = numbers[root]
+            if not is_harmless:
+                diagram.explained.setdefault(place, numbers[root])
+    for step in numbers:
+        below = [numbers[one] for one in step.opened if one in numbers]
+        remark = "" if below or step.is_leaf else "not followed further"
+        diagram.steps.append([step.line(step.at, remark), step.at, below])
+
+
+def _new_rows(run: Run) -> Iterator[tuple[bool, float, State, Tick, str, Sequence[object]]]:
+    for node, states in run.states.items():
+        for state, tick in zip(states, run.history.nodes[node].ticks, strict=True):
+            rules = state.rules
+            for name, rows in (*tick.record.added.items(), *tick.record.events.items()):
+                if name in rules.schemas and name not in rules.protocols:
+                    is_harmless = rules.kind(name) != "invariant"
+                    yield from ((is_harmless, tick.record.time, state, tick, name, r) for r in rows)

@@ -1,0 +1,376 @@
+"""The states of a recorded run: one for each tick of each node.
+
+A trace has the changes of tables and what arrived.  The rules give everything else.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES
+from bloomish.ir.binding import is_positive
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.walk import atoms_of
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.why.matching import Matcher, Rules
+from bloomish.runtime.inspect.why.patterns import Budget, Indexed, Pattern, fits, key_of, only
+from bloomish.runtime.inspect.why.state import Loss, State, Writer
+from bloomish.runtime.inspect.why.values import recorded_row
+from bloomish.runtime.trace.layout import UP
+from bloomish.runtime.trace.tables import ROWS
+from bloomish.runtime.trace.trace import EventRecord, Receive, Record, Rows, TickRecord
+
+DEEPEST = 8
+"""A view that `<+` fills is computed backwards for this many ticks, and else from the start."""
+
+
+class History:
+    """A recorded run.  `rules` has the program of each node."""
+
+    def __init__(self, records: Iterable[Record], rules: Mapping[str, Rules]) -> None:
+        self.budget = Budget()
+        self.nodes = {node: Timeline(self, node, one) for node, one in rules.items()}
+        self.senders: dict[str, Tick] = {}
+        """For the id of each frame, the last tick of its sender before it left."""
+        for record in records:
+            if isinstance(record, TickRecord | EventRecord) and record.node in self.nodes:
+                self.nodes[record.node].add(record)
+
+    @cached_property
+    def arrivals(self) -> dict[str, Tick]:
+        """For the id of each frame that arrived, the tick that took it."""
+        ticks = (tick for node in self.nodes.values() for tick in reversed(node.ticks))
+        return {frame.id: tick for tick in ticks for frame in tick.record.receives}
+
+
+class Timeline:
+    """The ticks of one node."""
+
+    def __init__(self, history: History, node: str, rules: Rules) -> None:
+        self.history, self.node, self.rules = history, node, rules
+        self.ticks: list[Tick] = []
+        self.sent: list[tuple[Tick, str, str, Rows]] = []
+        """The last tick before each frame left, its id, its receiver and its rows."""
+        self.unrecorded: dict[str, int] = {}
+        """The first tick at which a table was too large for the trace."""
+        collections = rules.program.collections
+        self.wires = {c.name: c.wire or c.name for c in collections if c.kind == "channel"}
+        self.depth = 0
+        self._starts = True
+        self._inserts: dict[str, list[Sequence[object]]] = {}
+        self._receives: list[Receive] = []
+        self._tables: dict[str, _Table] = {}
+
+    def add(self, record: TickRecord | EventRecord) -> None:
+        """Take the next record of this node."""
+        if isinstance(record, EventRecord):
+            self._starts |= record.what in UP
+            if record.what == "unrecorded":
+                self.unrecorded.setdefault(record.text, len(self.ticks))
+            return
+        for name, rows in record.inserts.items():
+            self._inserts.setdefault(name, []).extend(rows)
+        own = {frame.id for frame in record.sends}
+        self._receives += (frame for frame in record.receives if frame.id not in own)
+        # Frames that are sent again have a record of their own, with the number of the last tick.
+        if record.tick == 1 if self._starts else record.tick > self.ticks[-1].tick:
+            whole = replace(record, inserts=self._inserts, receives=self._receives)
+            self.ticks.append(Tick(self, whole, len(self.ticks), self._starts))
+            self._starts, self._inserts, self._receives = False, {}, []
+        self._receives += (frame for frame in record.receives if frame.id in own)
+        for frame in record.sends if self.ticks else ():
+            self.history.senders.setdefault(frame.id, self.ticks[-1])
+            self.sent.append((self.ticks[-1], frame.id, frame.to, frame.rows))
+
+    def decoded(self, name: str, rows: Iterable[Sequence[object]]) -> list[Row]:
+        """Return rows of the trace in the form of their columns."""
+        return [recorded_row(self.rules.schemas[name], row, self.node) for row in rows]
+
+    def table(self, name: str) -> _Table:
+        """Return all that a table has held."""
+        if name not in self._tables:
+            self._tables[name] = _Table(self, name)
+        return self._tables[name]
+
+    @cached_property
+    def recorded(self) -> frozenset[str]:
+        """The collections whose rows are in the trace."""
+        changed = {name for tick in self.ticks for name in tick.record.added}
+        kinds = ("table", "output", "invariant", *SOURCES)
+        names = self.rules.schemas
+        return frozenset(one for one in names if one in changed or self.rules.kind(one) in kinds)
+
+    @cached_property
+    def taken(self) -> frozenset[str]:
+        """The durable channels.  The trace says which tick took each of their rows."""
+        return frozenset(name for tick in self.ticks for name in tick.record.taken)
+
+    @cached_property
+    def entrances(self) -> list[str]:
+        """The collections into which the user's rules put the commands for a protocol."""
+        rules, protocols = self.rules.program.rules, self.rules.protocols
+        read = {one.collection for r in rules if r.head in protocols for one in atoms_of(r)}
+        return sorted(
+            name for name in read - protocols.keys() if len(self.rules.anything(name)) == 1
+        )
+
+
+class _Table:
+    """The rows of a table, or of a view among the outputs, at each tick that changed it."""
+
+    def __init__(self, timeline: Timeline, name: str) -> None:
+        self._ticks, self._versions = [-1], [Indexed()]
+        self.spans: dict[Hashable, tuple[Row, list[int]]] = {}
+        """Each row, with the ticks at which it came, went, came again, and so on."""
+        durable = timeline.rules.schemas[name].collection.durable
+        held: dict[Hashable, Row] = {}
+        for tick in timeline.ticks:
+            added, removed = tick.record.added.get(name, ()), tick.record.removed.get(name, ())
+            if not (added or removed or (tick.starts and held)):
+                continue
+            come = {key_of(row): row for row in timeline.decoded(name, added)}
+            gone = set(held if tick.starts else map(key_of, timeline.decoded(name, removed)))
+            stay = gone & come.keys() if durable else set()
+            for key in (gone & held.keys()) - stay:
+                self.spans[key][1].append(tick.index)
+                del held[key]
+            for key in (key for key in come if key not in held):
+                self.spans.setdefault(key, (come[key], []))[1].append(tick.index)
+                held[key] = come[key]
+            self._ticks.append(tick.index)
+            self._versions.append(Indexed(held.values()))
+
+    def at(self, index: int) -> Indexed:
+        """Return the rows at a tick."""
+        return self._versions[bisect_right(self._ticks, index) - 1]
+
+    def last_change(self, row: Row, index: int) -> tuple[int, bool] | None:
+        """Return the last tick up to this one at which a row came or went, and whether it came."""
+        _, changes = self.spans.get(key_of(row), (row, []))
+        count = bisect_right(changes, index)
+        return (changes[count - 1], count % 2 == 1) if count else None
+
+
+class _Recorded:
+    """What the trace has of one tick."""
+
+    def __init__(self, timeline: Timeline, record: TickRecord, index: int) -> None:
+        self._timeline, self._record, self._index = timeline, record, index
+        self._rows: dict[str, Indexed] = {}
+
+    def has(self, name: str) -> bool:
+        return name in self._timeline.recorded
+
+    def rows(self, name: str, pattern: Pattern) -> Iterable[Row]:
+        timeline, record = self._timeline, self._record
+        if self._index >= timeline.unrecorded.get(name, len(timeline.ticks)):
+            raise BloomishError(
+                f"{name} has more than {ROWS:,} rows, so the trace does not have them\n"
+                "  help: ask about an earlier tick with --tick, or ask a running node"
+            )
+        if name not in self._rows:
+            held = timeline.table(name).at(self._index)
+            wire = "" if name in timeline.taken else timeline.wires.get(name, "")
+            frames = (frame.rows for frame in record.receives)
+            parts = [one.get(name, ()) for one in (record.inserts, record.events, record.taken)]
+            parts += (one.get(wire, ()) for one in frames)
+            rows = timeline.decoded(name, (row for part in parts for row in part))
+            merged = timeline.rules.merged(name, (*held.all, *rows)) if rows else None
+            self._rows[name] = held if merged is None else Indexed(merged.values())
+        return self._rows[name].matching(pattern)
+
+
+class Tick(State):
+    """One tick of one node."""
+
+    has_past = True
+
+    def __init__(self, timeline: Timeline, record: TickRecord, index: int, starts: bool) -> None:
+        source, now = _Recorded(timeline, record, index), record.clock or record.time
+        budget = timeline.history.budget
+        super().__init__(timeline.rules, source, budget, record.node, now, record.tick)
+        self.timeline, self.record, self.index = timeline, record, index
+        self.starts = starts
+        """Whether this is the first tick after a start."""
+        self.label = f"{record.node}, tick {record.tick}"
+        self.life: int = timeline.ticks[-1].life + starts if index else 1
+        """How often the node has started."""
+        if self.life > 1:
+            self.label += f" after start {self.life}"
+        self._staged: dict[str, list[Row]] = {}
+
+    def read_by(self, atom: ir.Atom) -> State:
+        ticks = reversed(self.timeline.ticks[: self.index]) if atom.at else ()
+        return next((one for one in ticks if one.tick == atom.at), self)
+
+    def before(self, name: str) -> Tick | None:
+        collection = self.rules.schemas[name].collection
+        kept = collection.kind == "table" and (collection.durable or not self.starts)
+        return self.timeline.ticks[self.index - 1] if kept and self.index else None
+
+    def staged(self, name: str) -> Sequence[Row]:
+        rules, timeline = self.rules.writers(name, "<+"), self.timeline
+        if self.starts or not rules:
+            return ()
+        if name not in self._staged:
+            depth = timeline.depth
+            try:
+                timeline.depth = 0 if depth >= DEEPEST else depth + 1
+                for tick in timeline.ticks[: self.index] if depth >= DEEPEST else ():
+                    tick.staged(name)
+                last = timeline.ticks[self.index - 1]
+                self._staged[name] = [
+                    row
+                    for one in rules
+                    for row, _ in one.derive(last, one.matches(last, one.unbound()))
+                ]
+            finally:
+                timeline.depth = depth
+        return self._staged[name]
+
+    def since(self, name: str, row: Row) -> State:
+        if not self._persists(name):
+            return self
+        change = self.timeline.table(name).last_change(row, self.index)
+        return self if change is None else self.timeline.ticks[change[0]]
+
+    def _persists(self, name: str) -> bool:
+        """Return whether rows stay from tick to tick, and the trace says since when."""
+        keeps = any(map(_keeps, self.rules.writers(name, "<+")))
+        return self.rules.kind(name) == "table" or (keeps and self.source.has(name))
+
+    def writers(self, name: str, row: Row) -> Iterator[Writer]:
+        if name in self.timeline.wires:
+            yield from self._senders(name, row)
+            return
+        last = self.before(name) if self.starts else self.timeline.ticks[self.index - 1]
+        if last is not None:
+            yield from ((last, one) for one in self.rules.writers(name, "<+", "<+-"))
+        yield from super().writers(name, row)
+
+    def _senders(self, name: str, row: Row) -> Iterator[Writer]:
+        """Yield the ticks that sent a row, the latest first.  The later ones may only repeat it."""
+        timeline, wire = self.timeline, self.timeline.wires[name]
+        schema = self.rules.schemas[name]
+        wanted = only(row, schema.key_places) if schema.merged else row
+
+        def carries(rows: Rows) -> bool:
+            return any(fits(one, wanted) for one in timeline.decoded(name, rows.get(wire, ())))
+
+        ticks = timeline.ticks[self.index :: -1] if name in timeline.taken else [self]
+        for frame in (frame for tick in ticks for frame in tick.record.receives):
+            sender = timeline.history.senders.get(frame.id)
+            if sender is None or not carries(frame.rows):
+                continue
+            for tick, _, to, rows in reversed(sender.timeline.sent):
+                if tick.index <= sender.index and to == self.node and carries(rows):
+                    yield from ((tick, one) for one in _sending(sender.timeline, wire))
+
+    def commands(self, row: Row) -> Iterator[tuple[State, str, Row]]:
+        for command in (value for value in row if isinstance(value, tuple)):
+            for node in self.timeline.history.nodes.values():
+                for tick in reversed(node.ticks if node.entrances else ()):
+                    for name in node.entrances if tick.record.time <= self.record.time else ():
+                        yield from ((tick, name, one) for one in tick.rows(name, (command,)))
+
+    def origin(self, name: str, row: Row) -> str:
+        kind = self.rules.kind(name)
+        if kind in SOURCES:
+            if kind == "channel" and name not in self.record.inserts:
+                return "received; the trace does not show the rule that sent it"
+            return "the timer fired" if kind == "periodic" else "inserted by a client"
+        if kind == "roster":
+            return super().origin(name, row)
+        if self.starts and self.rules.schemas[name].collection.durable:
+            return "read from the disk"
+        return "no rule derives it; has the program changed since the run?"
+
+    def chances(
+        self, name: str, states: Sequence[State]
+    ) -> Iterator[tuple[Matcher, Sequence[State]]]:
+        ticks = self.timeline.ticks
+        if name in self.timeline.wires:
+            senders: dict[Matcher, list[Tick]] = {}
+            for node in self.timeline.history.nodes.values():
+                for one in _sending(node, self.timeline.wires[name]):
+                    early = (tick for tick in node.ticks if tick.record.time <= self.record.time)
+                    senders.setdefault(one, []).extend(early)
+            for one, some in senders.items():
+                some.sort(key=lambda tick: tick.record.time)
+                if some:
+                    yield one, some
+            return
+        keeps = any(map(_keeps, self.rules.writers(name, "<+")))
+        if keeps or self.rules.kind(name) == "table":
+            states = ticks[: self.index + 1]
+        yield from ((one, states) for one in self.rules.writers(name, "<="))
+        earlier = [
+            one.timeline.ticks[one.index - 1]
+            for one in states
+            if isinstance(one, Tick) and one.index
+        ]
+        for one in self.rules.writers(name, "<+", "<+-") if earlier else ():
+            if not _keeps(one):
+                yield one, earlier
+
+    def losses(self, name: str, pattern: Pattern) -> Iterator[Loss]:
+        timeline, kind = self.timeline, self.rules.kind(name)
+        if self._persists(name):
+            for row, went in self.gone(name, pattern):
+                if went.starts:
+                    yield Loss(row, f"lost in the restart before {went.label}")
+                else:
+                    last, rules = (
+                        timeline.ticks[went.index - 1],
+                        self.rules.writers(name, "<-", "<+-"),
+                    )
+                    yield Loss(row, f"gone since {went.label}", [(last, one) for one in rules])
+        elif kind in SOURCES:
+            for tick in reversed(timeline.ticks[: self.index]):
+                for row in tick.source.rows(name, pattern):
+                    yield Loss(row, f"arrived only for {tick.label}")
+        if kind == "channel":
+            yield from self._under_way(name, pattern)
+
+    def gone(self, name: str, pattern: Pattern) -> Iterator[tuple[Row, Tick]]:
+        """Yield the matching rows that a table has lost, each with the first tick without it."""
+        table = self.timeline.table(name)
+        for row, _ in reversed(table.spans.values()):
+            change = table.last_change(row, self.index) if fits(row, pattern) else None
+            if change is not None and not change[1]:
+                yield row, self.timeline.ticks[change[0]]
+
+    def _under_way(self, name: str, pattern: Pattern) -> Iterator[Loss]:
+        """Yield the matching rows that were sent here, and have not arrived."""
+        history, wire = self.timeline.history, self.timeline.wires[name]
+        for node in history.nodes.values():
+            for tick, frame, to, rows in node.sent:
+                arrival = history.arrivals.get(frame)
+                if to != self.node or tick.record.time > self.record.time:
+                    continue
+                if arrival is not None and arrival.index <= self.index:
+                    continue
+                fate = "never arrived" if arrival is None else f"arrives only for {arrival.label}"
+                for row in self.timeline.decoded(name, rows.get(wire, ())):
+                    if fits(row, pattern):
+                        writers = [(tick, one) for one in _sending(node, wire)]
+                        yield Loss(row, f"sent as {frame}, but {fate}", writers)
+
+
+def _keeps(matcher: Matcher) -> bool:
+    """Return whether a rule only carries rows to the next tick, as `p(X)@next :- p(X)` does."""
+    rule = matcher.rule
+    return rule.op == "<+" and any(
+        (atom.collection, atom.args) == (rule.head, rule.args)
+        for atom in filter(is_positive, rule.body)
+    )
+
+
+def _sending(node: Timeline, wire: str) -> list[Matcher]:
+    """Return the rules with which a node sends on a channel."""
+    names = (name for name, its_wire in node.wires.items() if its_wire == wire)
+    return [one for name in names for one in node.rules.writers(name, "<~")]

@@ -1,0 +1,511 @@
+"""Runs one rule backwards: given a part of its head, it finds the matches of its body.
+
+The literals run in the order in which they are written, as far as their variables allow.  So the
+first one that fails is the one that a reader of the rule expects.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Set as AbstractSet
+from functools import cached_property
+from typing import Any, NamedTuple, Protocol
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES
+from bloomish.checks.strata import strata
+from bloomish.checks.type_relations import TEXTS
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.binding import assigned, bindings, is_positive, ranged, ranges
+from bloomish.ir.externals import Externals
+from bloomish.ir.order import order_key
+from bloomish.ir.walk import atoms_of, group_of, mentions, variables_of
+from bloomish.lattices.structure import has_any
+from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.reference.expressions import (
+    Compiled,
+    Expressions,
+    Failure,
+    Moment,
+    Unknown,
+    aggregate,
+    distinct,
+    equal,
+    keyed,
+    truth,
+)
+from bloomish.runtime.evaluate.reference.matches import elements
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema
+from bloomish.runtime.inspect.why.patterns import OPEN, Pattern, cell_text, key_of, only, same
+
+PICKING = ("min", "max", "argmin", "argmax", "choose")
+"""The aggregates whose value is that of one match."""
+
+Match = list[Any]
+"""The first failure or None, the value of each variable, and the values of the body's rows."""
+
+
+class Reader(Protocol):
+    """The state in which a rule runs."""
+
+    node: str
+    now: float
+    tick: int
+    failures: dict[str, str]
+    """Why some matches could not be computed, by rule."""
+
+    def read(self, atom: ir.Atom, pattern: Pattern) -> Iterable[Row]:
+        """Return the rows of an atom's collection that match a pattern."""
+
+
+class Derived(NamedTuple):
+    """A row of a head, and its match.  An aggregate has all matches of its group."""
+
+    row: Row
+    matches: Sequence[Match]
+
+
+class Stop(NamedTuple):
+    """A part of a match that gets no further.
+
+    The literals at the places `held` hold, and that at `place` does not.  Without a place, the
+    match has a value that cannot be computed.
+    """
+
+    held: Sequence[int]
+    place: int | None
+    match: Match
+
+
+class Rules:
+    """The rules of a program, as its user wrote them."""
+
+    def __init__(
+        self,
+        program: ir.Program,
+        externals: Externals,
+        rosters: Mapping[str, Sequence[str]] | None = None,
+        seed: int = 0,
+    ) -> None:
+        self.program = program
+        self.values = Values(program.lattices, externals.lattices)
+        self.schemas = {c.name: CollectionSchema(c, self.values) for c in program.collections}
+        self.rosters = {
+            c.name: [(node,) for node in (rosters or {}).get(c.role, ())]
+            for c in program.collections
+            if c.kind == "roster"
+        }
+        self.moment = Moment("", seed, {name: len(rows) for name, rows in self.rosters.items()})
+        self.expressions = Expressions(program, externals, self.values, self.moment)
+        self.checker = RuleChecker(program, self.values)
+        service = program.service if program.service and not program.service.source else None
+        self.operations = {one.name: one for one in service.operations} if service else {}
+        self.counters = {one.name for one in service.counters} if service else set()
+        self.named = {rule.name: Matcher(rule, self) for rule in program.rules}
+        self._writers: dict[str, list[Matcher]] = {}
+        for one in self.named.values():
+            self._writers.setdefault(self.target(one.rule), []).append(one)
+        self.cycles: dict[str, frozenset[str]] = {}
+        """For each recursive collection, those that are recursive together with it."""
+        for group in map(frozenset, strata(program)):
+            rules = (one.rule for name in group for one in self.writers(name, "<="))
+            if any(atom.collection in group for rule in rules for atom in atoms_of(rule)):
+                self.cycles |= dict.fromkeys(group, group)
+
+    @cached_property
+    def protocols(self) -> dict[str, str]:
+        """The collections that only the rules of an embedded protocol write, each with its path."""
+        paths = sorted({guard.scope for guard in self.program.guards} - {""}, reverse=True)
+        inner = {name: p for p in paths for name in self.schemas if name.startswith(f"{p}.")}
+        own = {"", *(rule.span.file for rule in self.program.rules if rule.head not in inner)}
+        written = {rule.head for rule in self.program.rules if rule.span.file in own}
+        return {name: path for name, path in inner.items() if name not in written}
+
+    def target(self, rule: ir.Rule) -> str:
+        """Return the collection that a rule changes: a counter for `counter.add`."""
+        counter = rule.head.removesuffix(".add")
+        return counter if counter in self.counters else rule.head
+
+    def writers(self, name: str, *operators: ir.Operator) -> list[Matcher]:
+        """Return the rules that change a collection with one of these operators."""
+        return [one for one in self._writers.get(name, ()) if one.rule.op in operators]
+
+    def text(self, name: str, pattern: Pattern) -> str:
+        """Return a row or a pattern as people write it: `sold("gig", _)`."""
+        return f"{name}({', '.join(map(cell_text, pattern, self.schemas[name].types))})"
+
+    def kind(self, name: str) -> ir.Kind:
+        """Return the kind of a collection."""
+        return self.schemas[name].collection.kind
+
+    def anything(self, name: str) -> Pattern:
+        """Return the pattern that all rows of a collection match."""
+        return (OPEN,) * len(self.schemas[name].types)
+
+    def merged(self, name: str, rows: Iterable[Row]) -> dict[Hashable, Row]:
+        """Return rows as a collection holds them: with lattices, one for each key."""
+        schema = self.schemas[name]
+        held: dict[Hashable, Row] = {}
+        for row in rows:
+            key = key_of(only(row, schema.key_places) if schema.merged else row)
+            values = list(held.get(key, row))
+            for place, merge in schema.merged:
+                values[place] = merge(values[place], row[place])
+            held[key] = tuple(values)
+        return held
+
+    def key_places(self, name: str) -> Sequence[int]:
+        """Return the columns of the key.  That of a counter may be empty."""
+        schema = self.schemas[name]
+        return range(len(schema.types) - 1) if name in self.counters else schema.key_places
+
+
+class Matcher:
+    """One rule.  Its expressions are compiled when they are first needed."""
+
+    def __init__(self, rule: ir.Rule, rules: Rules) -> None:
+        self.rule, self.rules = rule, rules
+        self.head = rules.schemas[rule.head]
+        self.aggregates = {
+            place: arg for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)
+        }
+        self._compiled: dict[int, Compiled] = {}
+        self._orders: dict[Hashable, list[int]] = {}
+
+    @cached_property
+    def slots(self) -> dict[str, int]:
+        """The place of each variable in a match."""
+        return {name: slot for slot, name in enumerate(sorted(variables_of(self.rule)), start=1)}
+
+    @cached_property
+    def types(self) -> Mapping[str, ir.Type]:
+        """The type of each variable."""
+        return self.rules.checker.rule(self.rule)
+
+    @cached_property
+    def _spans(self) -> dict[int, slice]:
+        """Where a match has the row of each atom, and the element of each `each`."""
+        spans, start = {}, len(self.slots) + 1
+        for place, literal in enumerate(self.rule.body):
+            if ranges(literal):
+                spans[place] = slice(start, start := start + len(_arguments(literal)))
+        return spans
+
+    @cached_property
+    def _draws(self) -> bool:
+        return mentions(self.rule, ir.Random)
+
+    @cached_property
+    def _width(self) -> int:
+        return max((span.stop for span in self._spans.values()), default=len(self.slots) + 1)
+
+    @cached_property
+    def group(self) -> list[int]:
+        """The columns of the head whose values one match decides alone."""
+        types = self.head.types
+        return [p for p in group_of(self.rule.args) if not isinstance(types[p], ir.Lattice)]
+
+    @cached_property
+    def names_its_group(self) -> bool:
+        """Whether all matches that `start` allows for a row belong to the group of this row."""
+        return all(
+            isinstance(arg, ir.Aggregate)
+            or (place in self.group and isinstance(arg, ir.Const))
+            or (place in self.group and self._passes(arg, self.head.types[place]))
+            for place, arg in enumerate(self.rule.args)
+        )
+
+    def _passes(self, arg: ir.Expr, column: ir.Type) -> bool:
+        """Return whether an argument is a variable whose value goes into a column as it is."""
+        type_ = self.types.get(arg.name) if isinstance(arg, ir.Var) else None
+        return type_ == column or (type_ in TEXTS and column in TEXTS)
+
+    def crosses(self, atom: ir.Atom) -> str:
+        """Return the path of a protocol, if the rule is outside it and the atom reads it."""
+        protocols = self.rules.protocols
+        return "" if self.rule.head in protocols else protocols.get(atom.collection, "")
+
+    def value(self, state: Reader, expr: ir.Expr, match: Match) -> Any:
+        """Return the value of one of the rule's expressions; raise Failure."""
+        if id(expr) not in self._compiled:  # not by equality, for which 1 and 1.0 are the same
+            trail = range(len(self.slots) + 1, self._width)
+            self._compiled[id(expr)] = self.rules.expressions.compile(
+                expr, self.slots, self.types, self.rule.name, trail
+            )
+        moment = self.rules.moment
+        moment.node, moment.now, moment.tick = state.node, state.now, state.tick
+        return self._compiled[id(expr)](tuple(match))
+
+    def known(self, expr: ir.HeadArg, match: Match) -> bool:
+        """Return whether a match has values for all variables of an expression."""
+        if isinstance(expr, ir.Var):
+            return match[self.slots[expr.name]] is not OPEN
+        if isinstance(expr, ir.Wild | ir.Aggregate):
+            return False
+        if self._draws and mentions(expr, ir.Random):  # it depends on all rows of the body
+            return OPEN not in match[len(self.slots) + 1 :]
+        return all(match[self.slots[name]] is not OPEN for name in variables_of(expr))
+
+    def row_at(self, place: int, match: Match) -> Row:
+        """Return the row that a match has for a literal."""
+        return tuple(match[self._spans[place]])
+
+    def pattern(self, state: Reader, name: str, args: Sequence[Any], match: Match) -> Pattern:
+        """Return the arguments of an atom or a head, as far as a match decides them."""
+        pattern = []
+        for arg, type_ in zip(args, self.rules.schemas[name].types, strict=True):
+            value = OPEN
+            if self.known(arg, match):
+                try:
+                    value = self.value(state, arg, match)
+                    value = self.rules.values.conform(type_)(value)
+                except (Failure, Misfit):
+                    pass
+            pattern.append(value)
+        return tuple(pattern)
+
+    # ---------------------------------------------------------------- from the head to a match
+
+    def unbound(self) -> Match:
+        """Return the match in which nothing has a value yet."""
+        return [None, *[OPEN] * (self._width - 1)]
+
+    def start(self, pattern: Pattern, exactly: bool = False) -> Match | None:
+        """Return what a pattern says about the variables; None if the head cannot match it.
+
+        With `exactly`, a greatest or least value must also be that of the match.
+        """
+        wanted = []
+        for place, (arg, type_) in enumerate(zip(self.rule.args, self.head.types, strict=True)):
+            if exactly and isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
+                type_ = type_.args[0]
+            elif place not in self.group and not exactly:
+                continue
+            if isinstance(arg, ir.Aggregate):
+                arg = arg.value if arg.name in PICKING and arg.value else ir.Wild()
+            if not isinstance(type_, ir.Lattice):
+                wanted.append((arg, type_, pattern[place]))
+        return self.bound(wanted)
+
+    def bound(self, wanted: Iterable[tuple[ir.Expr, ir.Type, Any]]) -> Match | None:
+        """Return the match in which arguments have these values; None if they cannot."""
+        match, rest = self.unbound(), list(wanted)
+        for arg, type_, value in rest:
+            if value is OPEN:
+                continue
+            if isinstance(arg, ir.Const):
+                if not same(self.rules.values.conform(type_)(arg.value), value):
+                    return None
+            elif isinstance(arg, ir.TupleExpr) and isinstance(type_, ir.TupleOf):
+                rest += zip(arg.items, type_.items, value, strict=False)
+            elif isinstance(arg, ir.Var) and self._passes(arg, type_):
+                slot = self.slots[arg.name]
+                if match[slot] is not OPEN and not same(match[slot], value):
+                    return None
+                match[slot] = value
+        return match
+
+    # ---------------------------------------------------------------- the body
+
+    def matches(
+        self,
+        state: Reader,
+        start: Match | None,
+        stopped: Callable[[Stop], None] | None = None,
+        without: AbstractSet[int] = frozenset(),
+    ) -> Iterator[Match]:
+        """Yield the matches that extend `start`, and tell `stopped` of each that gets stuck.
+
+        The literals at the places `without` are left out, and so is all that needs them.
+        """
+        if start is None:
+            return
+        known = frozenset(name for name, slot in self.slots.items() if start[slot] is not OPEN)
+        if (key := (known, frozenset(without))) not in self._orders:
+            self._orders[key] = self._order(set(known), without)
+        order = self._orders[key]
+
+        def extend(depth: int, match: Match) -> Iterator[Match]:
+            if depth == len(order) and match[0] is None:
+                yield match
+                return
+            stuck = True
+            if depth == len(order):
+                state.failures.setdefault(self.rule.name, str(match[0]))
+            else:
+                for more in self._step(state, order[depth], match):
+                    stuck = False
+                    yield from extend(depth + 1, more)
+            if stuck and stopped is not None:
+                stopped(Stop(order[:depth], order[depth] if depth < len(order) else None, match))
+
+        yield from extend(0, start)
+
+    def _order(self, known: set[str], without: AbstractSet[int]) -> list[int]:
+        """Return the literals in written order, but those that scan a collection last."""
+        body, order = self.rule.body, list[int]()
+        waiting = [place for place in range(len(body)) if place not in without]
+        while True:
+            ranging = [place for place in waiting if ranges(body[place])]
+            ready = {
+                place: binds
+                for place in waiting
+                if not (ranging and place not in ranging and mentions(body[place], ir.Random))
+                for needs, binds in reversed(bindings(body[place]))
+                if needs <= known
+            }
+            if not ready:
+                return order
+            later = frozenset[str]().union(*(ranged(body[place]) for place in ranging))
+            place = min(ready, key=lambda place: self._cost(body[place], known, later))
+            known |= ready[place]
+            waiting.remove(place)
+            order.append(place)
+
+    def _cost(self, literal: ir.Literal, known: set[str], later: AbstractSet[str]) -> int:
+        if is_positive(literal):
+            args = [arg for arg in literal.args if not isinstance(arg, ir.Const)]
+            narrow = any(not isinstance(a, ir.Wild) and variables_of(a) <= known for a in args)
+            event = self.rules.kind(literal.collection) in SOURCES
+            return 0 if narrow or event or not args else 1
+        name, value = assigned(literal, known) or ("", ir.Wild())
+        if name in later:  # `==` takes 1 for 1.0, but a column does not
+            type_ = self.rules.expressions.type(value, self.types)
+            return 0 if type_ == self.types.get(name) and not has_any(type_) else 2
+        return 0
+
+    def _step(self, state: Reader, place: int, match: Match) -> Iterator[Match]:
+        """Yield the matches that agree with one more literal.
+
+        A match keeps a failure, because a later literal may still exclude the match.
+        """
+        literal = self.rule.body[place]
+        rows: Iterable[Row]
+        try:
+            if isinstance(literal, ir.Condition):
+                yield from self._condition(state, literal, match)
+                return
+            if isinstance(literal, ir.Each):
+                rows = elements(self.value(state, literal.source, match), len(literal.items))
+                pattern: Pattern = (OPEN,) * len(literal.items)
+            else:
+                pattern = self.pattern(state, literal.collection, literal.args, match)
+                rows = state.read(literal, pattern)
+            for row in rows:
+                more = self._joined(state, literal, pattern, row, match)
+                if more is not None and not ranges(literal):
+                    return
+                if more is not None:
+                    more[self._spans[place]] = row
+                    yield more
+            if not ranges(literal):
+                yield match
+        except Failure as failure:
+            failed = [match[0] or failure, *match[1:]]
+            for name in variables_of(literal):
+                if failed[self.slots[name]] is OPEN:
+                    failed[self.slots[name]] = Unknown(failure)
+            yield failed
+
+    def _condition(self, state: Reader, literal: ir.Condition, match: Match) -> Iterator[Match]:
+        known = {name for name, slot in self.slots.items() if match[slot] is not OPEN}
+        if (pair := assigned(literal, known)) is not None:
+            more = list(match)
+            more[self.slots[pair[0]]] = self.value(state, pair[1], match)
+            yield more
+        elif truth(self.value(state, literal.test, match)):
+            yield match
+
+    def _joined(
+        self, state: Reader, literal: ir.Atom | ir.Each, pattern: Pattern, row: Row, match: Match
+    ) -> Match | None:
+        """Return the match with the values of a row; None if they contradict it."""
+        more, compared = list(match), []
+        for place, arg in enumerate(_arguments(literal)):
+            if isinstance(arg, ir.Var) and more[self.slots[arg.name]] is OPEN:
+                more[self.slots[arg.name]] = row[place]
+            elif pattern[place] is OPEN and not isinstance(arg, ir.Wild):
+                compared.append((place, arg))
+        for place, arg in compared:
+            if isinstance(literal, ir.Each):
+                agree = equal if isinstance(arg, ir.Const) else same
+                value = self.value(state, arg, more)
+            else:
+                agree, value = same, self.pattern(state, literal.collection, literal.args, more)
+                value = self.value(state, arg, more) if value[place] is OPEN else value[place]
+            if not agree(row[place], value):
+                return None
+        return more
+
+    # ---------------------------------------------------------------- the head
+
+    def derive(self, state: Reader, matches: Iterable[Match]) -> Iterator[Derived]:
+        """Yield the row of each match, or with aggregates that of each group."""
+        groups: dict[Hashable, list[tuple[Match, list[Any]]]] = {}
+        for match in matches:
+            try:
+                values = [self._argument(state, arg, match) for arg in self.rule.args]
+            except Failure as failure:
+                state.failures.setdefault(self.rule.name, str(failure))
+                continue
+            if self.aggregates:
+                groups.setdefault(key_of(self._plain(values)), []).append((match, values))
+            else:
+                yield from self._row(state, values, [match])
+        ranks = self._ranks([values for group in groups.values() for _, values in group])
+        for group in groups.values():
+            try:
+                totals = self._totals([values for _, values in group])
+            except Failure as failure:
+                state.failures.setdefault(self.rule.name, str(failure))
+                continue
+            for match, values in group if ranks else group[:1]:
+                known = totals | {place: ranks[place][key_of(values[place])] for place in ranks}
+                row = [known.get(place, value) for place, value in enumerate(values)]
+                yield from self._row(state, row, [match] if ranks else [m for m, _ in group])
+
+    def _argument(self, state: Reader, arg: ir.HeadArg, match: Match) -> Any:
+        if not isinstance(arg, ir.Aggregate):
+            return self.value(state, arg, match)
+        return tuple(one and self.value(state, one, match) for one in (arg.value, arg.by))
+
+    def _plain(self, values: Sequence[Any]) -> Row:
+        return tuple(value for place, value in enumerate(values) if place not in self.aggregates)
+
+    def _totals(self, group: Sequence[Sequence[Any]]) -> dict[int, Any]:
+        named = [self.rule.head, self.rule.name, *self._plain(group[0])]
+        return {
+            place: len(group)
+            if arg.value is None
+            else aggregate(
+                arg.name,
+                [values[place] for values in group],
+                lambda value: keyed(self.rules.moment.seed, [*named, value]),
+            )
+            for place, arg in self.aggregates.items()
+            if arg.name != "index"
+        }
+
+    def _ranks(self, rows: Sequence[Sequence[Any]]) -> dict[int, dict[Hashable, int]]:
+        """Return for each `index(v, per=g)` the rank of each pair (v, g)."""
+        ranks: dict[int, dict[Hashable, int]] = {}
+        for place in (place for place, arg in self.aggregates.items() if arg.name == "index"):
+            ranks[place] = {}
+            sizes: dict[Hashable, int] = {}
+            for pair in distinct([values[place] for values in rows]):
+                ranks[place][key_of(pair)] = rank = sizes.get(order_key(pair[1]), 0)
+                sizes[order_key(pair[1])] = rank + 1
+        return ranks
+
+    def _row(self, state: Reader, values: list[Any], matches: list[Match]) -> Iterator[Derived]:
+        try:
+            yield Derived(self.head.row(values), matches)
+        except Misfit as misfit:
+            if None not in values:  # a bottom in a plain column only derives nothing
+                state.failures.setdefault(self.rule.name, str(misfit))
+
+
+def _arguments(literal: ir.Literal) -> tuple[ir.Expr, ...]:
+    assert not isinstance(literal, ir.Condition)
+    return literal.items if isinstance(literal, ir.Each) else literal.args

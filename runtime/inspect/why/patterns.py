@@ -1,0 +1,185 @@
+"""Patterns are rows with open columns.  A source finds the rows that match one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Hashable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any, Protocol
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.order import order_key
+from bloomish.ir.text import value_text
+from bloomish.runtime.evaluate.evaluator import Row
+
+OPEN: Any = type("Open", (), {"__repr__": lambda self: "_"})()
+"""Stands in a pattern for any value."""
+Pattern = tuple[Any, ...]
+Select = Callable[[str, Mapping[int, object], int], Sequence[Row]]
+"""Returns at most so many rows of a collection that have these values in these columns."""
+
+WORK = 3_000_000
+"""How many rows one question may look at."""
+REQUEST = 300
+"""Asking a node once counts as much as looking at this many rows."""
+SMALL = 1_000
+"""A collection with at most this many rows is fetched whole."""
+LONGEST_VALUE = 200
+
+
+def key_of(pattern: Pattern) -> Hashable:
+    """Return a value that is equal for equal patterns, or rows, only."""
+    return tuple(None if value is OPEN else order_key(value) for value in pattern)
+
+
+def same(one: object, other: object) -> bool:
+    """Return whether two values are the same in a column."""
+    return order_key(one) == order_key(other)
+
+
+def fits(row: Row, pattern: Pattern) -> bool:
+    """Return whether a row matches a pattern."""
+    return all(wanted is OPEN or same(wanted, v) for wanted, v in zip(pattern, row, strict=True))
+
+
+def only(pattern: Pattern, places: Container[int]) -> Pattern:
+    """Return a pattern in which all other columns are open."""
+    return tuple(value if place in places else OPEN for place, value in enumerate(pattern))
+
+
+def given_places(pattern: Pattern) -> tuple[int, ...]:
+    """Return the columns that are not open."""
+    return tuple(place for place, value in enumerate(pattern) if value is not OPEN)
+
+
+def cell_text(value: Any, type_: ir.Type | None = None) -> str:
+    """Return a value as text, cut short if it is very long."""
+    text = "_" if value is OPEN else value_text(value)
+    if isinstance(type_, ir.Lattice) and type_.name == "MapUnion" and isinstance(value, tuple):
+        pairs = (f"{value_text(key)}: {cell_text(item, type_.args[1])}" for key, item in value)
+        text = "{" + ", ".join(pairs) + "}"
+    return text if len(text) <= LONGEST_VALUE else text[: LONGEST_VALUE - 3] + "..."
+
+
+class TooMuchWork(BloomishError):
+    """A question needs more rows than it may look at."""
+
+    def __init__(self) -> None:
+        super().__init__(
+            "the answer needs too many rows\n  help: ask about one row, with fewer `_` in it"
+        )
+
+
+class Budget:
+    """The work that a question may still do."""
+
+    def __init__(self) -> None:
+        self.left = WORK
+
+    def spend(self, work: int) -> None:
+        """Count some work; raise TooMuchWork."""
+        self.left -= work
+        if self.left < 0:
+            raise TooMuchWork
+
+    @contextmanager
+    def at_most(self, work: int) -> Iterator[None]:
+        """Leave the block silently if it needs more work than this."""
+        kept = max(0, self.left - work)
+        self.left -= kept
+        try:
+            yield
+        except TooMuchWork:
+            if not kept:
+                raise
+        finally:
+            self.left += kept
+
+
+class Source(Protocol):
+    """The rows that a node, a store or a trace holds."""
+
+    def has(self, name: str) -> bool:
+        """Return whether it holds a collection.  The others are computed from their rules."""
+
+    def rows(self, name: str, pattern: Pattern) -> Iterable[Row]:
+        """Return the rows that match a pattern."""
+
+
+class Indexed:
+    """Rows in memory, with an index for each kind of pattern that was asked."""
+
+    def __init__(self, rows: Iterable[Row] = ()) -> None:
+        self.all = tuple(rows)
+        self._indexes: dict[tuple[int, ...], dict[Hashable, list[Row]]] = {}
+
+    def matching(self, pattern: Pattern) -> Sequence[Row]:
+        """Return the rows that match a pattern."""
+        places = given_places(pattern)
+        if not (places and self.all):
+            return self.all
+        if places not in self._indexes:
+            index = self._indexes[places] = {}
+            for row in self.all:
+                index.setdefault(key_of(only(row, places)), []).append(row)
+        return self._indexes[places].get(key_of(pattern), ())
+
+
+class Found:
+    """The different rows of a search, which goes only as far as somebody reads."""
+
+    def __init__(self, search: Callable[[], Iterator[Row]]) -> None:
+        self._search = search
+        self._rest: Iterator[Row] | None = None
+        self._rows: list[Row] = []
+        self._seen: set[Hashable] = set()
+
+    def __iter__(self) -> Iterator[Row]:
+        place = 0
+        while place < len(self._rows) or self._find_one():
+            yield self._rows[place]
+            place += 1
+
+    def _find_one(self) -> bool:
+        # A search that raises has ended for good, so the next reader must begin it anew.
+        rest, self._rest = self._rest or self._search(), None
+        row = next((row for row in rest if key_of(row) not in self._seen), None)
+        self._rest = rest
+        if row is not None:
+            self._seen.add(key_of(row))
+            self._rows.append(row)
+        return row is not None
+
+
+class Fetched:
+    """A source that asks a node or a store, for as few rows as will do."""
+
+    def __init__(self, select: Select, names: Container[str], budget: Budget) -> None:
+        self._select, self._names, self._budget = select, names, budget
+        self._small: dict[str, Indexed | None] = {}
+        self._found: dict[tuple[str, Hashable], Found] = {}
+
+    def has(self, name: str) -> bool:
+        """Return whether the node or the store holds a collection."""
+        return name in self._names
+
+    def rows(self, name: str, pattern: Pattern) -> Iterable[Row]:
+        """Return the rows that match a pattern."""
+        if name not in self._small:
+            rows = self._select(name, {}, SMALL + 1)
+            self._small[name] = Indexed(rows) if len(rows) <= SMALL else None
+        if (small := self._small[name]) is not None:
+            return small.matching(pattern)
+        found = Found(lambda: self._pages(name, pattern))
+        return self._found.setdefault((name, key_of(pattern)), found)
+
+    def _pages(self, name: str, pattern: Pattern) -> Iterator[Row]:
+        where, limit = {place: pattern[place] for place in given_places(pattern)}, 256
+        while True:
+            self._budget.spend(REQUEST)
+            rows = self._select(name, where, limit)
+            self._budget.spend(len(rows))
+            yield from (row for row in rows if fits(row, pattern))
+            if len(rows) < limit:
+                return
+            limit = min(16 * limit, limit + self._budget.left)

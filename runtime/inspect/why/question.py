@@ -1,0 +1,154 @@
+"""Reads a question, such as `sold("gig", _)`, and answers it for one state."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Sequence
+from difflib import get_close_matches
+from itertools import chain
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.service import ANSWER, ID, REFUSE, part
+from bloomish.ir.text import type_text
+from bloomish.runtime.input.cells import typed_json
+from bloomish.runtime.inspect.why.calls import Call
+from bloomish.runtime.inspect.why.explain import Explainer
+from bloomish.runtime.inspect.why.matching import Rules
+from bloomish.runtime.inspect.why.patterns import OPEN, Pattern, fits
+from bloomish.runtime.inspect.why.state import State
+from bloomish.runtime.inspect.why.steps import Step
+from bloomish.runtime.inspect.why.values import written_value
+
+_HELP = """\n  help: write a row as in 'sold("gig", _)', where `_` stands for any value"""
+
+
+class UnknownCollection(BloomishError):
+    """A question names a collection that the program does not have."""
+
+
+class Question(NamedTuple):
+    """Rows of a collection, which may be the answer of a call.  Without a name, the call itself."""
+
+    name: str
+    pattern: Pattern
+    call: tuple[str, Pattern] | None = None
+
+
+class Answer(NamedTuple):
+    """Whether the row is there, and why or why not.  For a call, `holds` is None."""
+
+    holds: bool | None
+    steps: Sequence[Step]
+
+
+def question(text: str, rules: Rules) -> Question:
+    """Return the question that a text asks about a program; raise BloomishError."""
+    try:
+        tree = ast.parse(text.strip(), mode="eval").body
+    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        raise BloomishError(f"cannot read {text!r} as a row{_HELP}") from None
+    call = None
+    match tree:
+        case ast.Call(ast.Attribute(ast.Call(operation) as inner, name)):
+            call = _name(operation, rules), inner
+            name = _known(part(call[0], name), rules)
+        case ast.Call(named) | named:
+            name = _name(named, rules)
+    owner, _, last = name.rpartition(".")
+    if name in rules.operations:
+        return Question("", (), (name, _arguments(name, tree, rules)))
+    pattern = _pattern(name, tree, rules)
+    if call is not None and owner in rules.operations:
+        return Question(name, pattern, (owner, _arguments(owner, call[1], rules)))
+    if call is None and owner in rules.operations and last in (ANSWER, REFUSE, ID):
+        if columns := [column.name for column in rules.schemas[owner].collection.columns]:
+            example = rules.text(name, pattern).replace(owner, f"{owner}({', '.join(columns)})", 1)
+            raise BloomishError(
+                f"{name} has rows only for a call\n  help: name the call, as in '{example}'"
+            )
+        return Question(name, pattern, (owner, ()))
+    return Question(name, pattern)
+
+
+def _name(node: ast.expr, rules: Rules) -> str:
+    if not isinstance(node, ast.Name | ast.Attribute):
+        raise BloomishError(f"`{ast.unparse(node)}` is not the name of a collection{_HELP}")
+    return _known(ast.unparse(node), rules)
+
+
+def _known(name: str, rules: Rules) -> str:
+    """Return the name of a collection, given this or its name on the wire."""
+    wires = {one.wire: one.name for one in rules.program.collections}
+    if name in rules.schemas or name in wires:
+        return name if name in rules.schemas else wires[name]
+    own = [one for one in rules.schemas if "." not in one]
+    close = get_close_matches(name, rules.schemas, 1)
+    raise UnknownCollection(
+        f"{rules.program.name} has no collection {name}\n  help: "
+        + (f"did you mean {close[0]}?" if close else f"it has {', '.join(own)}")
+    )
+
+
+def _arguments(name: str, node: ast.expr, rules: Rules) -> Pattern:
+    if OPEN in (args := _pattern(name, node, rules)):
+        raise BloomishError(f"a call needs all of its arguments\n  help: {_usage(name, rules)}")
+    return args
+
+
+def _usage(name: str, rules: Rules) -> str:
+    columns = rules.schemas[name].collection.columns
+    return f"write {name}({', '.join(f'{one.name}: {type_text(one.type)}' for one in columns)})"
+
+
+def _pattern(name: str, node: ast.expr, rules: Rules) -> Pattern:
+    """Return the values of a row.  If columns are named, or none is given, the others are open."""
+    columns = rules.schemas[name].collection.columns
+    args, keywords = (node.args, node.keywords) if isinstance(node, ast.Call) else ([], [])
+    given = dict(zip((column.name for column in columns), args, strict=False))
+    if len(args) > len(columns) or (args and not keywords and len(args) < len(columns)):
+        raise BloomishError(
+            f"{name} has {counted(len(columns), 'column')}, not {len(args)}\n"
+            f"  help: {_usage(name, rules)}, with `_` for any value"
+        )
+    for keyword in keywords:
+        if keyword.arg in given or keyword.arg not in [column.name for column in columns]:
+            raise BloomishError(
+                f"{name} has no further column {keyword.arg}\n  help: {_usage(name, rules)}"
+            )
+        given[keyword.arg] = keyword.value
+    return tuple(_value(name, column, given.get(column.name), rules) for column in columns)
+
+
+def _value(name: str, column: ir.Column, node: ast.expr | None, rules: Rules) -> object:
+    if node is None or (isinstance(node, ast.Name) and node.id == "_"):
+        return OPEN
+    try:
+        return rules.values.lift(typed_json(written_value(node), column.type), column.type)
+    except (ValueError, TypeError, ArithmeticError) as error:
+        fix = "put text in quotes, and write `_` for any value"
+        fix = fix if isinstance(node, ast.Name) else _usage(name, rules)
+        raise BloomishError(f"{name}.{column.name}: {error}\n  help: {fix}") from None
+
+
+def answer(asked: Question, states: Sequence[State], explainer: Explainer) -> Answer:
+    """Explain the rows of the last state, or else why none of the states has any."""
+    state, (name, pattern, call) = states[-1], asked
+    if call is not None:
+        state = state if isinstance(state, Call) else Call(state, *call)
+        states = [state]
+        if not name:
+            return Answer(None, [explainer.call(state)])
+    rows = state.rows(name, pattern)
+    if isinstance(state, Call) and name == part(state.name, ANSWER):
+        if state.verdict is not None:
+            return Answer(False, [explainer.call(state)])
+        rows = (row for row in state.answers() if fits(row, pattern))
+    if (first := next(rows, None)) is not None:
+        return Answer(True, list(explainer.rows(state, name, chain([first], rows))))
+    if isinstance(state, Call) and (cut := state.first(name, pattern)) is not None:
+        note = f"FAILS: derived, but not among the first {state.operation.first}"
+        step = Step(state.rules.text(name, cut), note, explainer.row(state, name, cut).more)
+        return Answer(False, [step])
+    return Answer(False, [explainer.missing(states, name, pattern)])

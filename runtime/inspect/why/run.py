@@ -1,0 +1,136 @@
+"""Answers questions about a recorded run: it finds the node and the tick that are meant."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
+from itertools import islice
+
+from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.ir.errors import BloomishError
+from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.why.calls import Call
+from bloomish.runtime.inspect.why.explain import Explainer
+from bloomish.runtime.inspect.why.history import History
+from bloomish.runtime.inspect.why.matching import Rules
+from bloomish.runtime.inspect.why.question import (
+    Answer,
+    Question,
+    UnknownCollection,
+    answer,
+    question,
+)
+from bloomish.runtime.inspect.why.service_history import Replica, ServiceTick
+from bloomish.runtime.inspect.why.state import State
+from bloomish.runtime.inspect.why.steps import Step
+from bloomish.runtime.trace.trace import Record
+
+
+class Run:
+    """A trace, with the program of each node."""
+
+    def __init__(
+        self,
+        records: Iterable[Record],
+        programs: Mapping[str, Compiled],
+        rosters: Mapping[str, Sequence[str]],
+        seed: int,
+    ) -> None:
+        self._programs = programs
+        made = {id(one.program): one for one in programs.values()}
+        rules = {key: Rules(one.program, one.externals, rosters, seed) for key, one in made.items()}
+        self.history = History(records, {n: rules[id(one.program)] for n, one in programs.items()})
+        self.explainer = Explainer()
+
+    @cached_property
+    def states(self) -> dict[str, Sequence[State]]:
+        """The ticks of each node that has any, in the rules that the user wrote."""
+        found: dict[str, Sequence[State]] = {}
+        services: dict[Rules, tuple[Rules, list[Replica]]] = {}
+        for node, timeline in self.history.nodes.items():
+            found[node], service = timeline.ticks, timeline.rules.program.service
+            if service is not None and service.source is not None:
+                if timeline.rules not in services:
+                    written = Rules(service.source, self._programs[node].externals)
+                    services[timeline.rules] = written, []
+                written, replicas = services[timeline.rules]
+                replicas.append(Replica(timeline, written, replicas))
+                found[node] = replicas[-1].ticks
+        return {node: ticks for node, ticks in found.items() if ticks}
+
+    def why(self, text: str, node: str = "", tick: int | None = None) -> Answer:
+        """Explain a row at the last tick that has it, or else why it never came about."""
+        return self._answer(text, node, tick, ever=True)
+
+    def why_not(self, text: str, node: str = "", tick: int | None = None) -> Answer:
+        """Explain why a row is missing at the end, or why an event never happened."""
+        return self._answer(text, node, tick, ever=False)
+
+    def at_time(self, node: str, time: float, name: str, row: Row | None) -> Sequence[Step]:
+        """Explain a row that a node got at a time.  Without a row, say why it had none."""
+        ticks = [tick for tick in self.history.nodes[node].ticks if tick.record.time <= time]
+        if row is None:
+            anything = Question(name, ticks[-1].rules.anything(name))
+            return self._at_node(anything, ticks, search=True, ever=False).steps
+        having = (one for one in ticks if one.record.time == time and one.first(name, row) == row)
+        return [self.explainer.row(tick, name, row) for tick in islice(having, 1)]
+
+    def _answer(self, text: str, node: str, tick: int | None, ever: bool) -> Answer:
+        answers = []
+        for asked, states in self._asked(text, node, tick):
+            answers.append(self._at_node(asked, states, tick is None, ever))
+            if answers[-1].holds in (ever, None):
+                return answers[-1]
+        return answers[0]
+
+    def _at_node(
+        self, asked: Question, states: Sequence[State], search: bool, ever: bool
+    ) -> Answer:
+        """Answer for the last state of a node.  With `search`, an earlier one may be meant."""
+        last = states[-1]
+        if asked.call is not None:
+            made = (c for c in _calls(states) if (c.name, c.args) == asked.call) if search else ()
+            return answer(asked, [next(iter(made), last)], self.explainer)
+        is_event = asked.name in ephemeral_collections(last.rules.program)
+        for state in reversed(states) if search and (ever or is_event) else ():
+            if state.first(asked.name, asked.pattern) is not None:
+                return answer(asked, [state], self.explainer)
+        return answer(asked, states if search and is_event else [last], self.explainer)
+
+    def _asked(
+        self, text: str, node: str, tick: int | None
+    ) -> list[tuple[Question, Sequence[State]]]:
+        """Return the question for each node that it may be about, with the ticks up to `tick`."""
+        nodes = [one for one in self.states if node in ("", one, one.rpartition("-")[0])]
+        if not nodes:
+            known = ", ".join(self.states) or "none"
+            raise BloomishError(f"the trace has no ticks of {node or 'any node'}; it has: {known}")
+        found, unknown = [], []
+        for name in nodes:
+            states = self.states[name]
+            try:
+                asked = question(text, states[-1].rules)
+            except UnknownCollection as error:
+                unknown.append(error)
+                continue
+            is_channel = asked.name and states[-1].rules.kind(asked.name) == "channel"
+            if is_channel and not node and asked.pattern[0] in self.states.keys() - {name}:
+                continue
+            ends = [end for end, one in enumerate(states, start=1) if tick in (None, one.tick)]
+            found += [(asked, states[:end]) for end in ends[-1:]]
+        if not found and (len(unknown) == len(nodes) or tick is None):
+            raise min(unknown, key=lambda error: "did you mean" not in str(error))
+        if not found:
+            raise BloomishError(f"the trace has no tick {tick} of {node or 'such a node'}")
+        return found
+
+
+def _calls(states: Sequence[State]) -> Iterator[Call]:
+    """Yield the calls that a replica ran, the latest first, and then those that were only made."""
+    last = states[-1]
+    assert isinstance(last, ServiceTick)
+    for state in reversed(last.replica.ticks):
+        yield from state.calls
+    for replica in last.replica.replicas:
+        yield from reversed(replica.asked.values())

@@ -1,0 +1,165 @@
+"""A recorded run of a service, in the rules that its user wrote.
+
+Only this file reads the protocol of services: it says which calls a tick ran.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cached_property
+from typing import Any
+
+from bloomish.ir.service import SERVING, part, result_input
+from bloomish.programs.serving import records
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.why.calls import Call
+from bloomish.runtime.inspect.why.history import Tick, Timeline
+from bloomish.runtime.inspect.why.matching import Matcher, Rules
+from bloomish.runtime.inspect.why.patterns import OPEN, Pattern
+from bloomish.runtime.inspect.why.state import Loss, State, Writer
+
+_ADMITTED = part(SERVING, "admitted_call")
+_EDITING = part(SERVING, "running_change")
+_MARKS = (part(SERVING, "agreed"), part(SERVING, "answers"))
+"""A turn of the log changes one of these tables, or a table of the service."""
+
+
+class Replica:
+    """The ticks of one replica.  `replicas` has all replicas of its service, once they are made."""
+
+    def __init__(self, timeline: Timeline, rules: Rules, replicas: Sequence[Replica]) -> None:
+        self.timeline, self.rules, self.replicas = timeline, rules, replicas
+        self.ticks = [ServiceTick(self, tick) for tick in timeline.ticks]
+
+    @cached_property
+    def asked(self) -> dict[str, Call]:
+        """The operations that clients have called here, by id, each at its first arrival."""
+        found: dict[str, Call] = {}
+        for state in self.ticks:
+            for name, operation in self.rules.operations.items():
+                label = result_input(name) if operation.kind == "task" else name
+                if operation.kind != "query" and label in state.recorded.record.inserts:
+                    rows: Iterable[Any] = state.protocol(label)
+                    for _, _, (id_, *options), *args in rows:
+                        args += options[-1:] * operation.has_caller
+                        found.setdefault(id_, Call(state, name, tuple(args), id_))
+        return found
+
+    def call(self, state: State, name: str, args: Row, id_: str, now: float) -> Call:
+        """Return a call that the log ran, with the tick at which a client made it."""
+        schema = self.rules.schemas[name]  # a query with pages has two more arguments
+        call = Call(state, name, schema.row(args[: len(schema.types)]), id_, now)
+        asked = (one.asked[id_].label for one in self.replicas if id_ in one.asked)
+        is_timer = call.operation.kind == "timer"
+        call.caller = next((f"called at {label}" for label in asked), "due" if is_timer else "")
+        return call
+
+
+class _Tables:
+    """The tables of the service, without those of the protocol."""
+
+    def __init__(self, rules: Rules, tick: Tick) -> None:
+        self._rules, self._tick = rules, tick
+
+    def has(self, name: str) -> bool:
+        return self._rules.kind(name) == "table"
+
+    def rows(self, name: str, pattern: Pattern) -> Iterable[Row]:
+        return self._tick.source.rows(name, pattern)
+
+
+class ServiceTick(State):
+    """The tables of a replica at one tick."""
+
+    has_past = True
+
+    def __init__(self, replica: Replica, tick: Tick) -> None:
+        source = _Tables(replica.rules, tick)
+        super().__init__(replica.rules, source, tick.budget, tick.node, tick.now, tick.tick)
+        self.replica, self.recorded, self.label = replica, tick, tick.label
+
+    def protocol(self, name: str) -> list[Row]:
+        """Return the rows of a collection of the program that the replica runs."""
+        return list(self.recorded.rows(name, self.recorded.rules.anything(name)))
+
+    @cached_property
+    def calls(self) -> list[Call]:
+        """The calls that this tick ran, or whose writes it applied."""
+        later = self.recorded.timeline.ticks[self.recorded.index + 1 : self.recorded.index + 2]
+        changed = {name for one in later for name in (*one.record.added, *one.record.removed)}
+        if changed.isdisjoint(_MARKS) and changed.isdisjoint(self.rules.schemas):
+            return []
+        replica, calls = self.replica, []
+        times: list[Any] = self.protocol(part(SERVING, "logged.now"))
+        rows: list[Any] = self.protocol(part(SERVING, "running_call"))
+        for id_, name, args, *_ in (row for (row,) in rows):
+            if name in self.rules.operations:
+                calls.append(replica.call(self, name, args, id_, times[0][0]))
+        has_free_calls = _ADMITTED in self.recorded.rules.schemas
+        admitted: list[Any] = self.protocol(_ADMITTED) if has_free_calls else []
+        for pending in (records.Pending(*row) for (row,) in admitted):
+            asked = [one.asked[pending.id] for one in replica.replicas if pending.id in one.asked]
+            for call in asked[:1]:
+                calls.append(replica.call(self, call.name, call.args, pending.id, pending.time))
+        return calls
+
+    def _writers(self, name: str, *operators: Any) -> list[Writer]:
+        rules = self.rules.writers(name, *operators)
+        return [
+            (call, one)
+            for call in self.calls
+            for one in rules
+            if one in call.own and call.verdict is None
+        ]
+
+    def since(self, name: str, row: Row) -> State:
+        if not self.source.has(name):
+            return self
+        tick = self.recorded.since(name, row)
+        assert isinstance(tick, Tick)
+        return self.replica.ticks[tick.index]
+
+    def before(self, name: str) -> ServiceTick | None:
+        index = self.recorded.index
+        return self.replica.ticks[index - 1] if index and self.source.has(name) else None
+
+    def writers(self, name: str, row: Row) -> Iterable[Writer]:
+        before = self.before(name)
+        return super().writers(name, row) if before is None else before._writers(name, "<+", "<+-")
+
+    def origin(self, name: str, row: Row) -> str:
+        if self.recorded.starts:
+            return "read from the disk"
+        before = self.before(name)
+        if before is not None and before._edited(name):
+            return "written by an operator, with `bloomish load` or `bloomish exec`"
+        if before is not None and before._ran_another_version():
+            return "written by another version; give `--program` the target that the run had"
+        return "copied from another replica"
+
+    def _edited(self, table: str) -> bool:
+        """Return whether this tick ran an edit of a table."""
+        rows = self.protocol(_EDITING) if _EDITING in self.recorded.rules.schemas else []
+        return any(row[1] == table for row in rows)
+
+    def _ran_another_version(self) -> bool:
+        """Return whether this tick applied commands of rules that differ from the loaded ones."""
+        ((loaded,),) = self.protocol(part(SERVING, "version"))
+        commands: list[Any] = self.protocol(part(SERVING, "round_command"))
+        return any(records.Command(*row).version != loaded for row, _ in commands)
+
+    def chances(
+        self, name: str, states: Sequence[State]
+    ) -> Iterator[tuple[Matcher, Sequence[State]]]:
+        if not self.source.has(name):
+            yield from super().chances(name, states)
+            return
+        ran = [call for state in self.replica.ticks[: self.recorded.index] for call in state.calls]
+        for one in self.rules.writers(name, "<+", "<+-"):
+            yield one, [call for call in ran if one in call.own] or [self]
+
+    def losses(self, name: str, pattern: Pattern) -> Iterator[Loss]:
+        for row, went in self.recorded.gone(name, pattern) if self.source.has(name) else ():
+            if name not in self.rules.counters or pattern[-1] is OPEN:
+                writers = self.replica.ticks[went.index - 1]._writers(name, "<-", "<+-")
+                yield Loss(row, f"gone since {went.label}", writers)

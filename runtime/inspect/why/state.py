@@ -1,0 +1,211 @@
+"""The rows of all collections of one node at one moment.
+
+What the source does not hold is computed from the rules, but only for the pattern that is asked.
+Recursion keeps a table of the patterns that it has met (Tamaki and Sato, 1986).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.why.matching import Matcher, Rules
+from bloomish.runtime.inspect.why.patterns import (
+    Budget,
+    Found,
+    Indexed,
+    Pattern,
+    Source,
+    fits,
+    key_of,
+    only,
+)
+
+Goal = tuple[str, Hashable]
+Writer = tuple["State", Matcher]
+"""A rule, and the state in which it runs."""
+
+
+class Loss(NamedTuple):
+    """A row that was there or under way, what became of it, and the rules that may be to blame."""
+
+    row: Row
+    what: str
+    writers: Sequence[Writer] = ()
+
+
+class State:
+    """One moment without a past, as a running node or a store shows it.
+
+    The states of a trace know their past, and override the methods at the end.
+    """
+
+    label = ""
+    """Where and when this is, if there are other states."""
+    has_past = False
+
+    def __init__(
+        self,
+        rules: Rules,
+        source: Source,
+        budget: Budget,
+        node: str = "",
+        now: float = 0.0,
+        tick: int = 0,
+    ) -> None:
+        self.rules, self.source, self.budget = rules, source, budget
+        self.node, self.now, self.tick = node, now, tick
+        self.failures: dict[str, str] = {}
+        self._found: dict[Goal, Iterable[Row]] = {}
+        self._recursions: dict[frozenset[str], _Recursion] = {}
+
+    def rows(self, name: str, pattern: Pattern) -> Iterator[Row]:
+        """Yield the rows of any collection that match a pattern."""
+        self.budget.spend(1)
+        held = self.source.has(name)
+        for row in self.source.rows(name, pattern) if held else self._computed(name, pattern):
+            self.budget.spend(1)
+            if held or fits(row, pattern):
+                yield row
+
+    def first(self, name: str, pattern: Pattern) -> Row | None:
+        """Return a row that matches a pattern, if there is one."""
+        return next(self.rows(name, pattern), None)
+
+    def read(self, atom: ir.Atom, pattern: Pattern) -> Iterable[Row]:
+        """Return the rows that an atom reads."""
+        return self.read_by(atom).rows(atom.collection, pattern)
+
+    def stated(self, name: str) -> Iterator[tuple[Row, ir.Span]]:
+        """Yield the facts of a collection, each with its place.  A table gets them only once."""
+        for facts in self.rules.program.facts if self.before(name) is None else ():
+            if facts.collection == name and facts.at in (None, self.tick):
+                yield from ((self.rules.schemas[name].row(row), facts.span) for row in facts.rows)
+
+    def _computed(self, name: str, pattern: Pattern) -> Iterable[Row]:
+        """Return at least the rows that match a pattern."""
+        schema = self.rules.schemas[name]
+        wide = only(pattern, schema.key_places) if schema.merged else pattern
+        goal, cycle = (name, key_of(wide)), self.rules.cycles.get(name)
+        if goal in self._found:
+            return self._found[goal]
+        if cycle in self._recursions:
+            return self._recursions[cycle].rows(name, wide)
+        if cycle is not None:
+            recursion = self._recursions[cycle] = _Recursion(self)
+            try:
+                self._found |= recursion.solve(name, wide)
+            finally:
+                del self._recursions[cycle]
+        elif schema.merged:
+            self._found[goal] = list(self.rules.merged(name, self.derived(name, wide)).values())
+        else:
+            self._found[goal] = Found(lambda: self.derived(name, wide))
+        return self._found[goal]
+
+    def derived(self, name: str, pattern: Pattern) -> Iterator[Row]:
+        """Yield the rows that facts and rules put into a collection, before lattices merge."""
+        rows = (*(row for row, _ in self.stated(name)), *self.rules.rosters.get(name, ()))
+        yield from (row for row in (*rows, *self.staged(name)) if fits(row, pattern))
+        for one in self.rules.writers(name, "<="):
+            derived = one.derive(self, one.matches(self, one.start(pattern)))
+            yield from (row for row, _ in derived if fits(row, pattern))
+
+    # ---------------------------------------------------------------- what a past would change
+
+    def read_by(self, atom: ir.Atom) -> State:
+        """Return the state that an atom reads.  In Dedalus it can name an earlier tick."""
+        return self
+
+    def staged(self, name: str) -> Sequence[Row]:
+        """Return the rows that `<+` rules of the tick before have put into a view."""
+        return ()
+
+    def since(self, name: str, row: Row) -> State:
+        """Return the state in which a table got a row that it has now."""
+        return self
+
+    def before(self, name: str) -> State | None:
+        """Return the state from which a table has kept its rows."""
+        return None
+
+    def writers(self, name: str, row: Row) -> Iterable[Writer]:
+        """Return the rules that may have put a row here."""
+        return [(self, one) for one in self.rules.writers(name, "<=")]
+
+    def origin(self, name: str, row: Row) -> str:
+        """Say where a row comes from that no rule explains."""
+        kind = self.rules.kind(name)
+        if kind == "roster":
+            return "a node of the cluster"
+        if kind in SOURCES:
+            return "the call" if self.rules.operations else "arrived for the last tick"
+        return "stored" if kind == "table" else "left by the tick before"
+
+    def chances(
+        self, name: str, states: Sequence[State]
+    ) -> Iterable[tuple[Matcher, Sequence[State]]]:
+        """Return the rules that could put a row into a collection, and when each of them could.
+
+        `states` are those in which the row is wanted.  This state is the last of them.
+        """
+        return [(one, states) for one in self.rules.writers(name, "<=", "<+", "<+-", "<~")]
+
+    def commands(self, row: Row) -> Iterator[tuple[State, str, Row]]:
+        """Yield the rows with which nodes handed a protocol the command that is in this row."""
+        return iter(())
+
+    def losses(self, name: str, pattern: Pattern) -> Iterable[Loss]:
+        """Return the matching rows that were here, or that were sent here in vain."""
+        return ()
+
+
+class _Recursion:
+    """Derives the rows for a pattern, and for all that it leads to, until nothing changes."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._rows: dict[Goal, dict[Hashable, Row]] = {}
+        self._readers: dict[Goal, dict[Goal, Pattern]] = {}
+        self._work: dict[Goal, Pattern] = {}
+        self._current: dict[Goal, Pattern] = {}
+
+    def rows(self, name: str, pattern: Pattern) -> list[Row]:
+        """Return the rows that are known so far.  The reader runs again when there are more."""
+        goal = name, key_of(pattern)
+        if goal not in self._rows:
+            self._rows[goal], self._readers[goal], self._work[goal] = {}, {}, pattern
+        self._readers[goal] |= self._current
+        return list(self._rows[goal].values())
+
+    def solve(self, name: str, pattern: Pattern) -> dict[Goal, list[Row]]:
+        """Return the rows of all patterns that were met."""
+        self.rows(name, pattern)
+        while self._work:
+            goal, pattern = self._work.popitem()
+            self._current, old = {goal: pattern}, self._rows[goal]
+            rows = (*old.values(), *self._state.derived(goal[0], pattern))
+            if (new := self._state.rules.merged(goal[0], rows)) != old:
+                self._rows[goal] = new
+                self._work |= self._readers[goal]
+        return {goal: list(rows.values()) for goal, rows in self._rows.items()}
+
+
+class Given:
+    """Some collections in memory, such as the input of a call, before those of a source."""
+
+    def __init__(self, source: Source | None, given: Mapping[str, Sequence[Row]]) -> None:
+        self._source, self._given = source, {name: Indexed(rows) for name, rows in given.items()}
+
+    def has(self, name: str) -> bool:
+        """Return whether a collection is given or held."""
+        return name in self._given or (self._source is not None and self._source.has(name))
+
+    def rows(self, name: str, pattern: Pattern) -> Iterable[Row]:
+        """Return the rows that match a pattern."""
+        if name in self._given or self._source is None:
+            return self._given[name].matching(pattern)
+        return self._source.rows(name, pattern)

@@ -1,0 +1,54 @@
+"""Values as a question writes them, and as a trace holds them."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Sequence
+from typing import Any
+
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.scalars import NAMES
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema
+from bloomish.runtime.input.cells import typed_json
+
+_CALLABLE: dict[str, Any] = {**NAMES, "frozenset": frozenset, "set": frozenset, "float": float}
+
+
+def written_value(node: ast.expr) -> Any:
+    """Return the value of a constant, such as `date(2026, 1, 2)`; raise ValueError.
+
+    No code of the text is run.
+    """
+    match node:
+        case ast.Tuple(items) | ast.List(items):
+            return [written_value(item) for item in items]
+        case ast.Set(items):
+            return frozenset(_hashable(written_value(item)) for item in items)
+        case ast.Dict(keys, values) if None not in keys:
+            pairs = zip(filter(None, keys), values, strict=True)
+            return {_hashable(written_value(key)): written_value(value) for key, value in pairs}
+        case ast.Name(name) if name in NAMES and not callable(NAMES[name]):
+            return NAMES[name]
+        case ast.Call(ast.Name(name), args, keywords) if name in _CALLABLE:
+            named = {str(one.arg): written_value(one.value) for one in keywords}
+            return _CALLABLE[name](*map(written_value, args), **named)
+        case ast.Constant() | ast.UnaryOp(operand=ast.Constant()):
+            return ast.literal_eval(node)
+    raise ValueError(f"`{ast.unparse(node)}` is not a value")
+
+
+def _hashable(value: Any) -> Any:
+    return tuple(map(_hashable, value)) if isinstance(value, list) else value
+
+
+def recorded_row(schema: CollectionSchema, row: Sequence[object], node: str) -> Row:
+    """Return a row of a trace in the form of its columns.  `ldfi` leaves out the node."""
+    cells = (node, *row) if len(row) == len(schema.types) - 1 else row
+    try:
+        return schema.row([typed_json(*pair) for pair in zip(cells, schema.types, strict=True)])
+    except ValueError:
+        raise BloomishError(
+            f"the trace has rows of {schema.name} that do not fit its columns\n"
+            "  help: record the run again, or name the program that ran with --program"
+        ) from None

@@ -1,0 +1,202 @@
+"""Chooses for each row the rules and matches that explain it.
+
+In a recursion, a true row may also follow from itself.  So the search goes back breadth first, and
+accepts a derivation only when all of its premises have one.  The tree is then well-founded.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from itertools import islice
+from typing import NamedTuple
+
+from bloomish.ir.binding import is_positive
+from bloomish.ir.order import order_key
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.why.matching import PICKING, Match, Matcher
+from bloomish.runtime.inspect.why.patterns import fits, key_of, only, same
+from bloomish.runtime.inspect.why.state import State
+
+MATCHES = 200
+"""More matches of an aggregate, or parts of a lattice value, are not counted."""
+
+
+class Fact(NamedTuple):
+    """A row of a collection in a state."""
+
+    state: State
+    name: str
+    row: Row
+
+    @property
+    def key(self) -> Hashable:
+        """A value that is equal for the same fact only."""
+        return self.state, self.name, key_of(self.row)
+
+
+class Way(NamedTuple):
+    """A rule that derives a row in a state.  Unless it is `whole`, there are more matches."""
+
+    state: State
+    matcher: Matcher
+    row: Row
+    matches: Sequence[Match]
+    whole: bool = True
+
+
+def fact_of(state: State, name: str, row: Row) -> Fact:
+    """Return a row in the state in which it came about."""
+    return Fact(state.since(name, row), name, row)
+
+
+def earlier(fact: Fact) -> Fact | None:
+    """Return the row with the same key that a merge or an add has changed."""
+    state, name, row = fact
+    before = state.before(name)
+    if before is None or not (state.rules.schemas[name].merged or name in state.rules.counters):
+        return None
+    old = before.first(name, only(row, state.rules.key_places(name)))
+    return None if old is None else fact_of(before, name, old)
+
+
+def deciding(way: Way) -> Match | None:
+    """Return the match that gives an aggregate its value, if a single match does."""
+    state, matcher, row, matches, whole = way
+    if len(matcher.aggregates) != 1:
+        return None
+    ((place, arg),) = matcher.aggregates.items()
+    if arg.name not in PICKING or arg.value is None:
+        return None
+    if not whole:
+        matches = list(islice(matcher.matches(state, matcher.start(row, exactly=True)), MATCHES))
+    winners = [one for one in matches if same(matcher.value(state, arg.value, one), row[place])]
+    by, best = arg.by or arg.value, min if arg.name == "argmin" else max
+    return best(winners, key=lambda one: order_key(matcher.value(state, by, one)), default=None)
+
+
+class Ways:
+    """The derivations that were chosen so far."""
+
+    def __init__(self) -> None:
+        self._chosen: dict[Hashable, list[Way]] = {}
+
+    def of(self, fact: Fact) -> list[Way]:
+        """Return the ways that explain a fact: one, or several whose values merge or add up."""
+        if fact.key not in self._chosen:
+            if fact.name in fact.state.rules.cycles:
+                self._search(fact)
+            else:
+                self._chosen[fact.key] = _needed(fact, _ways(fact))[0]
+        return self._chosen[fact.key]
+
+    def _search(self, goal: Fact) -> None:
+        queue = deque([goal])
+        found: dict[Hashable, list[Way]] = {goal.key: []}
+        founded: dict[Hashable, list[Way]] = {}
+        waiting: dict[Hashable, list[tuple[Fact, Way, set[Hashable]]]] = {}
+
+        def offer(fact: Fact, ways: list[Way], stored: bool = False) -> None:
+            """Note ways whose premises are explained, and pass on what follows from that."""
+            work = deque([(fact, ways)])
+            while work:
+                fact, ways = work.popleft()
+                if fact.key in self._chosen:
+                    continue
+                founded[fact.key], enough = _needed(fact, [*founded.get(fact.key, ()), *ways])
+                if enough or stored:
+                    self._chosen[fact.key], stored = founded[fact.key], False
+                    for reader, way, missing in waiting.pop(fact.key, ()):
+                        missing.discard(fact.key)
+                        work += [] if missing else [(reader, [way])]
+
+        while queue and goal.key not in self._chosen:
+            fact = queue.popleft()
+            offer(fact, [])
+            for way in _ways(fact):
+                if fact.key in self._chosen:
+                    break
+                found[fact.key].append(way)
+                missing = {p.key: p for p in _premises(fact, way) if p.key not in self._chosen}
+                keys = set(missing)
+                for key, premise in missing.items():
+                    waiting.setdefault(key, []).append((fact, way, keys))
+                    if key not in found:
+                        found[key] = []
+                        queue.append(premise)
+                if not missing:
+                    offer(fact, [way])
+            if not found[fact.key]:
+                offer(fact, [], stored=True)
+        if goal.key not in self._chosen:
+            # Lattice values can rest on smaller values of each other, which are gone. The row of a
+            # table can have outlived its reason.
+            merges = goal.state.rules.schemas[goal.name].merged
+            ways = [*founded[goal.key], *found[goal.key]] if merges else []
+            self._chosen[goal.key] = _needed(goal, ways)[0]
+
+
+def _premises(fact: Fact, way: Way) -> Iterator[Fact]:
+    """Yield the premises of a way that may in turn rest on the fact."""
+    cycle = fact.state.rules.cycles[fact.name]
+    for place, literal in enumerate(way.matcher.rule.body):
+        if way.state is fact.state and is_positive(literal) and literal.collection in cycle:
+            for match in way.matches:
+                state, row = way.state.read_by(literal), way.matcher.row_at(place, match)
+                if (premise := fact_of(state, literal.collection, row)).state is fact.state:
+                    yield premise
+
+
+def _ways(fact: Fact) -> Iterator[Way]:
+    """Yield the ways to derive a row, or a part of its lattice values or of its count."""
+    state, name, row = fact
+    rules, merges = state.rules, bool(state.rules.schemas[name].merged)
+    wanted = only(row, rules.key_places(name)) if merges or name in rules.counters else row
+    # A view with one rule has nothing else to get its rows from, so its totals need no test.
+    sure = rules.kind(name) != "table" and len(rules.writers(name, "<=", "<+", "<~")) == 1
+    chains = any(getattr(one, "name", "") in ("Max", "Min") for one in rules.schemas[name].types)
+    for exactly in (True, False) if chains else (False,):
+        for there, matcher in state.writers(name, row):
+            names = {arg.name for arg in matcher.aggregates.values()}
+            start = matcher.start(row, exactly=True) if exactly else matcher.start(wanted)
+            if exactly and names:
+                continue
+            matches = matcher.matches(there, start)
+            if sure and names and "index" not in names and matcher.names_its_group:
+                if some := list(islice(matches, MATCHES + 1)):
+                    yield Way(there, matcher, row, some[:MATCHES], len(some) <= MATCHES)
+                continue
+            for derived in matcher.derive(there, matches):
+                if fits(derived.row, wanted):
+                    yield Way(there, matcher, *derived)
+
+
+def _needed(fact: Fact, ways: Iterable[Way]) -> tuple[list[Way], bool]:
+    """Return as few ways as explain a row, and whether they explain all of it."""
+    state, name, row = fact
+    if name in state.rules.counters:
+        return list(ways), True
+    key = only(row, state.rules.key_places(name))
+    given = [stated for stated, _ in state.stated(name) if fits(stated, key)]
+    if not state.rules.schemas[name].merged:
+        is_stated = any(fits(stated, row) for stated in given)
+        first = [] if is_stated else list(islice(ways, 1))
+        return first, is_stated or bool(first)
+
+    def total(rows: Iterable[Row]) -> Hashable:
+        return tuple(map(key_of, state.rules.merged(name, (*given, *rows)).values()))
+
+    old, goal = earlier(fact), (key_of(row),)
+    if old is not None and total([old.row, row]) == goal:  # or else it was replaced
+        given.append(old.row)
+    taken: list[Way] = []
+    reached, rest = list(state.rules.merged(name, given).values()), iter(ways)
+    while total(reached) != goal and len(taken) < MATCHES and (way := next(rest, None)):
+        more = list(state.rules.merged(name, (*reached, way.row)).values())
+        if total(more) != total(reached) and total([*more, row]) == goal:
+            taken, reached = [*taken, way], more
+    for way in list(taken):
+        others = [other for other in taken if other is not way]
+        if total(other.row for other in others) == total(reached):
+            taken = others
+    return taken, total(reached) == goal

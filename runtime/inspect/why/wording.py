@@ -1,0 +1,63 @@
+"""Rules as their user wrote them, and conditions with their values."""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+
+from bloomish import ir
+from bloomish.checks.expression_types import COMPARISONS
+from bloomish.ir.text import Writer, expr_text, literal_text, rule_text
+from bloomish.runtime.evaluate.reference.expressions import Failure, Unknown
+from bloomish.runtime.inspect.why.matching import Match, Matcher, Reader
+from bloomish.runtime.inspect.why.patterns import OPEN, cell_text
+
+
+def written_rule(matcher: Matcher) -> str:
+    """Return a rule on one line: the text of its file, unless that stands for several rules."""
+    rule, program = matcher.rule, matcher.rules.program
+    text = rule.span.text
+    is_alone = sum(one.span == rule.span for one in program.rules) == 1
+    if program.notation != "python" or rule.origin or not (text and is_alone) or "#" in text:
+        return rule_text(rule)
+    text = re.sub(r"(?<=\()\n\s*|,?\n\s*(?=\))", "", text.strip())
+    return re.sub(r"\s*\n\s*", " ", text)
+
+
+def with_values(
+    state: Reader, matcher: Matcher, literal: ir.Condition | ir.Each, match: Match
+) -> str:
+    """Return a condition or an `each`, and then the same with the values of a match."""
+    writer = _WithValues(state, matcher, match)
+    if isinstance(literal, ir.Condition):
+        written, valued = expr_text(literal.test), writer.test(literal.test)
+    else:
+        written, valued = literal_text(literal), writer.literal(literal)
+    return written if written == valued else f"{written}, here {valued}"
+
+
+class _WithValues(Writer):
+    """Writes values in place of variables, and in place of the sides of a comparison."""
+
+    def __init__(self, state: Reader, matcher: Matcher, match: Match) -> None:
+        self._state, self._matcher, self._match = state, matcher, match
+
+    def variable(self, name: str) -> str:
+        value, type_ = self._match[self._matcher.slots[name]], self._matcher.types.get(name)
+        return name if value is OPEN or isinstance(value, Unknown) else cell_text(value, type_)
+
+    def test(self, test: ir.Expr) -> str:
+        match test:
+            case ir.Binary("or", left, right):
+                return f"either({self.test(left)}, {self.test(right)})"
+            case ir.Binary("and", left, right):
+                return f"({self.test(left)}) & ({self.test(right)})"
+            case ir.Binary(op, left, right) if op in COMPARISONS:
+                return f"{self._side(left)} {op} {self._side(right)}"
+        return self.expr(test)
+
+    def _side(self, side: ir.Expr) -> str:
+        if not isinstance(side, ir.Var) and self._matcher.known(side, self._match):
+            with suppress(Failure):
+                return cell_text(self._matcher.value(self._state, side, self._match))
+        return self.expr(side)

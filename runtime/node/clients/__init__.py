@@ -1,0 +1,1 @@
+"""Answers the clients of a node.  `requests.py` has the verbs that they can send."""

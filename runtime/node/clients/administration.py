@@ -1,0 +1,210 @@
+"""Answers the requests of operators and of other replicas: status, copies, checksums, replays."""
+
+from __future__ import annotations
+
+import sqlite3
+import time
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import asdict
+from typing import Any
+
+from bloomish import ir
+from bloomish.deprecated import json_keys
+from bloomish.ir.visible import visible
+from bloomish.runtime.evaluate.evaluator import MIB
+from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.framing import pack
+from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.reading import RequestError
+from bloomish.runtime.node.clients.replies import UPDATE_MAXIMUM, reply
+from bloomish.runtime.node.clients.requests import ClientRequests, Host
+from bloomish.runtime.node.replica.peers import why_unreachable
+from bloomish.runtime.node.replica.repairs import RepairFiles
+from bloomish.runtime.node.status.clocks import clock_status
+from bloomish.runtime.node.status.recorder import Recorder
+from bloomish.runtime.node.status.service_status import service_status
+from bloomish.runtime.node.step.loop import Loop
+from bloomish.runtime.node.step.upkeep import Upkeep
+from bloomish.runtime.store.errors import StoreError
+
+
+class Administration:
+    """What one node tells about itself, and what an operator can do to it."""
+
+    def __init__(
+        self,
+        program: ir.Program,
+        node: Host,
+        loop: Loop,
+        clients: ClientRequests,
+        upkeep: Upkeep,
+        repair_files: RepairFiles,
+        recorder: Recorder | None,
+    ) -> None:
+        self.running_tasks = Counter[str]()
+        """How many functions of each task of a service run."""
+        self.checksum_seconds = 0.0
+        """The processor time that the node has spent to sum rows."""
+        self._program, self._node, self._loop, self._clients = program, node, loop, clients
+        self._upkeep, self._repair_files, self._recorder = upkeep, repair_files, recorder
+
+    @property
+    def verbs(self) -> dict[str, Callable[..., None]]:
+        """The function that answers each request."""
+        return {
+            "status": self._status,
+            "traffic": self._traffic,
+            "checksums": self._checksums,
+            "pause_logs": self._pause_logs,
+            "why_not_ready": self._why_not_ready,
+            "rejected_rows": self._rejected_rows,
+            "replay": self._replay,
+            "introduce": self._introduce,
+            "origin": self._origin,
+            "copy_of_store": self._copy_of_store,
+            "reach": self._reach,
+            "withheld": self._withheld,
+        }
+
+    def table_sizes(self) -> dict[str, int]:
+        """Return the number of rows in each table."""
+        count = self._node.core.evaluator.count
+        return {c.name: count(c.name) for c in self._program.collections if c.kind == "table"}
+
+    def status(self) -> dict[str, Any]:
+        """Return counters and queues, and whether the node has work to do."""
+        import psutil  # takes long to import, and a node starts without it
+
+        core, transport, store = self._node.core, self._node.transport, self._upkeep.store
+        context, evaluator = transport.context, core.evaluator
+        credentials, service = context.credentials, self._program.service
+        peers = [one for one in transport.outbound.items() if one[0] not in context.departed]
+        if self._recorder is not None:
+            context.counters.trace_records_lost = self._recorder.file.lost
+        return {
+            "address": context.address,
+            "program": self._program.name,
+            "evaluator": evaluator.name,
+            "incarnation": context.incarnation,
+            "tick": core.tick_number,
+            "counters": context.counters.as_dict(),
+            "queues": {peer: [len(out.queue), out.queued_bytes] for peer, out in peers},
+            "unreachable": [peer for peer, out in peers if out.unreachable],
+            "outstanding": {peer: out.outstanding for peer, out in peers},
+            "received": transport.received(),
+            "unacknowledged": list(core.delivery.unacknowledged()),
+            "pending": self._loop.tick_wanted or self._clients.unanswered_inserts > 0,
+            "idle_seconds": self._loop.idle_seconds,
+            "rejected_rows": len(core.rejected_rows.rows),
+            "clients": self._clients.connections,
+            "why_not_ready": self._node.why_not_ready(),
+            "logs": [asdict(log) for log in core.logs.states()],
+            "undecided_seconds": core.logs.waited(self._loop.now()),
+            "suspended": sorted(core.suspended.views),
+            "checksums": core.checksums.sums,
+            "checksum_seconds": self.checksum_seconds,
+            "differences": core.checksums.differences,
+            "outvoted": core.checksums.is_outvoted,
+            "repairs": self._repair_files.status(),
+            "certificate_days": credentials.days_left() if credentials else None,
+            "service": service_status(evaluator, self.running_tasks) if service else None,
+            "identity": context.origin.name,
+            **({"adopted": True} if context.adopted else {}),
+            "clock": clock_status(self._program, evaluator, time.time()),
+            "memory_bytes": psutil.Process().memory_info().rss,
+            "store_bytes": store.size if store is not None else 0,
+            "disk_free_bytes": store.disk_free if store is not None else None,
+        }
+
+    # -- requests
+
+    def _status(self, client: ClientConnection, request: int) -> None:
+        reply(client, request, json_keys.of_status(self.status()))
+
+    def _traffic(self, client: ClientConnection, request: int) -> None:
+        reply(client, request, self._clients.traffic.report())
+
+    def _why_not_ready(self, client: ClientConnection, request: int) -> None:
+        reply(client, request, self._node.why_not_ready())
+
+    def _copy_of_store(self, client: ClientConnection, request: int) -> None:
+        """Send the store with all that is committed, in rows with one piece each."""
+        content = memoryview(self._copy())
+        for start in range(0, len(content), MIB):
+            self._clients.replies.send_rows(client, request, [(content[start : start + MIB],)])
+        reply(client, request, None)
+
+    def _copy(self) -> bytes:
+        address, store = self._node.transport.context.address, self._upkeep.store
+        if store is None:
+            raise RequestError(f"{address} keeps nothing on disk")
+        try:
+            return store.copy()
+        except StoreError as fault:
+            self._node.stop(f"cannot commit: {fault}")
+            raise RequestError(str(fault)) from fault
+        except (MemoryError, sqlite3.Error) as fault:
+            raise RequestError(
+                f"the store of {address} is too large for a copy in memory\n"
+                "  help: stop this replica, and copy its data folder"
+            ) from fault
+
+    def _reach(self, client: ClientConnection, request: int, other: str) -> None:
+        """Reply why this node cannot connect to another one, or ""."""
+        why = why_unreachable(self._node.transport.context, other)
+        self._clients.replies.reply_later(client, request, why)
+
+    def _withheld(
+        self, client: ClientConnection, request: int, call: str, caller: str, error: str
+    ) -> None:
+        """Log an error that the HTTP API has kept from a caller, if the log may show rows."""
+        if (context := self._node.transport.context).log_rows:
+            line = " ".join(f"{call} of the caller {caller!r} has ended with: {error}".split())
+            context.log.warning("%s", visible(line))
+        reply(client, request, None)
+
+    def _checksums(self, client: ClientConnection, request: int) -> None:
+        reply(client, request, self._node.core.checksums.sums)
+
+    def _pause_logs(
+        self, client: ClientConnection, request: int, goal: Sequence[int] | None
+    ) -> None:
+        try:
+            stops = self._node.core.checksums.pause(goal)
+        except ValueError as fault:
+            raise RequestError(str(fault)) from fault
+        self._loop.wake()
+        reply(client, request, stops)
+
+    def _rejected_rows(self, client: ClientConnection, request: int, after: int) -> None:
+        """Reply with the next page: rejected rows with numbers above `after`."""
+        page: list[list[object]] = []
+        size = 0
+        for entry in self._node.core.rejected_rows.rows:
+            if entry.number > after and size < UPDATE_MAXIMUM // 4:
+                page.append([entry.number, entry.collection, entry.row, entry.tick, entry.reason])
+                size += len(pack(page[-1]))
+        reply(client, request, page)
+
+    def _replay(self, session: ClientSession, request: int, numbers: Sequence[int] | None) -> None:
+        """Put rejected rows into the next tick again."""
+        core = self._node.core
+        rows = core.rejected_rows.take(numbers)
+        arrivals = core.evaluator.arrivals()
+        arrivals += [(entry.collection, entry.row) for entry in rows]
+        core.evaluator.set_arrivals(arrivals)
+        reply(session, request, len(rows))
+        for entry in rows:
+            self._loop.inserted(entry.collection, [entry.row])
+        self._loop.wake()
+
+    def _introduce(self, client: ClientConnection, request: int, replica: str, disk: str) -> None:
+        """Exchange the names of disks with another replica."""
+        if self._node.founding is None:
+            raise RequestError("this node keeps no log")
+        reply(client, request, self._node.founding.introduced(replica, disk))
+
+    def _origin(self, client: ClientConnection, request: int) -> None:
+        """Reply with what a WELCOME says about the cluster, now that the node has begun."""
+        reply(client, request, self._node.transport.context.origin._asdict())

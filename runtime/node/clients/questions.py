@@ -1,0 +1,187 @@
+"""Finds the answers to the questions of clients.
+
+A question is a row of an input whose first column is `request`.  Its answer is the first row of any
+output that has the same value in its own column `request`.
+
+The engine reads all questions that arrive together, and finds all answers of a tick.  Those
+for one client share a message.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import ChainMap
+from collections.abc import Callable, Container, Sequence
+from functools import partial
+
+from bloomish import ir
+from bloomish.ir.service import REPLY
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB, Evaluator, Row, Tick
+from bloomish.runtime.evaluate.evaluators import engine_built
+from bloomish.runtime.network.context import Span
+from bloomish.runtime.network.framing import REQUEST, Kind, pack
+from bloomish.runtime.node.clients.client_session import LONGEST, ClientSession
+from bloomish.runtime.node.status.latencies import Histogram
+from bloomish.runtime.node.status.traffic import Traffic
+
+_REPLY = int(Kind.REPLY)  # a member of an Enum takes long to look up
+Asked = dict[str, tuple[ClientSession, int, float]]
+"""By the name of each question: who has asked, the number of the request, and when it came."""
+Answered = dict[tuple[ClientSession, float], tuple[list[int], list[Row]]]
+"""By who has asked, and when: the numbers of the requests, and the row that answers each."""
+
+
+def answered_in_python(rows: Sequence[Row], asked: Asked) -> Answered:
+    """Take the questions that these rows answer."""
+    found: Answered = {}
+    for row in rows:
+        if question := asked.pop(str(row[0]), None):
+            session, number, since = question
+            numbers, answers = found.setdefault((session, since), ([], []))
+            numbers.append(number)
+            answers.append(row)
+    return found
+
+
+if engine_built():
+    from bloomish._engine import answered as _answered
+else:
+    _answered = answered_in_python
+
+
+class Questions:
+    """The questions that have no answer yet."""
+
+    def __init__(
+        self, program: ir.Program, views: Container[str], latency: Histogram, traffic: Traffic
+    ) -> None:
+        answering = [
+            one.name
+            for one in program.collections
+            if one.kind == "output" and one.columns[0].name == REQUEST
+        ]
+        self.outputs = tuple(answering)
+        """The outputs that may have answers."""
+        self._program = program
+        self._views = [name for name in answering if name in views]
+        self.inputs = frozenset(
+            one.name
+            for one in program.collections
+            if one.kind == "input" and one.columns and one.columns[0].name == REQUEST
+        )
+        """The inputs that take questions."""
+        self.asked: Asked = {}
+        self.asked_natively: Callable[[], Asked] = dict
+        """Returns the questions that only the native loop knows so far."""
+        self._latency, self._traffic = latency, traffic
+
+    def __bool__(self) -> bool:
+        return bool(self.asked)
+
+    def __contains__(self, name: str) -> bool:
+        return name in self.asked
+
+    def answering(self, question: str) -> list[str]:
+        """Return the outputs that rules may pass the name of such a question to."""
+        carriers = {
+            one.name
+            for one in self._program.collections
+            if any(column.name == REQUEST for column in one.columns)
+        }
+        reached, before = {question}, 0
+        while before != len(reached):
+            before = len(reached)
+            reached |= carriers.intersection(
+                rule.head
+                for rule in self._program.rules
+                if any(isinstance(one, ir.Atom) and one.collection in reached for one in rule.body)
+            )
+        return [output for output in self.outputs if output in reached]
+
+    def timeout_of(self, name: str) -> float:
+        """Return the time-out of a question; for an unknown name, the longest of any question."""
+        known = ChainMap(self.asked, self.asked_natively())
+        asked = [known[name]] if name in known else known.values()
+        return max((session.timeout_of(number) for session, number, _ in asked), default=LONGEST)
+
+    def ask(self, name: str, session: ClientSession, number: int, input_: str) -> None:
+        """Wait for the answer to a request."""
+        self.asked[name] = (session, number, time.monotonic())
+        if self._traffic.counts_calls:
+            self._traffic.asked(name, input_)
+
+    def take(
+        self, evaluator: Evaluator, session: ClientSession, buffer: bytearray, span: Span
+    ) -> int:
+        """Put the questions with which some frames begin into the next tick.  Return their size.
+
+        Only the engine does this, and only for questions that are new and fit their columns.
+        """
+        take = getattr(evaluator, "take_questions", None)
+        if take is None:
+            return 0
+        taker = (self.inputs, self.asked, session, session.prefix, time.monotonic())
+        size, last = take(buffer, span, taker)
+        if size:
+            session.taken = last
+            if self._traffic.counts_calls:
+                self._traffic.asked_in(bytes(buffer[span[0] : span[0] + size]), session.prefix)
+        return int(size)
+
+    def give_up(self, session: ClientSession, number: int | None = None) -> None:
+        """Forget a question of a session, or all of them."""
+        for name, (one, other, _) in tuple(self.asked.items()):
+            if one is session and number in (None, other):
+                self.fail(name, "the client has given up")
+
+    def fail(self, name: str, reason: str) -> None:
+        """Tell the client that there will be no answer."""
+        session, number, since = self.asked.pop(name)
+        self._traffic.unanswered(name, time.monotonic() - since)
+        session.send(pack([Kind.REPLY, number, reason, None]))
+
+    def find_answers(self, ticks: Sequence[Tick]) -> None:
+        """Send the answers that these ticks have output."""
+        for tick in ticks if self.asked else ():
+            for output in self.outputs:
+                if output in tick.events:
+                    self.answer(output, tick.events[output])
+                if output in tick.added:
+                    self.answer(output, tick.added[output])
+
+    def find_old_answer(self, contents: Callable[[str], Sequence[Row]]) -> None:
+        """Send the answers that views already have, after questions were repeated."""
+        for output in self._views:
+            self.answer(output, contents(output))
+
+    def answer(self, output: str, rows: Sequence[Row]) -> None:
+        """Send those rows of an output that answer questions."""
+        now = time.monotonic()
+        by_session: dict[ClientSession, tuple[list[int], list[Row]]] = {}
+        for (session, since), (numbers, answers) in _answered(rows, self.asked).items():
+            self._latency.add(now - since, len(numbers))
+            if self._traffic.counts_calls and output == REPLY:
+                self._traffic.answered(answers, now - since)
+            known = by_session.setdefault(session, (numbers, answers))
+            if known[0] is not numbers:
+                known[0].extend(numbers)
+                known[1].extend(answers)
+        for session, (numbers, answers) in by_session.items():
+            if len(numbers) > 1 and session.client is not None and session.client.reads_batches:
+                body = pack((Kind.ANSWERS, output, numbers, answers))
+                if len(body) <= MIB:
+                    session.send_all((body,))
+                    continue
+            session.send_all([*map(partial(_reply, output), numbers, answers)])
+
+
+def _reply(output: str, number: int, row: Row) -> bytes:
+    """Return a reply, or an error if no client would take it."""
+    body = pack((_REPLY, number, None, (output, row)))
+    if len(body) <= FRAME_MAXIMUM:
+        return body
+    reason = (
+        f"{output}: an answer of {len(body):,} bytes; {FRAME_MAXIMUM:,} are "
+        "accepted\n  help: ask for less at once"
+    )
+    return pack([Kind.REPLY, number, reason, None])

@@ -1,0 +1,439 @@
+"""Answers the requests `range` and `range_changes`: some keys of one object in a view.
+
+The first column of such a view names an object, such as a map.  The second one is a key of it.
+
+A client that follows a range reads it once, and gets a *cursor*.  Then it asks again and again for
+the changes after its cursor.  The node keeps the recent changes of an object, and nothing about a
+client but its question.  So a slow client costs no memory, and a lost connection loses no change.
+
+The engine finds a range by looking at all keys.  If that is slow twice, the node sorts the object's
+rows, and keeps them in order for as long as clients ask.  A crowd waits for the sorting.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import time
+from bisect import bisect_left
+from collections import Counter, deque
+from collections.abc import Callable, Generator, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import islice
+from secrets import token_hex
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir.order import Key, order_key
+from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.evaluate.evaluator import MIB, Evaluator, Row
+from bloomish.runtime.evaluate.selection import LIMIT, Comparison, Selection
+from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.node.clients.reading import AT_ONCE, Reading, RequestError
+from bloomish.runtime.node.clients.replies import Replies
+from bloomish.runtime.node.clients.sorted_rows import SortedRows
+
+KEPT = 300.0
+"""Seconds that changes are kept, and that an object is followed after the last request."""
+HISTORY, OVERHEAD = 64 * MIB, 300
+"""The most bytes in the changes of one object, and what each change adds to its packed size."""
+SORTED = 256 * MIB
+"""An object with more bytes is not kept in order."""
+SLOW = 0.01
+"""Seconds that make a search slow."""
+PATIENCE = 20.0
+"""After so many seconds without a change, a client gets an empty answer.  It may have left."""
+REST = 4
+"""If answering followers took 1 ms, the next answers wait 4 ms.  So they cannot starve ticks."""
+CROWD = 16
+"""If more requests wait for an object that is being sorted, searching for each takes longer."""
+STEP = 1000
+"""How many sorted rows are sent at once."""
+LEAST: Key = ()
+GREATEST: Key = (sys.maxsize,)
+
+Change = tuple[Key, Row]
+"""A key, and its row without the first column.  A key that is gone has no more columns."""
+
+
+class Clients(NamedTuple):
+    """What the answers need from the code that handles all requests."""
+
+    find: Callable[[str], ir.Collection]
+    replies: Replies
+    commit: Callable[[], bool]
+    """Commits all ticks so far, and returns whether clients may see their rows."""
+    follow: Callable[[str], None]
+    """Is told that `Ranges.followed` has gained or lost a view."""
+
+
+class Range(NamedTuple):
+    """The keys of an object from `start` on, and before `end`.  None leaves that side open."""
+
+    view: str
+    name: object
+    start: object
+    end: object
+
+    @property
+    def bounds(self) -> tuple[Key, Key]:
+        """Both sides, as they are sorted."""
+        return (
+            LEAST if self.start is None else order_key(self.start),
+            GREATEST if self.end is None else order_key(self.end),
+        )
+
+
+@dataclass(slots=True)
+class _Question:
+    client: ClientConnection
+    request: int
+    bounds: tuple[Key, Key]
+    after: int
+    until: float
+
+
+@dataclass
+class _Line:
+    """Requests of one kind for one object.  They leave room for other requests."""
+
+    places: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(AT_ONCE - 1))
+    length: int = 0
+
+
+class _Tick(NamedTuple):
+    """What one tick has done to an object."""
+
+    changes: list[Change]
+    size: int
+    time: float
+
+
+class _Followed:
+    """The recent changes of one object, and those who wait for more."""
+
+    def __init__(self) -> None:
+        self.name = token_hex(8)
+        """Tells its cursors from those of other nodes, and of earlier times."""
+        self.used = time.monotonic()
+        self.questions: list[_Question] = []
+        self.last = 0
+        """Numbers the ticks that have changed the object."""
+        self._history: deque[_Tick] = deque()
+        self._size = 0
+        self.rows: SortedRows | None = None
+        self.sorting = False
+        """Whether the rows are being sorted, or are too many for that."""
+
+    def add(self, changes: list[Change]) -> None:
+        """Remember the changes of a tick, and forget old ones."""
+        now, size = time.monotonic(), len(pack([row for _, row in changes]))
+        size += OVERHEAD * len(changes)
+        while self._history and (self._size > HISTORY or self._history[0].time < now - KEPT):
+            self._size -= self._history.popleft().size
+        self.last += 1
+        self._history.append(_Tick(changes, size, now))
+        self._size += size
+        if self.rows is not None:
+            _apply(changes, self.rows)
+
+    def since(self, after: int) -> list[Change] | None:
+        """Return the changes after a tick, in order; None if some are forgotten."""
+        if not 0 <= self.last - after <= len(self._history):
+            return None
+        ticks = [*islice(reversed(self._history), self.last - after)]
+        return [change for tick in reversed(ticks) for change in tick.changes]
+
+
+def _apply(changes: list[Change], rows: SortedRows) -> None:
+    for key, row in changes:
+        rows.put(key, row if len(row) > 1 else None)
+
+
+class Ranges:
+    """The ranges that the clients of one node read and follow."""
+
+    def __init__(
+        self,
+        program: ir.Program,
+        evaluator: Evaluator,
+        values: Values,
+        reading: Reading,
+        clients: Clients,
+    ) -> None:
+        self._program = program
+        self._evaluator, self._values = evaluator, values
+        self._reading = reading
+        self._clients = clients
+        self.followed: dict[str, dict[object, _Followed]] = {}
+        """By view, and by the name of the object."""
+        self._slow = Counter[tuple[str, object]]()
+        self._sorting: dict[tuple[str, object], asyncio.Task[None]] = {}
+        self._lines: dict[tuple[str, object, bool], _Line] = {}
+        """By view, by object, and by whether they ask for all of it."""
+        self._due: set[_Followed] = set()
+        """Objects whose questions may have answers."""
+        self._resting = 0.0
+
+    def _asked(self, view: str, *values: object) -> Range:
+        """Return a range with values of its columns' types."""
+        declared = self._clients.find(view)
+        if declared.kind != "output" or len(declared.columns) < 2:
+            raise RequestError(f"{view} has no ranges: it is no output with a name and a key")
+        name, key = (column.type for column in declared.columns[:2])
+        try:
+            lift = self._values.lift
+            sides = (None if one is None else lift(one, key) for one in values[1:])
+            return Range(view, lift(values[0], name), *sides)
+        except Misfit as misfit:
+            raise RequestError(f"{view}: {misfit}") from None
+
+    def _has_values(self, asked: Range) -> bool:
+        """Return whether a row can be told from a key that is gone."""
+        return len(self._clients.find(asked.view).columns) > 2
+
+    # -- reading a range
+
+    def read(
+        self,
+        client: ClientConnection,
+        request: int,
+        view: str,
+        name: object,
+        start: object,
+        end: object,
+        limit: int | None,
+        follow: bool,
+    ) -> None:
+        """Send the rows of one moment in any order, without their first column.
+
+        With a `limit`, more rows may be sent than the first ones.  To `follow`, a last row has the
+        cursor and says whether the rows were sent: they are not if they exceed the limit.
+        """
+        asked = self._asked(view, name, start, end)
+        if limit is not None and (type(limit) is not int or limit < 0):
+            raise RequestError(f"a limit is a whole number from 0 on, and this one is {limit!r}")
+
+        def send(rows: Sequence[Row]) -> int:
+            return self._clients.replies.send_rows(client, request, rows)
+
+        def steps() -> Iterator[int]:
+            if not self._clients.commit():
+                raise RequestError("the node has stopped")
+            if not follow:
+                yield from map(send, self._rows(asked, limit, least=True))
+                return
+            followed = self._follow(asked)
+            cursor, held = (followed.name, followed.last), list[Row]()
+            for rows in self._rows(asked, None if limit is None else limit + 1, least=False):
+                if limit is not None:
+                    held += rows
+                    if len(held) > limit:
+                        yield send([(cursor, False)])
+                        return
+                yield send(rows if limit is None else ())
+            yield send([*held, (cursor, True)])
+
+        is_whole = (start, end, limit) == (None, None, None)
+        self._clients.replies.reply_later(
+            client, request, self._in_line(client, asked, is_whole, steps())
+        )
+
+    async def _in_line(
+        self, client: ClientConnection, asked: Range, is_whole: bool, steps: Iterator[int]
+    ) -> None:
+        """Take the steps of an answer when it is its turn."""
+        kind = (asked.view, asked.name, is_whole)
+        line = self._lines.setdefault(kind, _Line())
+        line.length += 1
+        try:
+            async with line.places:
+                if line.length > CROWD and (sorting := self._sorting.get(asked[:2])):
+                    await asyncio.wait([sorting])
+                await self._reading.stream(client, steps)
+        finally:
+            line.length -= 1
+            if not line.length:
+                del self._lines[kind]
+
+    def _rows(self, asked: Range, limit: int | None, least: bool) -> Iterator[list[Row]]:
+        """Yield the rows in steps.  Those within a limit are the `least` ones, or any."""
+        followed = self.followed.get(asked.view, {}).get(asked.name)
+        if followed is not None and followed.rows is not None:
+            followed.used = time.monotonic()
+            found = followed.rows.between(*asked.bounds, limit)
+            yield from (found[at : at + STEP] for at in range(0, len(found), STEP))
+            return
+        took, count = yield from self._searched(asked, limit if least else None)
+        if took > SLOW and count <= LIMIT and self._has_values(asked):
+            self._slow[asked[:2]] += 1
+            if self._slow[asked[:2]] > 1 and not self._follow(asked).sorting:
+                self._sort(asked._replace(start=None, end=None))
+
+    def _searched(
+        self, asked: Range, limit: int | None = None
+    ) -> Generator[list[Row], None, tuple[float, int]]:
+        """Yield the rows that the evaluator finds.  Return its time, and the number of rows."""
+        tests = [Comparison(0, "==", asked.name)]
+        sides = ((">=", asked.start), ("<", asked.end))
+        tests += (Comparison(1, op, value) for op, value in sides if value is not None)
+        limit = limit if limit is None or limit <= LIMIT else None
+        selection = Selection(_source(self._program, asked.view), tuple(tests), limit)
+        took, count, began = 0.0, 0, time.thread_time()
+        (steps,) = self._evaluator.select([selection], sys.maxsize)
+        for rows in steps:
+            took, count = took + time.thread_time() - began, count + len(rows)
+            yield [row[1:] for row in rows]
+            began = time.thread_time()
+        return took, count
+
+    def _sort(self, whole: Range) -> None:
+        """Sort the rows of an object, in steps."""
+        followed = self._follow(whole)
+        followed.sorting = True
+
+        def steps() -> Iterator[int]:
+            if not self._clients.commit():
+                return
+            rows, size, applied = SortedRows(), 0, followed.last
+            for found in self._searched(whole):
+                if (size := size + len(pack(found))) > SORTED:
+                    return
+                for at in range(0, len(found), STEP):
+                    for row in found[at : at + STEP]:
+                        rows.put(order_key(row[0]), row)
+                    yield 0
+            while changes := followed.since(applied):
+                applied = followed.last
+                _apply(changes[: STEP * 10], rows)
+                for at in range(STEP * 10, len(changes), STEP * 10):
+                    yield 0
+                    _apply(changes[at : at + STEP * 10], rows)
+            followed.rows = rows if changes is not None else None
+            followed.sorting = False
+
+        task = asyncio.get_running_loop().create_task(self._reading.work(steps()))
+        self._sorting[whole[:2]] = task
+        task.add_done_callback(lambda _: self._sorting.pop(whole[:2], None))
+
+    # -- following a range
+
+    def _follow(self, asked: Range) -> _Followed:
+        """Keep the changes of an object from now on, or for longer."""
+        if not self._has_values(asked):
+            raise RequestError(f"{asked.view} cannot be followed: it has no column after its key")
+        objects = self.followed.setdefault(asked.view, {})
+        if asked.name not in objects:
+            objects[asked.name] = _Followed()
+            self._clients.follow(asked.view)
+            self._look_after(asked)
+        objects[asked.name].used = time.monotonic()
+        return objects[asked.name]
+
+    def _look_after(self, asked: Range) -> None:
+        """End old questions, and forget an object that nobody asks for."""
+        objects = self.followed[asked.view]
+        if time.monotonic() - objects[asked.name].used < KEPT:
+            self._answer_soon(objects[asked.name])
+            asyncio.get_running_loop().call_later(PATIENCE / 2, self._look_after, asked)
+            return
+        del objects[asked.name], self._slow[asked[:2]]
+        if not objects:
+            del self.followed[asked.view]
+            self._clients.follow(asked.view)
+
+    def changes(
+        self,
+        client: ClientConnection,
+        request: int,
+        view: str,
+        name: object,
+        start: object,
+        end: object,
+        cursor: tuple[str, int] | None,
+        wait: bool,
+    ) -> None:
+        """Send the changes after a cursor, and then the next cursor; perhaps `wait` for some.
+
+        If they are not known, send no row.  Without a cursor, reply with the present one.
+        """
+        asked = self._asked(view, name, start, end)
+        followed = self.followed.get(view, {}).get(asked.name)
+        match cursor:
+            case None if self._clients.commit():
+                followed = self._follow(asked)
+                client.send(pack([Kind.REPLY, request, None, (followed.name, followed.last)]))
+            case (str(of), int(after)) if followed is not None and of == followed.name:
+                followed.used = now = time.monotonic()
+                until = now + PATIENCE if wait else now
+                followed.questions.append(_Question(client, request, asked.bounds, after, until))
+                if after != followed.last or not wait:
+                    self._answer_soon(followed)
+            case _:
+                client.send(pack([Kind.REPLY, request, None, None]))
+
+    def changed(self, view: str, added: Sequence[Row], removed: Sequence[Row]) -> None:
+        """Note what a committed tick has done to a view that is followed."""
+        objects = self.followed[view]
+        by_object: dict[object, dict[Key, Row]] = {}
+        for rows, width in ((removed, 2), (added, None)):
+            for row in rows:
+                if row[0] in objects:
+                    by_object.setdefault(row[0], {})[order_key(row[1])] = row[1:width]
+        for name, changes in by_object.items():
+            objects[name].add([*changes.items()])
+            self._answer_soon(objects[name])
+
+    def _answer_soon(self, followed: _Followed) -> None:
+        if followed.questions:
+            if not self._due:
+                pause = self._resting - time.monotonic()
+                asyncio.get_running_loop().call_later(max(pause, 0), self._answer_due)
+            self._due.add(followed)
+
+    def _answer_due(self) -> None:
+        """Answer many clients at once.  The more they are, the more changes each answer has."""
+        began, due, self._due = time.thread_time(), self._due, set()
+        for followed in due:
+            asking: dict[int, list[_Question]] = {}
+            for question in followed.questions:
+                if question.client.open:
+                    asking.setdefault(question.after, []).append(question)
+            followed.questions = []
+            for after, questions in asking.items():
+                self._answer(followed, followed.since(after), questions)
+        self._resting = time.monotonic() + REST * (time.thread_time() - began)
+
+    def _answer(
+        self, followed: _Followed, changes: list[Change] | None, questions: list[_Question]
+    ) -> None:
+        """Answer the questions that these changes concern.  The others go on waiting."""
+        now, known = time.monotonic(), changes or []
+        places = sorted(range(len(known)), key=lambda place: known[place][0])
+        keys = [known[place][0] for place in places]
+        for question in questions:
+            start, end = question.bounds
+            own = places[bisect_left(keys, start) : bisect_left(keys, end)]
+            if changes is not None:
+                if not own and now < question.until:
+                    question.after = followed.last
+                    followed.questions.append(question)
+                    continue
+                rows = [known[place][1] for place in sorted(own)]
+                rows.append(((followed.name, followed.last),))
+                self._clients.replies.send_rows(question.client, question.request, rows)
+            question.client.send(pack([Kind.REPLY, question.request, None, None]))
+
+
+def _source(program: ir.Program, view: str) -> str:
+    """Return the table of which a view is a copy, because that has indexes; or else the view."""
+    match [rule for rule in program.rules if rule.head == view]:
+        case [ir.Rule(op="<=", body=(ir.Atom(negated=False) as atom,)) as rule]:
+            if atom.args == rule.args and len({*filter(_is_variable, atom.args)}) == len(atom.args):
+                return atom.collection
+    return view
+
+
+def _is_variable(arg: ir.Expr) -> bool:
+    return isinstance(arg, ir.Var)

@@ -1,0 +1,133 @@
+"""Answers `select` and `program` in short steps, between which the node goes on.
+
+All rows of one request are copied at the same moment, between two ticks.  After each step, the
+node has at least as much time for its own work as the step has taken.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.json import to_json
+from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.evaluate.evaluator import MIB, Row
+from bloomish.runtime.evaluate.selection import HOLDS, LIMIT, Comparison, Selection
+from bloomish.runtime.network.context import ClientConnection
+
+AT_ONCE = 4
+"""How many requests may hold copies of rows.  Others wait."""
+SELECTIONS, TESTS = 256, 64
+"""The most selections in a request, and the most tests in a selection."""
+ANSWER_MAXIMUM = 256 * MIB
+"""The most bytes in one answer."""
+BRIEF = 0.001
+"""Timers cannot measure a shorter pause."""
+UNREAD = 0.01
+"""Seconds between two looks at a client that has much to read."""
+NARROW = "help: compare a column with a value, best those of the key; or ask for fewer rows"
+
+
+class RequestError(Exception):
+    """A request cannot be answered; the text is sent to the client."""
+
+
+def read_selections(
+    asked: Sequence[Any], find: Callable[[str], ir.Collection], values: Values
+) -> list[Selection]:
+    """Return the selections of a request, with values of their columns' types."""
+    if len(asked) > SELECTIONS:
+        raise RequestError(
+            f"a query can have {SELECTIONS} selections, and this one has {len(asked):,}"
+        )
+    found = []
+    for one in asked:
+        match one:
+            case (str(name), tuple(tests), None | int() as limit) if len(tests) <= TESTS:
+                if limit is not None and not 0 <= limit <= LIMIT:
+                    raise RequestError(
+                        f"a limit is between 0 and {LIMIT:,}, and this one is {limit}"
+                    )
+                collection = find(name)
+                found.append(
+                    Selection(name, tuple(_test(t, collection, values) for t in tests), limit)
+                )
+            case _:
+                raise RequestError(
+                    f"a selection is [collection, at most {TESTS} tests, limit or nil]"
+                )
+    return found
+
+
+def _test(test: object, collection: ir.Collection, values: Values) -> Comparison:
+    match test:
+        case (int(place), str(op), value) if op in HOLDS and 0 <= place < len(collection.columns):
+            column = collection.columns[place]
+            try:
+                return Comparison(place, op, values.lift(value, column.type))
+            except Misfit as misfit:
+                raise RequestError(f"{collection.name}.{column.name}: {misfit}") from None
+    raise RequestError(f"a test is [number of a column, one of {' '.join(HOLDS)}, value]")
+
+
+class Reading:
+    """The long answers of one node.  They take turns."""
+
+    def __init__(self, program: ir.Program) -> None:
+        self._program = program
+        self._places = asyncio.Semaphore(AT_ONCE)
+        self._turn = asyncio.Lock()
+
+    async def send(self, client: ClientConnection, steps: Iterator[int]) -> None:
+        """Take the steps of an answer, each of which says how many bytes it has sent."""
+        sent = 0
+        async with self._places:
+            while client.open and (size := await self._step(steps)) is not None:
+                if (sent := sent + size) > ANSWER_MAXIMUM:
+                    raise RequestError(
+                        f"the query is too big: its rows have more than {ANSWER_MAXIMUM // MIB} "
+                        f"MiB\n  {NARROW}"
+                    )
+
+    async def stream(self, client: ClientConnection, steps: Iterator[int]) -> None:
+        """Take the steps of an answer of any size, no faster than the client reads it."""
+        async with self._places:
+            while client.open and await self._step(steps) is not None:
+                while client.open and client.initial_bytes:
+                    await asyncio.sleep(UNREAD)
+
+    async def work(self, steps: Iterator[int]) -> None:
+        """Take steps that send nothing."""
+        while await self._step(steps) is not None:
+            pass
+
+    async def _step(self, steps: Iterator[int]) -> int | None:
+        async with self._turn:
+            began = time.monotonic()
+            size = next(steps, None)
+            took = time.monotonic() - began
+            await asyncio.sleep(took if took > BRIEF else 0)
+        return size
+
+    async def program(self) -> list[Row]:
+        """Return the program as JSON, in rows with one piece each.  A service is as written."""
+        text = await asyncio.to_thread(lambda: self._text)
+        return [(text[start : start + MIB],) for start in range(0, len(text), MIB)]
+
+    @cached_property
+    def _text(self) -> str:
+        return to_json(as_written(self._program))
+
+
+def as_written(program: ir.Program) -> ir.Program:
+    """Return the source of a compiled service, with its free operations; or any other program."""
+    if program.service is None or (source := program.service.source) is None:
+        return program
+    assert source.service is not None
+    service = replace(source.service, free=program.service.free, escrow=program.service.escrow)
+    return replace(source, service=service)

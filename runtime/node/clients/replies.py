@@ -1,0 +1,91 @@
+"""Packs what a node sends to a client: the reply to a request, and rows."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine, Iterator, Sequence
+from typing import Any
+
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, Row
+from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.reading import RequestError
+from bloomish.runtime.node.step.core import Core
+
+CHUNK = 20_000
+"""Maximum number of rows in one UPDATE message."""
+UPDATE_MAXIMUM = FRAME_MAXIMUM // 2
+"""Maximum size of one UPDATE message, in bytes."""
+
+
+def reply(to: ClientConnection | ClientSession, request: int, result: object) -> None:
+    """Send the result of a request."""
+    to.send(pack([Kind.REPLY, request, None, result]))
+
+
+def refuse(to: ClientConnection | ClientSession, request: int, why: str) -> None:
+    """Say why a request has no result."""
+    to.send(pack([Kind.REPLY, request, why, None]))
+
+
+class Replies:
+    """Sends the answers that have rows, or that take a while."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._answering: set[asyncio.Task[None]] = set()
+
+    def send_rows(self, client: ClientConnection, request: int, rows: Sequence[Row]) -> int:
+        """Send rows that the client has asked for, and return their size.  They are no backlog."""
+        size = 0
+        for rest in packed_rows(rows, (), True):
+            body = update(request, self._core.tick_number, rest)
+            client.initial_bytes += len(body)
+            size += len(body)
+            client.send(body)
+        return size
+
+    def reply_later(
+        self, client: ClientConnection, request: int, work: Coroutine[Any, Any, object]
+    ) -> None:
+        """Reply with the result of some work, during which the node goes on."""
+
+        async def answer() -> None:
+            try:
+                reply(client, request, await work)
+            except RequestError as fault:
+                refuse(client, request, str(fault))
+
+        task = asyncio.get_running_loop().create_task(answer())
+        self._answering.add(task)
+        task.add_done_callback(self._answering.discard)
+
+
+# An UPDATE message is [9, watch, tick, added, removed, first].  The last three elements are the
+# same for all clients, so they are packed once, and the first three are put in front of them.
+
+
+def update(watch: int, tick: int, rest: bytes) -> bytes:
+    """Return an UPDATE message: an array of six elements, which ends with the three of `rest`."""
+    return b"\x96" + pack([Kind.UPDATE, watch, tick])[1:] + rest
+
+
+def packed_rows(added: Sequence[Row], removed: Sequence[Row], first: bool) -> Iterator[bytes]:
+    """Yield the last three elements of as many UPDATE messages as the rows need."""
+    for start in range(0, max(len(added), len(removed)), CHUNK):
+        chunk = slice(start, start + CHUNK)
+        yield from _halved_until_small(added[chunk], removed[chunk], first)
+
+
+def _halved_until_small(
+    added: Sequence[Row], removed: Sequence[Row], first: bool
+) -> Iterator[bytes]:
+    body = pack([added, removed, first])[1:]
+    rows = max(len(added), len(removed))
+    if len(body) <= UPDATE_MAXIMUM or rows == 1:
+        yield body
+        return
+    half = rows // 2
+    yield from _halved_until_small(added[:half], removed[:half], first)
+    yield from _halved_until_small(added[half:], removed[half:], first)

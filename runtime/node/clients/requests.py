@@ -1,0 +1,618 @@
+"""Answers the clients of a node: takes their rows, and sends them the rows that they watch.
+
+A client must be able to rely on an answer.  So an insert is answered only after the tick
+that took its rows has been committed, and the answer names the rows that were rejected.
+Every client that watches an output gets all its rows.  If the output is a view, the client
+first gets the current rows, and then what each tick adds and removes, in one message.
+
+Requests are handled in the order in which a client makes them.  If the queue to some
+peer is full, inserts wait.  If clients have much to read, requests for contents wait.  The
+node reads nothing more from a client whose request waits.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from secrets import token_hex
+from typing import Any, NamedTuple, Protocol
+
+from bloomish import ir
+from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
+from bloomish.deprecated import VERBS
+from bloomish.lattices.values import Values
+from bloomish.runtime.evaluate.evaluator import (
+    RejectedRow,
+    Row,
+    RowRefused,
+    Series,
+    Tick,
+)
+from bloomish.runtime.evaluate.selection import TooBig
+from bloomish.runtime.network.context import ClientConnection, NodeTransport, Span
+from bloomish.runtime.network.framing import EFFECTS, REQUEST, Kind, Malformed, pack
+from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.description import Description
+from bloomish.runtime.node.clients.questions import Questions
+from bloomish.runtime.node.clients.ranges import Clients, Ranges
+from bloomish.runtime.node.clients.reading import NARROW, Reading, RequestError, read_selections
+from bloomish.runtime.node.clients.replies import Replies, packed_rows, refuse, reply, update
+from bloomish.runtime.node.clients.watched_queries import WatchedQueries
+from bloomish.runtime.node.replica.founding import Founding
+from bloomish.runtime.node.status.observer import Observer
+from bloomish.runtime.node.status.traffic import Traffic
+from bloomish.runtime.node.step.commit_schedule import CommitSchedule
+from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.life import Life
+from bloomish.runtime.node.step.loop import Loop
+
+WATCHABLE = ("output", "invariant")
+REJECTED_SHOWN = 100
+"""Rejected rows that the answer to an insert names; it counts all of them."""
+UNREAD_CONTENTS = 256 << 20
+"""While clients have more bytes of contents to read, others wait for theirs."""
+REMEMBERED = 60.0
+"""Seconds that a node remembers a client whose connection is lost."""
+
+
+class Host(Life, Protocol):
+    """What the answers to clients need from their node."""
+
+    core: Core
+    founding: Founding | None
+    transport: NodeTransport
+
+    def why_not_ready(self) -> str:
+        """Return why the node should get no requests now, or ""."""
+
+
+class Awaited(NamedTuple):
+    """What the native loop must know about the clients."""
+
+    questions: int
+    watched_outputs: list[str]
+    has_watched_queries: bool
+    inserts_wait: bool
+
+
+@dataclass(slots=True, eq=False)
+class _Insert:
+    """An insert whose rows are in the next tick."""
+
+    session: ClientSession
+    request: int
+    collection: str
+    rows: Sequence[Row]
+
+
+class ClientRequests:
+    """The clients of one node, what they have asked for, and what they watch."""
+
+    def __init__(
+        self,
+        program: ir.Program,
+        values: Values,
+        node: Host,
+        loop: Loop,
+        commits: CommitSchedule,
+        traffic: Traffic,
+        observer: Observer,
+    ) -> None:
+        self._program, self._values = program, values
+        self._node, self._core, self._loop, self._commits = node, node.core, loop, commits
+        self._is_traced, self._observed = observer.recorder is not None, observer.outputs
+        self._description = Description(program)
+        self._early: list[tuple[ClientConnection, tuple[Any, ...]]] = []
+        """Requests that came before the first tick."""
+        self._collections = {collection.name: collection for collection in program.collections}
+        self._clients: dict[ClientConnection, ClientSession] = {}
+        self._connections: dict[ClientConnection, str] = {}
+        """A name for each connection, which no other connection of any node has."""
+        self._sessions: dict[str, ClientSession] = {}
+        """The sessions that have a name.  Their clients may come back."""
+        self._watchers: dict[str, dict[tuple[ClientConnection, int], None]] = {}
+        """By collection: clients and the ids of their `watch` requests, in order."""
+        self._inserts: list[_Insert] = []
+        """Inserts to answer after the next tick."""
+        self._postponed: deque[tuple[ClientConnection, tuple[Any, ...]]] = deque()
+        """Requests that wait: at most one of each client."""
+        self.verbs: dict[str, Callable[..., None]] = {
+            "resume": self._resume,
+            "confirm": self._confirm,
+            "insert": self._insert,
+            "ask": self._ask,
+            "give_up": self._give_up,
+            "timeout": self._timeout,
+            "changed": self._changed,
+            "watch": self._watch,
+            "unwatch": self._unwatch,
+            "contents": self._contents,
+            "select": self._select,
+            "program": self._send_program,
+            "decided": self._decided,
+        }
+        """The function that answers each request.  `administration.py` has more of them."""
+        self.replies = Replies(node.core)
+        self._reading = Reading(program)
+        offered = Clients(self._find, self.replies, commits.for_clients, self._watch_changed)
+        self._ranges = Ranges(program, node.core.evaluator, values, self._reading, offered)
+        self.verbs |= {"range": self._ranges.read, "range_changes": self._ranges.changes}
+        self._undecided: list[tuple[ClientConnection, int, list[int]]] = []
+        """Requests that wait until the commands below these numbers are in a log."""
+        ephemeral = ephemeral_collections(program)
+        self._views = {
+            rule.head for rule in program.rules if not is_ephemeral(program, rule, ephemeral)
+        }
+        """Collections that have current rows, not only events."""
+        self.traffic = traffic
+        self.questions = Questions(program, self._views, traffic.latencies.answer, traffic)
+        outputs = (
+            c.name for c in program.collections if c.kind == "output" and not self._is_traced
+        )
+        self._watchable = frozenset(outputs).difference(self.questions.outputs, observer.outputs)
+        """The outputs whose rows nobody needs but clients that watch them."""
+        self._watched_queries = WatchedQueries(program)
+        if program.service is not None:
+            stated, timeout_of = program.service.seconds, self.questions.timeout_of
+            node.core.evaluator.stopwatch.enforce(lambda call: stated or timeout_of(call))
+
+    def hide_unread_outputs(self) -> None:
+        """Tell the evaluator which outputs nobody watches, because listing rows takes time."""
+        self._core.evaluator.hide(self._watchable.difference(self._watchers))
+
+    def concerned_by(self, done: Series) -> bool:
+        """Return whether clients will be told something about these ticks."""
+        return bool(self._inserts or (done.shown and (self._watchers or self.questions)))
+
+    def awaited(self) -> Awaited | None:
+        """Return what clients wait for; None if Python must see the next tick for them."""
+        traffic = self.traffic
+        if self._inserts or self._undecided or traffic.counts_calls or traffic.counts_rows:
+            return None
+        outputs = [name for name in self._watchers if name not in self._observed]
+        inserts_wait = bool(self._postponed) or self.congested
+        return Awaited(
+            len(self.questions.asked), outputs, bool(self._watched_queries), inserts_wait
+        )
+
+    def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
+        """Return who watches an output, with the request; None if it has followed ranges."""
+        return None if output in self._ranges.followed else self._watchers[output]
+
+    def session_of(self, client: ClientConnection) -> ClientSession | None:
+        """Return the session of a connection, unless the client has a newer connection."""
+        session = self._clients[client]
+        return session if session.client is client else None
+
+    @property
+    def connections(self) -> int:
+        """Number of connected clients."""
+        return len(self._clients)
+
+    @property
+    def unanswered_inserts(self) -> int:
+        """Number of inserts that have not been answered."""
+        return len(self._inserts) + len(self._postponed)
+
+    # -- clients come and go
+
+    def connected(self, client: ClientConnection) -> dict[str, Any]:
+        """Return the data for a new client: the program, its collections and their columns."""
+        self._clients[client], self._connections[client] = ClientSession(client), token_hex(8)
+        founding = self._node.founding
+        return {
+            **({"founding": True} if founding is not None and not founding.begun else {}),
+            "program": self._program.name,
+            "evaluator": self._core.evaluator.name,
+            "why_not_ready": self._node.why_not_ready(),
+            "connection": self._connections[client],
+            **self._description.as_dict,
+        }
+
+    def disconnected(self, client: ClientConnection) -> None:
+        """Forget a client's watches.  Remember its other requests for a while."""
+        session = self._clients.pop(client)
+        del self._connections[client]
+        if session.client is client:
+            session.client = None
+            if session.name:
+                loop = asyncio.get_running_loop()
+                session.forgetting = loop.call_later(REMEMBERED, self._forget, session)
+            else:
+                self._forget(session)
+        self._undecided = [entry for entry in self._undecided if entry[0] is not client]
+        self._watched_queries.remove_client(client)
+        self._postponed = deque(entry for entry in self._postponed if entry[0] is not client)
+        for watchers in tuple(self._watchers.values()):
+            for other, watch in tuple(watchers):
+                if other is client:
+                    self._end_watch(client, watch)
+        self.congestion_changed()
+
+    def _forget(self, session: ClientSession) -> None:
+        """Forget a client that has not come back."""
+        self._sessions.pop(session.name, None)
+        self.questions.give_up(session)
+
+    def node_stops(self, reason: str) -> None:
+        """Tell all clients why the node stops."""
+        for client in tuple(self._clients):
+            client.send(pack([Kind.REFUSED, reason, True]))
+
+    # -- requests
+
+    def request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
+        """Answer a request, now or after the tick that it needs."""
+        if not self._node.begun and message[2:3] not in (("introduce",), ("why_not_ready",)):
+            self._early.append((client, message))
+            return
+        if _may_show_changes(message):
+            self._commits.now_or_stop()
+        if not self._node.stopped:
+            self._answer(client, message)
+
+    def take_early_requests(self) -> None:
+        """Answer the requests that have waited for the first tick."""
+        requests, self._early = self._early, []
+        for client, message in requests:
+            self._take_up(client, message)
+
+    def _answer(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
+        if len(message) != 4 or type(message[1]) is not int or not isinstance(message[3], tuple):
+            raise Malformed("a request is [7, id, verb, arguments]")
+        _, request, verb, arguments = message
+        if self._must_wait(verb):
+            client.hold("postponed")
+            self._postponed.append((client, message))
+            return
+        answer = self.verbs.get(VERBS.get(verb, verb))
+        to: ClientConnection | ClientSession = client
+        if verb in EFFECTS:
+            to = self._clients[client]
+            if to.client is not client:
+                return  # the client has a newer connection, and repeats the request there
+            to.taken = request
+        try:
+            if answer is None:
+                known = ", ".join(sorted(self.verbs))
+                raise RequestError(f"unknown request {verb!r}; known requests: {known}")
+            answer(to, request, *arguments)
+        except TypeError as fault:
+            raise Malformed(f"wrong arguments of {verb}: {fault}") from fault
+        except (RequestError, RowRefused) as fault:
+            refuse(to, request, str(fault))
+
+    def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
+        """Take the questions with which some frames begin.  Return how many bytes they have."""
+        node, session = self._node, self.session_of(client)
+        if not node.begun or node.stopped is not None or self._is_traced:
+            return 0
+        if session is None or self._core.suspended.views:
+            return 0
+        if taken := self.questions.take(self._core.evaluator, session, buffer, span):
+            self._loop.asked()
+        return taken
+
+    def _must_wait(self, verb: str) -> bool:
+        """Return whether the rows of such a request would take too much memory now."""
+        if verb in ("watch", "contents", "select", "program", "copy_of_store"):
+            return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
+        return verb == "insert" and self.congested
+
+    @property
+    def congested(self) -> bool:
+        """Whether inserts must wait because some peer takes rows too slowly."""
+        transport = self._node.transport
+        return transport.congested or any(
+            peer not in transport.outbound or transport.outbound[peer].worth_waiting_for()
+            for peer in self._core.delivery.behind()
+        )
+
+    def _resume(self, client: ClientConnection, request: int, name: str, answers: int) -> None:
+        """Go on with the session of a client whose connection was lost."""
+        new, session = self._clients[client], self._sessions.get(name)
+        if session is None:
+            new.begin(name, answers)
+            self._sessions[name] = new
+            reply(client, request, None)
+            return
+        if session.forgetting is not None:
+            session.forgetting.cancel()
+        session.client, self._clients[client] = client, session
+        session.confirm(answers)
+        reply(client, request, session.taken)
+        session.send_again()
+
+    def _confirm(self, client: ClientConnection, request: int, answers: int) -> None:
+        """Forget answers that the client has."""
+        self._clients[client].confirm(answers)
+        reply(client, request, None)
+
+    def _insert(
+        self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
+    ) -> None:
+        """Put rows into the next tick.  `after_ticks` answers."""
+        self._put(collection, rows)
+        self.expect_insert(session, request, collection, rows)
+
+    def expect_insert(
+        self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
+    ) -> None:
+        """Answer an insert after the tick that has its rows."""
+        self._inserts.append(_Insert(session, request, collection, rows))
+
+    def _put(self, collection: str, rows: Sequence[Row]) -> None:
+        declared = self._find(collection)
+        if declared.kind != "input":
+            raise RequestError(
+                f"clients can insert only into inputs; {collection} is {_a(declared)}"
+            )
+        self._core.evaluator.insert(collection, rows)
+        self._loop.inserted(collection, rows)
+
+    def _ask(
+        self, session: ClientSession, request: int, collection: str, row: Row, again: bool
+    ) -> None:
+        """Put a question into the next tick.  A later tick answers.
+
+        If the question comes again after a restart, a view may have its answer already.
+        """
+        if self._find(collection).columns[0].name != REQUEST:
+            raise RequestError(f"{collection} takes no questions: it has no column {REQUEST}")
+        if self._core.suspended.views:
+            for output in self.questions.answering(collection):
+                self._find(output)
+        name = f"{session.prefix}.{request}"
+        if again:
+            self.questions.ask(name, session, request, collection)
+            self.questions.find_old_answer(self._core.evaluator.contents)
+            if name not in self.questions:
+                return
+        self._put(collection, [(name, *row[1:])])
+        self.questions.ask(name, session, request, collection)
+
+    def _give_up(self, client: ClientConnection, request: int, question: int) -> None:
+        """Forget a question, because its client has stopped waiting."""
+        self.questions.give_up(self._clients[client], question)
+        reply(client, request, None)
+
+    def _timeout(self, client: ClientConnection, request: int, seconds: float) -> None:
+        """Note the time-out of the client's next questions.  It limits the calls of a service."""
+        if not seconds > 0:
+            raise RequestError("a time-out is a positive number of seconds")
+        self._clients[client].waits(request, seconds)
+        reply(client, request, None)
+
+    def _changed(
+        self, client: ClientConnection, request: int, connection: str, query: str, arguments: Row
+    ) -> None:
+        """Reply True when the answer of a query may have changed; False if the node cannot tell.
+
+        A client repeats its requests on a new connection, and may have missed a change meanwhile.
+        """
+        if connection != self._connections[client]:
+            return reply(client, request, True)
+        try:
+            is_waiting = self._watched_queries.add((client, request), query, arguments)
+        except LookupError:
+            raise RequestError(f"{query} has other parameters") from None
+        if not is_waiting:
+            reply(client, request, False)
+
+    def tables_changed(self, packed: Mapping[str, bytes]) -> None:
+        """Tell the clients whose queries may have other answers now."""
+        if self._watched_queries:
+            for client, request in self._watched_queries.take_concerned(packed):
+                reply(client, request, True)
+
+    def _watch(self, client: ClientConnection, request: int, collection: str) -> None:
+        declared = self._find(collection)
+        if declared.kind not in WATCHABLE:
+            raise RequestError(f"clients can watch only outputs; {collection} is {_a(declared)}")
+        self._watchers.setdefault(collection, {})[(client, request)] = None
+        self.hide_unread_outputs()
+        is_view = collection in self._views
+        if is_view:
+            self.replies.send_rows(client, request, self._core.evaluator.contents(collection))
+        reply(client, request, is_view)
+
+    def _unwatch(self, client: ClientConnection, request: int, watch: int) -> None:
+        self._end_watch(client, watch)
+        self._watched_queries.remove((client, watch))
+        reply(client, request, None)
+
+    def _end_watch(self, client: ClientConnection, watch: int) -> None:
+        for name, watchers in tuple(self._watchers.items()):
+            watchers.pop((client, watch), None)
+            if not watchers:
+                self._watch_changed(name)
+
+    def _watch_changed(self, name: str) -> None:
+        """Keep an output in `_watchers` for as long as it is watched, or has followed ranges."""
+        if not self._watchers.setdefault(name, {}) and name not in self._ranges.followed:
+            del self._watchers[name]
+        self.hide_unread_outputs()
+
+    def _contents(self, client: ClientConnection, request: int, collection: str) -> None:
+        self._find(collection)
+        self.replies.send_rows(client, request, self._core.evaluator.contents(collection))
+        reply(client, request, None)
+
+    def _select(self, client: ClientConnection, request: int, *asked: object) -> None:
+        """Send the rows of each selection, and after them an empty row."""
+
+        def steps() -> Iterator[int]:
+            selections = read_selections(asked, self._find, self._values)
+            if not self._commits.for_clients():
+                raise RequestError("the node has stopped")
+            try:
+                found = self._core.evaluator.select(selections)
+            except TooBig as big:
+                raise RequestError(
+                    f"the query is too big: reading so much of {big} would hold up the node\n"
+                    f"  {NARROW}"
+                ) from None
+            for selected in found:
+                for rows in selected:
+                    yield self.replies.send_rows(client, request, rows)
+                yield self.replies.send_rows(client, request, [()])
+
+        self.replies.reply_later(client, request, self._reading.send(client, steps()))
+
+    def _send_program(self, client: ClientConnection, request: int) -> None:
+        async def send() -> None:
+            self.replies.send_rows(client, request, await self._reading.program())
+
+        self.replies.reply_later(client, request, send())
+
+    def _decided(self, client: ClientConnection, request: int) -> None:
+        """Reply when all that this node has sent to logs so far has been decided."""
+        if not self._core.logs.sends_commands:
+            raise RequestError(
+                "this node sends nothing to a log: an insert is safe when it returns"
+            )
+        self._undecided.append((client, request, self._core.logs.next_numbers()))
+        for waiting, number in self._take_decided():
+            reply(waiting, number, None)
+
+    def _take_decided(self) -> list[tuple[ClientConnection, int]]:
+        """Return the requests whose commands are decided now, and forget them."""
+        waiting, decided = [], []
+        for client, request, ends in self._undecided:
+            if self._core.logs.is_undecided(ends):
+                waiting.append((client, request, ends))
+            else:
+                decided.append((client, request))
+        self._undecided = waiting
+        return decided
+
+    def _find(self, collection: str) -> ir.Collection:
+        declared = self._collections.get(collection)
+        if declared is None:
+            known = ", ".join(sorted(self._collections))
+            raise RequestError(
+                f"{self._program.name} has no collection {collection!r}; it has: {known}"
+            )
+        if self._core.suspended.views and (why := self._core.suspended.why(collection)):
+            raise RequestError(why)
+        return declared
+
+    def tell_of_gap(self) -> None:
+        """Let each watch of events begin again, as it does on a new connection."""
+        for name in self._watchers.keys() - self._views:
+            for client, watch in tuple(self._watchers.get(name, ())):
+                reply(client, watch, False)
+
+    def end_suspended_watches(self) -> None:
+        """End the watches of suspended views, which would look empty."""
+        for name, watchers in tuple(self._watchers.items()):
+            if why := self._core.suspended.why(name):
+                for client, watch in tuple(watchers):
+                    refuse(client, watch, why)
+                    self._end_watch(client, watch)
+
+    def congestion_changed(self) -> None:
+        """Look at the postponed requests at the end of the event loop's turn.
+
+        The node may be in a tick now.  That tick would acknowledge an insert without its rows.
+        """
+        if self._postponed:
+            asyncio.get_running_loop().call_soon(self._take_postponed)
+
+    def _take_postponed(self) -> None:
+        """Handle the postponed requests, except for those that still have to wait."""
+        postponed, self._postponed = self._postponed, deque()
+        for client, message in postponed:
+            if self._must_wait(message[2]):
+                self._postponed.append((client, message))
+            else:
+                client.release("postponed")
+                self._take_up(client, message)
+
+    def _take_up(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
+        """Handle a request that has waited, unless its connection is closed by now."""
+        if client.open:
+            try:
+                self.request(client, message)
+            except Malformed as fault:
+                client.protocol_error(str(fault))
+
+    # -- after a tick
+
+    def after_ticks(
+        self, ticks: Sequence[Tick], rejected: Sequence[RejectedRow]
+    ) -> Callable[[], None] | None:
+        """Return what tells clients of these ticks, if any.  Call it when they are committed."""
+        if not (ticks or rejected or self._inserts or self._undecided):
+            return None
+        inserts, self._inserts = self._inserts, []
+        decided = self._take_decided() if self._undecided else ()
+
+        def tell() -> None:
+            for tick in ticks if self._watchers else ():
+                self._send_updates(tick)
+            for insert in inserts:
+                reply(insert.session, insert.request, self._outcome(insert, rejected))
+            for entry in rejected:
+                name = str(entry.row[0]) if entry.collection in self.questions.inputs else ""
+                if name in self.questions:
+                    why = [[entry.row, entry.reason]]
+                    self.questions.fail(name, f"the node rejected it: {why}")
+            if ticks:
+                self.questions.find_answers(ticks)
+            for client, request in decided:
+                reply(client, request, None)
+
+        return tell
+
+    def _send_updates(self, tick: Tick) -> None:
+        for name, watchers in tuple(self._watchers.items()):
+            added = [*tick.events.get(name, ()), *tick.added.get(name, ())]
+            removed = tick.removed.get(name, ())
+            if not added and not removed:
+                continue
+            if name in self._ranges.followed:
+                self._ranges.changed(name, added, removed)
+            for rest in packed_rows(added, removed, False) if watchers else ():
+                for client, watch in tuple(watchers):
+                    client.send(update(watch, tick.number, rest))
+
+    def _outcome(self, insert: _Insert, rejected: Sequence[RejectedRow]) -> list[object]:
+        """Return how many rows of an insert were rejected, and the first of them with reasons."""
+        reasons = {
+            entry.row: entry.reason for entry in rejected if entry.collection == insert.collection
+        }
+        if not reasons:
+            return [0, []]
+        # The rows as the evaluator has them, for example with sets instead of arrays.
+        conform = [
+            self._values.conform(column.type)
+            for column in self._collections[insert.collection].columns
+        ]
+        rows = [
+            tuple(form(value) for form, value in zip(conform, row, strict=True))
+            for row in insert.rows
+        ]
+        pairs = [[row, reasons[row]] for row in rows if row in reasons]
+        return [len(pairs), pairs[:REJECTED_SHOWN]]
+
+
+def _may_show_changes(request: tuple[Any, ...]) -> bool:
+    """Return whether the answer to a request may show changes that are not committed yet.
+
+    That of a repeated question may, because a view may have it already.  Ranges commit by
+    themselves when they must.
+    """
+    match request:
+        case (_, _, "insert" | "confirm" | "range" | "range_changes", _):
+            return False
+        case (_, _, "ask", (_, _, False)):
+            return False
+    return True
+
+
+def _a(collection: ir.Collection) -> str:
+    article = "an" if collection.kind[0] in "aeiou" else "a"
+    return f"{article} {collection.kind}"

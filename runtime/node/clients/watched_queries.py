@@ -1,0 +1,138 @@
+"""Tells a client when the answer of a query may have changed, so that a watch need not poll.
+
+A client first sends the request `changed`, and then runs the query.  The node replies after the
+next write to a row that the query may read with these arguments: see `origins.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.checks.origins import EXACT, Route, accesses, exact, values_at
+from bloomish.ir.service import LAPSED, SERVING, Written
+from bloomish.ir.walk import atoms_of, mentions
+from bloomish.programs.serving.records import Pending
+from bloomish.runtime.evaluate.changes import join_changes, unpack_changes
+from bloomish.runtime.network.context import ClientConnection
+
+PENDING = f"{SERVING}.pending"
+WHOLE = -1
+"""Stands for the column if a query may read any row of a table."""
+Waiter = tuple[ClientConnection, int]
+"""A client, and the number of its request."""
+
+
+class Interest(NamedTuple):
+    """The rows of a table that have a value in a column."""
+
+    table: str
+    place: int
+    value: object
+
+
+class WatchedQueries:
+    """The clients that wait for a change, by the rows that concern them."""
+
+    def __init__(self, program: ir.Program) -> None:
+        self._compiled = program.service
+        self._routes = cache(self._routes_of)
+        self._known_columns = cache(self._known_columns_of)
+        self._interests: dict[Waiter, set[Interest]] = {}
+        self._waiters: dict[str, dict[int, dict[object, set[Waiter]]]] = {}
+        """By table, column and value."""
+
+    def __bool__(self) -> bool:
+        return bool(self._interests)
+
+    def add(self, waiter: Waiter, query: str, arguments: Sequence[object]) -> bool:
+        """Let a client wait.  Return False if the answer can change without a write here."""
+        if (routes := self._routes(query)) is None:
+            return False
+        self._interests[waiter] = interests = {
+            Interest(table, place, value)
+            for table, place, route in routes
+            for value in values_at(route, "", arguments)
+        }
+        for table, place, value in interests:
+            columns = self._waiters.setdefault(table, {})
+            columns.setdefault(place, {}).setdefault(value, set()).add(waiter)
+        return True
+
+    def remove(self, waiter: Waiter) -> None:
+        """Forget a client's request, if it waits."""
+        for table, place, value in self._interests.pop(waiter, ()):
+            waiters = self._waiters[table][place]
+            waiters[value].remove(waiter)
+            if not waiters[value]:
+                del waiters[value]
+
+    def remove_client(self, client: ClientConnection) -> None:
+        """Forget all requests of a client."""
+        for waiter in [one for one in self._interests if one[0] is client]:
+            self.remove(waiter)
+
+    def take_concerned(self, packed: Mapping[str, bytes]) -> set[Waiter]:
+        """Return the waiters that these changes of tables concern, and forget them."""
+        watched = {name: packed[name] for name in packed.keys() & {PENDING, *self._waiters}}
+        found: set[Waiter] = set()
+        for name, (removed, added) in unpack_changes(join_changes(watched)) if watched else ():
+            for row in (*removed, *added):
+                for table, known in self._pending_rows(row) if name == PENDING else [(name, row)]:
+                    found.update(self._concerned_by(table, known))
+        for waiter in found:
+            self.remove(waiter)
+        return found
+
+    def _concerned_by(self, table: str, row: Sequence[object]) -> Iterator[Waiter]:
+        """Yield the waiters for a row of which only the first columns may be known."""
+        for place, waiters in self._waiters.get(table, {}).items():
+            if place >= len(row):
+                yield from (waiter for some in waiters.values() for waiter in some)
+            else:
+                yield from waiters.get(None if place == WHOLE else row[place], ())
+
+    def _pending_rows(self, pending: Sequence[Any]) -> Iterator[tuple[str, Sequence[object]]]:
+        """Yield what a pending call writes.  Of a row that it replaces, only the key is known."""
+        for table, _, *row in Pending(*pending[-1]).writes:
+            if table in self._waiters:
+                yield table, row[: self._known_columns(table)]
+
+    def _service(self) -> Written:
+        assert self._compiled is not None and self._compiled.source is not None
+        return Written(self._compiled.source)
+
+    def _known_columns_of(self, table: str) -> int | None:
+        """Return the size of the key if a free call can change a row of a table; else None."""
+        assert self._compiled is not None
+        service = self._service()
+        rules = (rule for name in self._compiled.free for rule in service.rules_of(name))
+        replaces = any(rule.head == table and rule.op != "<+" for rule in rules)
+        return service.key_size(table) if replaces or table in service.counters else None
+
+    def _routes_of(self, query: str) -> list[tuple[str, int, Route]] | None:
+        """Return which rows a query reads; None if it reads the clock, or other groups."""
+        if self._compiled is None or self._compiled.partition is not None:
+            return None
+        service = self._service()
+        if query not in service.operations or _reads_clock(service, query):
+            return None
+        found: list[tuple[str, int, Route]] = [(LAPSED, 0, ("const", query))]
+        for access in accesses(service, query):
+            columns = service.collections[access.table].columns
+            for place, origins in enumerate(access.columns):
+                type_ = exact(columns[place].type, EXACT)
+                if origins and type_ and all(exact(o.type, EXACT) == type_ for o in origins):
+                    found += [(access.table, place, one.route) for one in origins]
+                    break
+            else:
+                found.append((access.table, WHOLE, ("const", None)))
+        return found
+
+
+def _reads_clock(service: Written, query: str) -> bool:
+    rules = service.rules_of(query)
+    read = (one.collection for rule in rules for one in atoms_of(rule))
+    return any(mentions(rule, ir.Now) for rule in (*rules, *service.rules_below(read)))

@@ -1,0 +1,96 @@
+"""Lets a log keep its entries for a member that is away for a short time.
+
+A log deletes the entries that all unsuspected members have applied.  So a member that restarts, or
+pauses for a second, needs a snapshot.  For large tables, that takes much longer than the pause.
+
+So a replica with large tables *awaits* each member.  Its log treats an awaited member like an
+unsuspected one.  The wait ends when a snapshot would have been quicker, or the entries are large.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import reduce
+
+from bloomish import ir
+from bloomish.programs.log.interface import MEMBERS, SUSPECT, TRUNCATING
+from bloomish.runtime.evaluate.changes import size_of
+from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.node.replica.membership import log_prefixes
+
+ROWS_PER_SECOND = 50_000
+"""A snapshot brings about so many rows per second.  For fewer rows, a replica awaits nobody."""
+LONGEST, LARGEST = 120.0, 256 << 20
+"""A wait ends after so many seconds at the latest, or when so many bytes have been written."""
+AWAIT, AWAITED, GONE = "-await", "-awaited", "-gone"
+"""The input that begins or ends a wait, the awaited members, and the other suspected ones."""
+
+
+def with_absences(program: ir.Program) -> ir.Program:
+    """Add rules with which each log can await a suspected member."""
+    return reduce(_with_absence, log_prefixes(program), program)
+
+
+def _with_absence(program: ir.Program, log: str) -> ir.Program:
+    def patient(rule: ir.Rule) -> ir.Rule:
+        body = (
+            replace(one, collection=log + GONE)
+            if isinstance(one, ir.Atom) and one.collection == log + SUSPECT
+            else one
+            for one in rule.body
+        )
+        return replace(rule, body=tuple(body))
+
+    if log + SUSPECT not in (one.name for one in program.collections):
+        return program
+    node, column = (ir.Var("node"),), ir.Column("node", ir.Plain("Address"))
+    begins, ends = (ir.Atom(log + AWAIT, (*node, ir.Const(yes))) for yes in (True, False))
+    is_gone = (ir.Atom(log + SUSPECT, node), ir.Atom(log + AWAITED, node, negated=True))
+    truncating = [log + name for name in TRUNCATING]
+    added = (
+        ir.Collection(log + AWAIT, "input", (column, ir.Column("yes", ir.Plain("bool")))),
+        ir.Collection(log + AWAITED, "table", (column,)),
+        ir.Collection(log + GONE, "scratch", (column,)),
+    )
+    rules = (
+        *(patient(rule) if rule.head in truncating else rule for rule in program.rules),
+        ir.Rule(f"{log}-awaiting_1", log + AWAITED, node, "<+", (begins,)),
+        ir.Rule(f"{log}-awaiting_2", log + AWAITED, node, "<-", (ends,)),
+        ir.Rule(f"{log}-awaiting_3", log + GONE, node, "<=", is_gone),
+    )
+    return replace(program, collections=(*program.collections, *added), rules=rules)
+
+
+class Absences:
+    """Whom the logs of one replica await."""
+
+    def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
+        self._evaluator = evaluator
+        names = {one.name for one in evaluator.program.collections}
+        self._logs = [log for log in log_prefixes(program) if log + AWAIT in names]
+        self._written = 0
+        """How many bytes were written while some member was away."""
+        self._away: dict[tuple[str, object], tuple[float, int]] = {}
+        """For each log and suspected member: the time and the bytes when it was first missed."""
+
+    def follow(self, packed: Mapping[str, bytes]) -> None:
+        """Take the changes of a commit."""
+        if self._away:
+            self._written += size_of(packed)
+
+    def look(self, now: float, tables: Sequence[str]) -> None:
+        """Tell the next tick whom to await.  A snapshot would hold these tables."""
+        evaluator, before, self._away = self._evaluator, self._away, {}
+        patience = min(sum(map(evaluator.count, tables)) // ROWS_PER_SECOND, LONGEST)
+        for log in self._logs:
+            awaited = {*evaluator.contents(log + AWAITED)}
+            wanted = {*evaluator.contents(log + MEMBERS)} if patience else set()
+            for member in wanted.intersection(evaluator.contents(log + SUSPECT)):
+                since, size = self._away[log, member] = before.get(
+                    (log, member), (now, self._written)
+                )
+                if abs(now - since) > patience or self._written - size > LARGEST:
+                    wanted.remove(member)
+            if changes := [(*member, member in wanted) for member in sorted(awaited ^ wanted)]:
+                evaluator.insert(log + AWAIT, changes)

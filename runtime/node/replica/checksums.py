@@ -1,0 +1,296 @@
+"""Finds out whether the replicas of a log hold the same rows.
+
+Replicas that have applied the same rounds must be equal.  A function that is not deterministic
+breaks that, and so does damaged memory.  So each replica keeps *checksums* of its tables, each with
+its position in the log, and compares them with those of the other members.
+`table_digests.py` computes them from the writes, and checks them with a slow scan.
+
+At rest, all replicas stand at one position.  Under load, each pauses its log at the next multiple
+of a power of two, which follows from the rate of rounds.  That needs no message.
+
+Several logs advance at their own paces, so their replicas hold a *meeting*.  One member asks all to
+pause where they are.  Then it asks them to go on to the furthest round of each log, and sum there.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property, partial, reduce
+from typing import Any
+
+from bloomish import ir
+from bloomish.checks.behind_logs import behind_logs
+from bloomish.checks.ephemeral import SOURCES, is_volatile
+from bloomish.ir.walk import atoms_of, mentions
+from bloomish.programs.log.interface import APPLIED, BUSY, INSTALLED, ROUND, RUNNING, STEP
+from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.snapshots import copied_tables
+from bloomish.runtime.node.replica.table_digests import TableDigests
+
+PERIOD = 1.5
+"""The least number of seconds between two checksums.  Under load, three periods may pass."""
+SHARE = 0.02
+"""Without a disk, each checksum needs a scan.  These take at most this share of the time."""
+AGAIN = 600.0
+"""After so many seconds, a replica scans its tables again."""
+KEPT = 4
+"""How many positions a replica remembers, for others that are behind."""
+TRIES = 3
+"""How often a replica asks a member for one position.  The member may have skipped it."""
+LONGEST_PAUSE = 0.5
+"""After so many seconds, logs go on without the checksum for which they have paused."""
+
+AIM, STOP, PAUSED = "-aim", "-stop", "-paused"
+"""The round before which the log should pause: as an input, as a table, and once it is reached."""
+NOWHERE = -1
+
+Sums = Mapping[str, str]
+"""The checksum of each table."""
+
+
+def with_pauses(program: ir.Program) -> ir.Program:
+    """Add rules with which each log can pause before a round."""
+    logs, names = log_prefixes(program), {one.name for one in program.collections}
+    if not all(names >= {log + ROUND, log + STEP} for log in logs):
+        return program
+    return reduce(_with_pause, logs, program)
+
+
+def _with_pause(program: ir.Program, log: str) -> ir.Program:
+    def unless_stopped(rule: ir.Rule) -> ir.Rule:
+        absent = (ir.Atom(log + name, rule.args[:1], negated=True) for name in (AIM, STOP))  # type: ignore[arg-type]
+        return replace(rule, body=(*rule.body, *absent))
+
+    number, column = ir.Var("number"), ir.Column("number", ir.Plain("int"))
+    aim, stop, applied = (ir.Atom(log + name, (number,)) for name in (AIM, STOP, APPLIED))
+    any_aim = replace(aim, args=(ir.Wild(),))
+    kinds: dict[str, ir.Kind] = {AIM: "input", STOP: "table", PAUSED: "scratch"}
+    added = (ir.Collection(log + name, kind, (column,)) for name, kind in kinds.items())
+    rules = (
+        *(unless_stopped(rule) if rule.head == log + ROUND else rule for rule in program.rules),
+        ir.Rule(f"{log}-pausing_1", log + STOP, (number,), "<+", (aim,)),
+        ir.Rule(f"{log}-pausing_2", log + STOP, (number,), "<-", (stop, any_aim)),
+        ir.Rule(f"{log}-pausing_3", log + STEP, (ir.Const(True),), "<+", (any_aim,)),
+        ir.Rule(f"{log}-pausing_4", log + PAUSED, (number,), "<=", (stop, applied)),
+    )
+    return replace(program, collections=(*program.collections, *added), rules=rules)
+
+
+def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
+    """Return the given tables that only logs write.
+
+    A program may put a table into its snapshots that also takes local rows.  A protocol deletes its
+    own rows whenever it likes, but what it delivers is the same at all replicas.
+    """
+    scopes = tuple(guard.scope and f"{guard.scope}." for guard in program.guards)
+    readers = defaultdict(set)
+    local = [
+        one.name
+        for one in program.collections
+        if one.kind == "periodic" or (one.kind in SOURCES and not one.name.startswith(scopes))
+    ]
+    for rule in program.rules:
+        if not rule.head.startswith(scopes):
+            if is_volatile(rule) or mentions(rule, ir.Here):
+                local.append(rule.head)
+            for atom in atoms_of(rule):
+                readers[atom.collection].add(rule.head)
+    for name in local:  # the list grows while it is read, until it has all readers
+        local += readers.pop(name, ())
+    return sorted(one for one in set(tables).difference(local) if not one.startswith(scopes))
+
+
+def differences_text(differences: Mapping[str, Sequence[str]]) -> str:
+    """Return from whom a replica differs, and where."""
+    tables = sorted({table for tables in differences.values() for table in tables})
+    return f"holds other rows than {', '.join(sorted(differences))} in {', '.join(tables)}"
+
+
+class Checksums:
+    """The checksums of one replica, and how they compare with those of the others."""
+
+    def __init__(self, program: ir.Program, evaluator: Evaluator, has_disk: bool = False) -> None:
+        self._program, self._evaluator, self._has_disk = program, evaluator, has_disk
+        self._logs = log_prefixes(program)
+        self._pauses = any(one.name.endswith(AIM) for one in evaluator.program.collections)
+        self.signals = [log + PAUSED for log in self._logs if self._pauses]
+        """`serve` has work only while one of these has rows, and once more afterwards."""
+        self.sums: dict[str, Sums] = {}
+        """By position, the oldest first."""
+        self.differences: dict[str, list[str]] = {}
+        """For each member that holds other rows than this replica: the tables."""
+        self.is_outvoted = False
+        """Whether a majority agrees on other rows, and this replica may take these."""
+        self._may_repair = all(one.may_repair for one in behind_logs(program).values())
+        self._is_summing = False
+        self._is_corrected = False
+        """Whether a scan has ended since the last checksum."""
+        self._cost = 0.0
+        """How many seconds of processor time the last checksum has taken, if it needed a scan."""
+        self._looked = self._scanned = 0.0
+        self._rounds: list[int] = []
+        """Where the logs were at the last look."""
+        self._asked = Counter[str]()
+        """How often each member was asked for the newest checksum."""
+        self.unmet = 0
+        """How many checksums of several logs were due since the last meeting."""
+        self._awaits_goal = False
+        """Whether a meeting has yet to say where to sum."""
+        self._paused_at: float | None = None
+
+    @cached_property
+    def tables(self) -> list[str]:
+        """The tables that must be equal at all replicas."""
+        return determined(self._program, copied_tables(self._evaluator.program))
+
+    @cached_property
+    def _digests(self) -> TableDigests:
+        return TableDigests(self._evaluator, self.tables, self._has_disk)
+
+    # -- summing
+
+    def follow(self, packed: Mapping[str, bytes]) -> None:
+        """Take the changes of a commit.  The first scan finds those before the first look."""
+        if self._rounds:
+            self._digests.follow(packed)
+
+    def look(self, now: float) -> bool:
+        """Begin or plan a checksum, if one is due.  Return whether a row waits for a tick."""
+        if self._rounds:
+            self._digests.catch_up()
+            self._is_corrected |= self._digests.scan_slowly()
+        if self._is_summing or abs(now - self._looked) < max(PERIOD, self._cost / SHARE):
+            return False
+        before, self._looked = self._rounds, now
+        self._rounds = [self._cell(log + APPLIED) for log in self._logs]
+        if not (before and any(self._rounds) and self.tables):
+            return False
+        if self._rounds == before:
+            is_new = self._position() not in self.sums or self._is_corrected
+            if (is_new or self._is_scan_due()) and self._is_between_rounds():
+                self._read()
+            return False
+        if not self._pauses:
+            return False
+        if len(self._logs) > 1:
+            self.unmet += 1
+            return False
+        distance = 1 << (self._rounds[0] - before[0] - 1).bit_length()
+        self._aim([(self._rounds[0] // distance + 1) * distance])
+        return True
+
+    def pause(self, goal: Sequence[int] | None) -> list[int]:
+        """Pause the logs of a meeting, and return before which rounds.  Rows then wait for a tick.
+
+        With a `goal`, the logs go on to these rounds first, and the replica sums there.  Raise
+        ValueError if the goal does not fit the logs, or if these need no meeting.
+        """
+        if not self._pauses or len(self._logs) < 2:
+            raise ValueError("this node has no logs that pause together")
+        count = self._evaluator.count
+        stops = [self._cell(log + APPLIED) + count(log + ROUND) for log in self._logs]
+        if goal is not None:
+            is_round = (type(one) is int and 0 <= one < 1 << 63 for one in goal)
+            if len(goal) != len(stops) or not all(is_round):
+                raise ValueError(f"a goal has the number of a round for each of {len(stops)} logs")
+            stops = [*map(max, stops, goal)]
+        self.unmet, self._awaits_goal = 0, goal is None
+        self._aim(stops)
+        return stops
+
+    def serve(self, now: float) -> bool:
+        """Take a checksum if the logs have paused, and let them go on.  Return whether they do."""
+        logs = self._logs
+        if not any(map(self._evaluator.count, self.signals)):
+            self._paused_at = None
+            return False
+        if self._paused_at is None:
+            self._paused_at = now
+        if not self._awaits_goal and all(map(self._has_stopped, logs)):
+            is_wanted = self._rounds and not self._is_summing and self._position() not in self.sums
+            if is_wanted and self._is_between_rounds():
+                self._read()
+        elif abs(now - self._paused_at) < LONGEST_PAUSE:
+            return False
+        self._aim([NOWHERE] * len(logs))
+        return True
+
+    def step(self, timer: Callable[[], float] = time.thread_time) -> bool:
+        """Sum some rows.  Return whether more are left.  `timer` measures what that costs."""
+        if not self._rounds:
+            return False
+        began = timer()
+        has_more = self._digests.step()
+        if not self._digests.follows_writes:
+            self._cost += timer() - began
+        return has_more
+
+    def _aim(self, stops: Sequence[int]) -> None:
+        for log, number in zip(self._logs, stops, strict=True):
+            self._evaluator.insert(log + AIM, [(number,)])
+
+    def _has_stopped(self, log: str) -> bool:
+        """Return whether a log has come to rest at its last aim."""
+        count = self._evaluator.count
+        return bool(count(log + PAUSED)) and not (count(log + AIM) or count(log + BUSY))
+
+    def _cell(self, table: str) -> Any:
+        return max((row[-1] for row in self._evaluator.contents(table)), default=0)  # type: ignore[type-var]
+
+    def _position(self) -> str:
+        """Return the rounds that are applied, and the version: an upgrade may change the rows."""
+        cells = (self._cell(log + name) for log in self._logs for name in (APPLIED, RUNNING))
+        return " ".join(map(str, cells))
+
+    def _is_between_rounds(self) -> bool:
+        count = self._evaluator.count
+        return not any(count(log + one) for log in self._logs for one in (ROUND, BUSY, INSTALLED))
+
+    def _is_scan_due(self) -> bool:
+        """Return whether to scan.  A sum may stay wrong after a damaged row has been deleted."""
+        return bool(self.differences) or abs(self._looked - self._scanned) > AGAIN
+
+    def _read(self) -> None:
+        scan = self._is_scan_due()
+        if scan:
+            self._scanned = self._looked
+        self._is_summing, self._is_corrected, self._cost = True, False, 0.0
+        self._digests.read(partial(self._keep, self._position()), scan)
+
+    def _keep(self, position: str, sums: Sums) -> None:
+        self.sums = dict([*self.sums.items(), (position, sums)][-KEPT:])
+        self._is_summing = False
+        self._asked.clear()
+
+    # -- comparing
+
+    def wanted(self, members: Collection[str]) -> list[str]:
+        """Return the members whose checksums this replica should get now."""
+        others = [one for one in sorted(members) if one != self._evaluator.node and self.sums]
+        return others if self.differences else [one for one in others if self._asked[one] < TRIES]
+
+    def compare(self, others: Mapping[str, Mapping[str, Sums]], members: Collection[str]) -> None:
+        """Take the checksums of some members, by position."""
+        votes = Counter[tuple[str, frozenset[tuple[str, str]]]]()
+        for other, theirs in others.items():
+            self._asked[other] += 1
+            common = [position for position in self.sums if position in theirs]
+            for position in common:
+                mine, sums = self.sums[position], theirs[position]
+                tables = [name for name in mine if sums.get(name, mine[name]) != mine[name]]
+                self.differences[other] = tables
+                votes[position, frozenset(sums.items())] += bool(tables)
+            if common[-1:] == [*self.sums][-1:]:
+                self._asked[other] = TRIES
+        self.differences = {
+            other: tables
+            for other, tables in self.differences.items()
+            if tables and other in members
+        }
+        has_majority = 2 * max(votes.values(), default=0) > len(members)
+        still_differs = 2 * len(self.differences) > len(members)
+        self.is_outvoted = self._may_repair and still_differs and (self.is_outvoted or has_majority)

@@ -1,0 +1,98 @@
+"""Drives `checksums.py` on a real machine: it sums rows, and asks the other members for theirs."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+import traceback
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING
+
+from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.replica.checksums import LONGEST_PAUSE, PERIOD, differences_text
+from bloomish.runtime.node.replica.peers import all_dialled, ask_all
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
+
+POLL = PERIOD / 4
+"""Seconds between two looks whether there are rows to sum."""
+YIELDS = 4
+"""Other work gets this multiple of the time spent on a checksum."""
+
+
+async def compare_for_ever(node: Node) -> None:
+    """Compare the tables of a replica with those of the other members, again and again."""
+    try:
+        if node.core.logs.prefixes:
+            await _sum_and_compare(node)
+    except Exception:
+        node.stop(f"a checksum ended in a bug of bloomish:\n{traceback.format_exc()}")
+
+
+async def _sum_and_compare(node: Node) -> None:
+    core, asked = node.core, 0.0
+    while True:
+        await asyncio.sleep(POLL)
+        if _timed(node, partial(core.checksums.look, time.monotonic())):
+            node.loop.wake()
+        if core.checksums.unmet and node.address in core.members:
+            await _meet(node)
+        began = time.monotonic()
+        while _timed(node, core.checksums.step):
+            await asyncio.sleep(YIELDS * (time.monotonic() - began))
+            began = time.monotonic()
+        if began - asked >= PERIOD and (wanted := core.checksums.wanted(core.members)):
+            asked = began
+            await _compare(node, wanted)
+
+
+def _timed(node: Node, work: Callable[[], bool]) -> bool:
+    began = time.thread_time()
+    result = work()
+    node.administration.checksum_seconds += time.thread_time() - began
+    return result
+
+
+def _heard(node: Node, members: Iterable[str]) -> list[str]:
+    silent = {one for log in node.core.logs.states() for one in log.silent}
+    return sorted({*members} - {node.address, *silent})
+
+
+async def _meet(node: Node) -> None:
+    """Bring the logs of all members to one position, at which each takes a checksum.
+
+    Each member with a lower name gets one period in which to do that first.
+    """
+    from bloomish.runtime.client.errors import RequestFailed  # the client takes long to import
+
+    async def pause(other: RemoteNode, goal: list[int] | None) -> list[int]:
+        with suppress(RequestFailed, TimeoutError):  # also if it runs an earlier release
+            return await asyncio.wait_for(other._pause_logs(goal), LONGEST_PAUSE / 2)
+        return []
+
+    async def pause_all(goal: list[int] | None) -> list[int]:
+        own = node.core.checksums.pause(goal)
+        node.loop.wake()
+        theirs = await asyncio.gather(*(pause(other, goal) for other in others))
+        stops = [own, *(one for one in theirs if len(one) == len(own))]
+        return [*map(max, zip(*stops, strict=True))]
+
+    heard = _heard(node, node.core.members)
+    if node.core.checksums.unmet <= sum(one < node.address for one in heard):
+        return
+    async with all_dialled(node.transport.context, heard) as others:
+        if others:
+            await pause_all(await pause_all(None))
+
+
+async def _compare(node: Node, wanted: list[str]) -> None:
+    core, others = node.core, _heard(node, wanted)
+    answers = await ask_all(node.transport.context, others, lambda other: other.checksums())
+    before = dict(core.checksums.differences)
+    if core.compare({other: answers.get(other, {}) for other in others}):
+        node.loop.wake()
+    if core.checksums.differences and core.checksums.differences != before:
+        node.log.error("%s; see `bloomish status`", differences_text(core.checksums.differences))

@@ -1,0 +1,206 @@
+"""Finds out whether a replica founds a log together with the others, or joins one that exists.
+
+Suppose that a machine loses its disk and starts again with an empty one.  If its replica took part
+as before, it would have forgotten its votes, and might vote twice.  So a replica with an empty disk
+must find out whether it has ever been part of the log:
+
+- Each disk gets a name that no other disk has.
+- Before its first tick, a replica tells its name and its disk's name to all others.  It begins only
+  when all have answered.  So each replica that has begun knows the disks of all founders.
+- If a replica that has begun knows another disk under this name, or none, then this one is not a
+  founder.  It must be added to the log: see `programs/log/membership.py`.
+- Founders that run different versions of the program would apply commands differently.  So they do
+  not begin, either.
+
+So a new log begins when all its replicas have been started.  After that, a majority is enough.
+
+A cluster has one identity, however many logs it has.  A replica takes it from any other that has
+one.  If none has, the founders of the first log derive it from the name of the first disk, and the
+founders of other logs wait for them.  A cluster that has begun without an identity adopts one in
+the same way, but through its logs.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Callable, Sequence
+from hashlib import blake2b
+from secrets import token_hex
+from typing import TYPE_CHECKING
+
+from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.origin import Origin
+from bloomish.runtime.node.replica.peers import REACH, Unreachable, ask_all, dialled
+from bloomish.runtime.store.store import Store
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
+
+DISKS = "disks"
+"""The name under which a store keeps the names of the founders' disks."""
+IDENTITY = "identity"
+"""The name under which it keeps the identity that the cluster has begun with."""
+RETRY = 0.2
+"""Seconds until a replica that did not answer is asked again."""
+INTRODUCTION = 10.0
+"""Seconds that a replica may take to answer an introduction.  It may be starting."""
+EXPLAIN = 5.0
+"""Seconds after which the log says which replicas are missing, again and again."""
+SAME_FILES = (
+    "\n  help: give all replicas the same program; for a service, also ship the file that "
+    "`bloomish coordinate TARGET --save-plan` writes"
+)
+
+
+def _derived(purpose: str, name: str) -> str:
+    return blake2b(f"{purpose} {name}".encode(), digest_size=8).hexdigest()
+
+
+class Founding:
+    """What a replica knows about the disks of all founders.
+
+    `logs` has the replicas of each role that keeps a log.
+    """
+
+    def __init__(
+        self,
+        context: Context,
+        replicas: tuple[str, ...],
+        store: Store | None,
+        version: str,
+        logs: Sequence[tuple[str, ...]] = (),
+    ) -> None:
+        self._first_log = min((replicas, *logs), key=min)
+        self._is_first = self._first_log == replicas
+        self._neighbours = [one for log in logs if log != replicas for one in log]
+        """The replicas of the other logs."""
+        self.may_adopt = replicas in logs
+        """False if only the store has a log.  Then nobody knows which roles have others."""
+        self._context = context
+        self._others = [replica for replica in replicas if replica != context.address]
+        self._store = store
+        self._version = version
+        """The version of the program that this replica runs."""
+        self._missing = dict.fromkeys(self._others, "")
+        """The replicas that have not joined this one yet, with their version if it is another."""
+        notes = store.notes() if store is not None else {}
+        self.disks: dict[str, str] = json.loads(notes.get(DISKS, "{}"))
+        """The names of the disks by replica, this one's included."""
+        self.begun = store is not None and store.number > 0
+        if self.begun:
+            context.identity = notes.get(IDENTITY, "")
+        if not self.begun and context.address not in self.disks:
+            self._remember(context.address, token_hex(8))
+
+    @property
+    def disk(self) -> str:
+        """The name of this replica's own disk."""
+        return self.disks.get(self._context.address, "")
+
+    @property
+    def salt(self) -> str:
+        """The salt of a log that is founded now."""
+        return _derived("salt", self._context.identity or "")
+
+    def _remember(self, replica: str, disk: str) -> None:
+        self.disks[replica] = disk
+        if self._store is not None:
+            self._store.set_note(DISKS, json.dumps(self.disks))
+
+    def introduced(self, replica: str, disk: str) -> tuple[str, bool, str]:
+        """Take note of another replica's disk.
+
+        Return the name of this one's disk, whether the other one may be a founder, and the version
+        of the program that this one runs.
+        """
+        if self.begun:
+            return self.disk, self.disks.get(replica) == disk, self._version
+        if self.disks.get(replica) != disk:
+            self._remember(replica, disk)
+        return self.disk, True, self._version
+
+    async def is_founder(self) -> bool:
+        """Ask all other replicas whether this one founds the log with them."""
+        explaining = asyncio.ensure_future(self._explain())
+        asking = [asyncio.ensure_future(self._introduce_to(other)) for other in self._others]
+        try:
+            for answer in asyncio.as_completed(asking):
+                fits, identity = await answer
+                if not fits:  # one is enough, because the others may not have begun yet
+                    self._note_identity(identity)
+                    return False
+            # A founder that has begun meanwhile may know an earlier first disk than this one does.
+            known = await self._ask_around(self._others, lambda origin: origin.identity)
+            if known is None:
+                known = _derived("identity", self.disks[min(self._first_log)])
+            self._note_identity(known)
+            return True
+        finally:
+            for task in (explaining, *asking):
+                task.cancel()
+
+    async def identity_to_adopt(self) -> str:
+        """Return the identity that another log of the cluster has adopted, or else a new one."""
+        return await self._ask_around([], lambda origin: origin.adopted or None) or token_hex(8)
+
+    async def _ask_around(
+        self, others: Sequence[str], read: Callable[[Origin], str | None]
+    ) -> str | None:
+        """Return the first answer of another replica.  Only the first log goes on without one."""
+        asked = [*others, *(self._neighbours if self._is_first else self._first_log)]
+
+        async def question(node: RemoteNode) -> str | None:
+            return read(node.origin)
+
+        while True:
+            for known in (await ask_all(self._context, asked, question)).values():
+                if known is not None:
+                    return known
+            if self._is_first:
+                return None
+            await asyncio.sleep(REACH if self.begun else RETRY)
+
+    def _note_identity(self, identity: str) -> None:
+        self._context.identity = identity
+        if self._store is not None:
+            self._store.set_note(IDENTITY, identity)
+
+    async def _explain(self) -> None:
+        while True:
+            await asyncio.sleep(EXPLAIN)
+            self._context.warn("founding", self.waits_for())
+
+    def waits_for(self) -> str:
+        """Return what a new log needs before it can begin."""
+        if not self._missing and not self._is_first:
+            first = ", ".join(self._first_log)
+            return f"a new log takes the identity of its cluster from {first}; start all of them"
+        missing = ", ".join(
+            f"{one} (it runs version {version} of the program, not {self._version})"
+            if version
+            else one
+            for one, version in self._missing.items()
+        )
+        text = f"a new log begins when all its replicas have been started; missing: {missing}"
+        return text + SAME_FILES * any(self._missing.values())
+
+    async def _introduce_to(self, other: str) -> tuple[bool, str]:
+        """Exchange the names of disks with another replica, however often it takes.
+
+        Return whether this one may be a founder, and the identity of the other's cluster.
+        """
+        context = self._context
+        while True:
+            try:
+                async with dialled(context, other, INTRODUCTION) as node:
+                    disk, fits, version = await node.introduce(context.address, self.disk)
+            except Unreachable:
+                await asyncio.sleep(RETRY)
+                continue
+            self._remember(other, disk)
+            if not fits or version == self._version:
+                del self._missing[other]
+                return fits, node.identity or ""
+            self._missing[other] = version
+            await asyncio.sleep(RETRY)

@@ -1,0 +1,315 @@
+"""What the runtime knows about the replicated logs of a node, and about its senders of commands.
+
+`programs/log/interface.py` declares the collections that are read here, as they are after the last
+tick.  Any other log declares the same with `LogStatus` in `programs/log/status.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from math import inf, isfinite
+from typing import Any
+
+from bloomish import ir
+from bloomish.checks.behind_logs import BehindLog, behind_logs
+from bloomish.programs.log.interface import (
+    ABLE,
+    BASE,
+    CONFIGURATION,
+    COUNTED,
+    CURRENT,
+    DEMANDED,
+    FREE,
+    HEARD,
+    HEARTBEATS,
+    LEADER,
+    LOWEST,
+    MEMBERS,
+    MISSING_PROMISE,
+    NEWEST,
+    OLDEST,
+    READY,
+    REPAIR,
+    RUNNING,
+    STALE,
+    STALLED,
+    STALLED_COMMAND,
+    SUSPECT,
+    SWITCH,
+    UNCONFIRMED,
+    VOTED_STALE,
+    VOTING,
+)
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
+from bloomish.runtime.node.replica.kept_commands import KEPT
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.sessions import senders
+
+LAGS = 1000
+"""A replica that is this many slots behind is not ready."""
+STUCK = 5.0
+"""A node is not ready if one of its commands has waited for so many seconds."""
+AT_REST = (*HEARTBEATS, "Clocks.clock_reading")
+"""How the channels end on which nodes send all the time, whether anything happens or not."""
+DECLARED = ("position", "member", "leader", "voting", "next_command", "undecided", "heartbeats")
+"""The collections of `LogStatus`."""
+SHOWN = 400
+"""How many characters of a command a status shows."""
+
+
+@dataclass(frozen=True)
+class Stall:
+    """A command that a replica cannot finish."""
+
+    position: int
+    command: str
+    reason: str
+    missing: tuple[str, ...]
+    """The members that have not renounced it; nobody if this replica will try it again."""
+
+
+@dataclass(frozen=True)
+class LogState:
+    """A log, as one of its replicas sees it."""
+
+    path: str
+    """Where the program embeds the log; "" if it inherits it."""
+    slot: int
+    """The slot that this replica applies next."""
+    behind: int
+    """How many slots the furthest replica is ahead."""
+    leader: str
+    """The replica that seems to lead, or ""."""
+    leads: bool
+    """A majority has accepted this replica as the leader."""
+    members: tuple[str, ...]
+    quorum: bool
+    """A majority of the members seems to be alive."""
+    silent: tuple[str, ...]
+    """The members that seem to be down.  One without a vote is silent, too."""
+    version: str
+    """The version of the program that this replica runs."""
+    newest: str
+    """The newest version that it has. It waits until all members have it."""
+    demanded: str
+    """The version that the log demands, if this replica runs another one and so applies nothing."""
+    votes: bool = True
+    """The members include this node with this disk, and the disk is no older copy."""
+    epoch: int = 0
+    """The first slot with these members and this version; 0 if the replica knows none."""
+    proposed: int = 0
+    """At the leader: the slot after the last one that it has proposed."""
+    unconfirmed: bool = False
+    """No majority has confirmed this disk since the start, so the replica does not vote yet."""
+    stale: tuple[str, ...] = ()
+    """The members that know a later state of this disk."""
+    voted_stale: tuple[tuple[str, str], ...] = ()
+    """Each replica that has voted with an older copy of its disk, and the member that knew."""
+    stalls: tuple[Stall, ...] = ()
+    repair_from: str = ""
+    """The member whose state is about to replace that of this replica."""
+    kept_for: tuple[str, ...] = ()
+    """The collections for which the log keeps its commands until every member has applied them."""
+    kept_commands: int = 0
+    """How many commands such a log has."""
+    own_tables: tuple[str, ...] = ()
+    """The tables behind the log that no other replica can give back."""
+    copied_tables: tuple[str, ...] = ()
+    """Those that an earlier release may have replaced by the tables of another replica."""
+
+
+class Logs:
+    """The logs and the senders of one node."""
+
+    def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
+        self._evaluator = evaluator
+        self._names = {collection.name for collection in evaluator.program.collections}
+        self._behind = behind_logs(program)
+        self.prefixes = log_prefixes(program)
+        self._senders = senders(program)
+        last = (x.removesuffix(DECLARED[-1]) for x in self._names if x.endswith(DECLARED[-1]))
+        self._declared = sorted(p for p in last if self._names >= {p + name for name in DECLARED})
+        self.sends_commands = bool(self._senders or self._declared)
+        scopes = tuple(guard.scope for guard in program.guards if guard.regained)
+        own = [one for one in program.collections if one.name.startswith(scopes)]
+        self.tables = frozenset(one.name for one in own if one.durable)
+        """The durable tables of the logs."""
+        self.configurations = [log + CONFIGURATION for log in self.prefixes]
+        self.channels = frozenset(c.wire for c in own if c.kind == "channel" and not c.durable)
+        """Their channels, without durable ones of a program that inherits a log."""
+        listing = {prefix + DECLARED[-1] for prefix in self._declared}
+        listed = {row[0] for one in program.facts if one.collection in listing for row in one.rows}
+        self.heartbeats = {
+            c.wire for c in program.collections if c.wire.endswith(AT_REST) or c.name in listed
+        }
+        self._oldest: dict[str, tuple[float, float]] = {}
+        """For each sender: its oldest undecided command, and since when that is the oldest."""
+
+    def _rows(self, prefix: str, name: str) -> Sequence[tuple[Any, ...]]:
+        return self._evaluator.contents(prefix + name) if prefix + name in self._names else ()
+
+    def _column(self, prefix: str, name: str, place: int = 0) -> list[Any]:
+        return [row[place] for row in self._rows(prefix, name)]
+
+    # -- logs
+
+    def members(self) -> frozenset[str]:
+        """Return the members of all logs."""
+        return frozenset(node for log in self.prefixes for node in self._column(log, MEMBERS))
+
+    def follows(self) -> bool:
+        """Return whether the node has logs, and leads none of them."""
+        return bool(self.prefixes) and not any(self._rows(log, READY) for log in self.prefixes)
+
+    def states(self) -> Iterator[LogState]:
+        """Yield the state of each log."""
+        yield from map(self._declared_state, self._declared)
+        for log in self.prefixes:
+            slot = max(self._column(log, CURRENT), default=0)
+            furthest = max(self._column(log, HEARD, 1), default=slot)
+            leading = self._rows(log, READY)
+            members = set(self._column(log, MEMBERS))
+            silent = members.intersection(self._column(log, SUSPECT))
+            behind = self._behind.get(log.removesuffix(".log."), BehindLog())
+            yield LogState(
+                log.rstrip("."),
+                slot,
+                max(0, furthest - slot),
+                min(self._column(log, LEADER), default=""),
+                bool(leading),
+                tuple(sorted(members)),
+                2 * len(members - silent) > len(members),
+                tuple(sorted(silent)),
+                max(self._column(log, RUNNING, 1), default=""),
+                max(self._column(log, NEWEST, 1), default=""),
+                max(self._column(log, DEMANDED), default=""),
+                bool(self._rows(log, VOTING)) and not self._rows(log, STALE),
+                max((epoch for epoch, _, _ in self._column(log, CONFIGURATION)), default=0),
+                max(self._column(log, FREE, 1), default=0) if leading else 0,
+                bool(self._rows(log, UNCONFIRMED)),
+                tuple(self._column(log, STALE)),
+                tuple(self._rows(log, VOTED_STALE)),
+                tuple(self._stalls(log)),
+                min(self._column(log, REPAIR, 1), default=""),
+                behind.needs_every_command,
+                sum(self._column(log, KEPT)),
+                behind.own,
+                behind.copied,
+            )
+
+    def _stalls(self, log: str) -> Iterator[Stall]:
+        for position, rank, reason in self._rows(log, STALLED):
+            command = repr(dict(self._rows(log, STALLED_COMMAND)).get(rank))
+            missing = (one for of, one in self._rows(log, MISSING_PROMISE) if of == rank)
+            shown = command if len(command) <= SHOWN else f"{command[:SHOWN]}..."
+            yield Stall(position, shown, reason, tuple(missing))
+
+    def _declared_state(self, log: str) -> LogState:
+        slot, furthest = max(self._rows(log, "position"), default=(0, 0))
+        leader, established = min(self._rows(log, "leader"), default=("", False))
+        members = set(self._column(log, "member"))
+        silent = {replica for replica, is_silent in self._rows(log, "member") if is_silent}
+        return LogState(
+            log.rstrip("."),
+            slot,
+            max(0, furthest - slot),
+            leader,
+            established and leader == self._evaluator.node,
+            tuple(sorted(members)),
+            2 * len(members - silent) > len(members),
+            tuple(sorted(silent)),
+            version="",
+            newest="",
+            demanded="",
+            votes=bool(self._rows(log, "voting")),
+        )
+
+    # -- senders
+
+    def _lowest(self) -> Iterator[tuple[str, float]]:
+        """Yield each sender with its lowest undecided number: infinite if there is none."""
+        for sender in self._senders:
+            # If `oldest` has a row and `lowest` has none, the next tick knows more.
+            unknown = -inf if self._rows(sender, OLDEST) else inf
+            yield sender, min(self._column(sender, LOWEST), default=unknown)
+        for log in self._declared:
+            yield log, min(self._column(log, "undecided"), default=inf)
+
+    def next_numbers(self) -> list[int]:
+        """Return the number that the next command of each sender will get."""
+        return [
+            *(sum(self._column(one, BASE) + self._column(one, COUNTED)) for one in self._senders),
+            *(max(self._column(log, "next_command"), default=0) for log in self._declared),
+        ]
+
+    def is_undecided(self, ends: Sequence[int]) -> bool:
+        """Return whether a command below one of these `next_numbers` is in no log yet."""
+        return any(lowest < end for (_, lowest), end in zip(self._lowest(), ends, strict=True))
+
+    def waited(self, now: float) -> float:
+        """Return for how many seconds no command has got through, as far as earlier calls show."""
+        before, self._oldest = self._oldest, {}
+        for sender, number in self._lowest():
+            if isfinite(number):
+                same = sender in before and before[sender][0] == number
+                self._oldest[sender] = before[sender] if same else (number, now)
+        return max((now - since for _, since in self._oldest.values()), default=0.0)
+
+    def why_not_ready(self, now: float) -> str:
+        """Return why the node should get no requests now, or ""."""
+        why = why_not_ready(self.states())
+        if not why and (waited := self.waited(now)) > STUCK:
+            return f"no command of this node has got through the log for {waited:.0f} s"
+        return why
+
+
+def log_states(program: ir.Program, evaluator: Evaluator) -> Iterator[LogState]:
+    """Yield the state of each log."""
+    return Logs(program, evaluator).states()
+
+
+def why_not_ready(logs: Iterable[LogState]) -> str:
+    """Return why a replica should get no requests now, or ""."""
+    for log in logs:
+        if log.stale:
+            return "this replica has no vote, because its disk is an older copy"
+        if not log.votes:
+            return "this replica has no vote, because its disk is no member of the log"
+        if not log.quorum:
+            return f"a majority of the replicas is missing: {', '.join(log.silent)}"
+        if log.unconfirmed:
+            return "this replica has started, and waits until the others confirm its disk"
+        if log.demanded:
+            return f"the log demands version {log.demanded} of the program"
+        if log.stalls:
+            return "this replica cannot finish a command of the log; see `bloomish status`"
+        if log.repair_from:
+            return f"this replica replaces its rows by those of {log.repair_from}"
+        if log.behind > LAGS:
+            return f"this replica is {log.behind:,} slots behind"
+    return ""
+
+
+def demanded_version(
+    switches: Sequence[str], ticks: Iterable[Tick], evaluator: Evaluator
+) -> tuple[str, bool]:
+    """Return the version that a node should run instead, or "", and whether it can do so now.
+
+    `switches` are the outputs named `SWITCH`.  A node with several logs waits until none of them
+    has commands for the version that it runs.
+    """
+    for tick in ticks:
+        for name in switches:
+            for (version,) in tick.events.get(name, ()):
+                able = (version,) in _beside(evaluator, name, ABLE)
+                waits = bool(_beside(evaluator, name, DEMANDED)) and not all(
+                    _beside(evaluator, other, DEMANDED) for other in switches
+                )
+                return str(version), able and not waits
+    return "", False
+
+
+def _beside(evaluator: Evaluator, switch: str, name: str) -> Sequence[Row]:
+    """Return the rows of another collection of the log that a switch belongs to."""
+    return evaluator.contents(switch.removesuffix(SWITCH) + name)

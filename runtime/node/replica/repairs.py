@@ -1,0 +1,151 @@
+"""Repairs a replica that holds other rows than a majority, and keeps the rows that it loses.
+
+`checksums.py` finds the difference, and the rules of `programs/log/repairs.py` take the snapshot.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import chain
+from pathlib import Path
+from sys import maxsize
+from typing import Any
+
+from bloomish import ir
+from bloomish.programs.log.interface import APPLIED, REPAIR, REPAIR_FROM, REPAIRS
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.node.replica.checksums import Checksums, Sums
+from bloomish.runtime.node.replica.membership import present_in_logs
+
+SUFFIX = ".diff"
+
+
+@dataclass(frozen=True)
+class Repaired:
+    """What a repair has changed: the removed and the added rows of each table that differs."""
+
+    giver: str
+    rounds: int
+    """How many rounds the snapshot was ahead.  Their writes are among the changes."""
+    changes: Mapping[str, tuple[Sequence[Row], Sequence[Row]]]
+
+
+@dataclass(frozen=True)
+class _Before:
+    giver: str
+    applied: int
+    repairs: int
+    copies: Mapping[str, Iterator[list[Row]]]
+
+
+def agreeing(
+    own: Mapping[str, Sums], others: Mapping[str, Mapping[str, Sums]], members: int
+) -> list[str]:
+    """Return a majority of members that agree on other checksums than `own`, or nobody."""
+    for position in reversed([*own]):
+        groups = defaultdict(list)
+        for other, theirs in sorted(others.items()):
+            if theirs.get(position, own[position]) != own[position]:
+                groups[frozenset(theirs[position].items())].append(other)
+        for group in groups.values():
+            if 2 * len(group) > members:
+                return group
+    return []
+
+
+class Repairs:
+    """The repairs of one replica."""
+
+    def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
+        self._evaluator = evaluator
+        self._logs = [
+            one.removesuffix(REPAIR_FROM) for one in present_in_logs(program, REPAIR_FROM)
+        ]
+        self.signals = [log + REPAIR for log in self._logs]
+        """`serve` has work only while one of these has rows, and once more afterwards."""
+        self._before: _Before | None = None
+        self._tries = 0
+
+    def begin(self, givers: Sequence[str]) -> bool:
+        """Take the state of one of these members.  Return whether a row waits for a tick."""
+        if not (givers and self._logs) or self._before is not None:
+            return False
+        self._tries += 1  # the last one may have gone down
+        for log in self._logs:
+            self._evaluator.insert(log + REPAIR_FROM, [(givers[-self._tries % len(givers)],)])
+        return True
+
+    def serve(self, checksums: Checksums) -> Repaired | None:
+        """Copy the tables when a repair begins.  When it has ended, return what it has changed."""
+        before = self._before
+        if any(map(self._evaluator.count, self.signals)):
+            if before is None:
+                (_, giver, _), *_ = chain(*map(self._evaluator.contents, self.signals))
+                tables = {*chain(*checksums.differences.values())} or checksums.tables
+                counts = self._total(APPLIED), self._total(REPAIRS)
+                self._before = _Before(str(giver), *counts, self._copies(tables))
+            return None
+        self._before = None
+        if before is None or self._total(REPAIRS) == before.repairs:
+            return None
+        changes = {}
+        for table, steps in self._copies(before.copies).items():
+            old, new = (dict.fromkeys(chain(*one)) for one in (before.copies[table], steps))
+            if old != new:
+                changes[table] = [r for r in old if r not in new], [r for r in new if r not in old]
+        return Repaired(before.giver, self._total(APPLIED) - before.applied, changes)
+
+    def _copies(self, tables: Collection[str]) -> dict[str, Iterator[list[Row]]]:
+        names = sorted(tables)
+        return dict(
+            zip(names, self._evaluator.select([*map(Selection, names)], maxsize), strict=True)
+        )
+
+    def _total(self, table: str) -> int:
+        rows: list[Any] = [
+            row for log in self._logs for row in self._evaluator.contents(log + table)
+        ]
+        return sum(number for (number,) in rows)
+
+
+class RepairFiles:
+    """The files with the rows that repairs have replaced.  Without a store, they are temporary."""
+
+    def __init__(self, node: str, store: Path | None) -> None:
+        self._prefix, self._folder = f"{node}.repair-", store and store.parent
+        self._files = sorted(self._folder.glob(f"{self._prefix}*{SUFFIX}")) if self._folder else []
+
+    def save(self, repaired: Repaired) -> Path:
+        """Write a new file, and return it.  Its first line names the tables.  Raise OSError."""
+        prefix = f"{self._prefix}{time.strftime('%Y%m%d-%H%M%S', time.gmtime())}-"
+        descriptor, name = tempfile.mkstemp(SUFFIX, prefix, self._folder)
+        with open(descriptor, "w", encoding="utf-8") as file:
+            file.write(f"# {', '.join(repaired.changes)}\n")
+            file.write(f"# -: only this replica had the row; +: only {repaired.giver} had it\n")
+            if repaired.rounds:
+                file.write(f"# {repaired.giver} had applied {repaired.rounds:,} more rounds\n")
+            for table, (removed, added) in repaired.changes.items():
+                for sign, rows in (("-", removed), ("+", added)):
+                    file.writelines(f"{sign} {table}{row!r}\n" for row in rows)
+            file.flush()
+            os.fsync(descriptor)
+        self._files.append(Path(name))
+        return Path(name)
+
+    def status(self) -> list[dict[str, Any]]:
+        """Return the files that the operator has not taken away, each with its tables and age."""
+        found = []
+        for path in self._files:
+            try:
+                with path.open(encoding="utf-8", errors="replace") as file:
+                    tables, age = file.readline()[1:].strip(), time.time() - path.stat().st_mtime
+            except OSError:
+                continue
+            found.append({"file": str(path.absolute()), "tables": tables, "seconds_ago": age})
+        return found

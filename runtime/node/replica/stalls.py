@@ -1,0 +1,121 @@
+"""Decides when a replica stalls in a command, and for how long: see `programs/log/stalls.py`.
+
+| the fault | the replica |
+|---|---|
+| `MemoryError`, `OSError`, or too large a tick | renounces the command |
+| a function or a join takes twice the time limit of its service | renounces the command |
+| it takes long, and there is no limit | pauses, and tries again for twice as long |
+| its last process has ended in it | pauses, and tries again |
+"""
+
+from __future__ import annotations
+
+import mmap
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.errors import where
+from bloomish.ir.limits import TOO_MANY_ROWS
+from bloomish.programs.log.interface import APPLIED, BEAT_SECONDS, SKIP, STALL, STALLED
+from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
+from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES, Cause, FunctionWatch
+from bloomish.runtime.node.replica.membership import present_in_logs
+
+FIRST_TRY = 10.0
+"""For how many seconds a function may run at first, if there is no time limit."""
+SHORTEST_TRY = 3.0
+"""The same with a time limit, however short.  A busy machine must not give up a quick command."""
+AFTER_RESTART = 30.0
+"""For how many seconds a replica that has ended in a command pauses after its next start."""
+LONGEST_REASON = 1000
+
+
+def note_beside(store: Path) -> Any:
+    """Return some bytes that outlive this process.  Writing them takes no system call."""
+    try:
+        with open(
+            os.open(store.with_suffix(".call"), os.O_RDWR | os.O_CREAT, 0o600), "r+b"
+        ) as file:
+            file.write(bytes(NOTE_BYTES - len(file.read(NOTE_BYTES))))
+            file.flush()
+            return mmap.mmap(file.fileno(), NOTE_BYTES)
+    except OSError:  # the store reports a full or read-only disk
+        return None
+
+
+class Stalls:
+    """The stalls of the logs of one node."""
+
+    def __init__(self, program: ir.Program, evaluator: Evaluator, note: Any = None) -> None:
+        self._evaluator = evaluator
+        self._logs = [one.removesuffix(STALL) for one in present_in_logs(program, STALL)]
+        self._inputs = {log.removesuffix("log.") + SKIP: log + STALL for log in self._logs}
+        self._limit = program.service.seconds if program.service else None
+        self._first_try = max(2 * self._limit, SHORTEST_TRY) if self._limit else FIRST_TRY
+        self.watch = FunctionWatch(self._first_try, note or bytearray(NOTE_BYTES))
+        evaluator.stopwatch.why_to_end = self.watch.why_to_end
+        self._pause = 0.0
+        """The seconds of the pause after an interruption in this tick."""
+        self._has_stalled = False
+        """Whether a log has stalled since the last look.  Its tables show that a tick later."""
+        self._applied: list[Any] = []
+        self._started: float | None = None
+
+    def __bool__(self) -> bool:
+        """Return whether the node has a log that can stall."""
+        return bool(self._logs)
+
+    def can_stall(self, skip: str) -> bool:
+        """Return whether the log with this input `SKIP` can stall.  That needs snapshots."""
+        return skip in self._inputs
+
+    def is_fault(self, failure: TickFailed) -> bool:
+        """Return whether another replica may succeed where this one has failed."""
+        is_too_large = bool(self) and failure.message.startswith(TOO_MANY_ROWS)
+        return is_too_large or bool(self.watch.cause_of(failure.message))
+
+    def is_interruption(self, failure: TickFailed) -> bool:
+        """Return whether a tick has failed only because a function was not let run."""
+        return self.watch.cause_of(failure.message) not in (None, Cause.ERROR)
+
+    def rows(self, skip: str, faults: Mapping[int, TickFailed]) -> list[Arrival]:
+        """Return the rows that stall a log in the commands with these ranks."""
+        self._has_stalled = True
+        tried = {
+            rank: fault
+            for rank, fault in faults.items()
+            if self.watch.cause_of(fault.message) is not Cause.UNTRIED
+        }
+        return [self._row(skip, rank, fault) for rank, fault in (tried or faults).items()]
+
+    def _row(self, skip: str, rank: int, failure: TickFailed) -> Arrival:
+        cause, pause = self.watch.cause_of(failure.message), 0.0
+        if cause in (Cause.RESTART, Cause.UNTRIED):
+            pause = AFTER_RESTART
+        elif cause is Cause.OVERDUE and not self._limit:
+            pause = self._pause = max(self.watch.seconds, self.watch.longest)
+        place = f"{where(failure.span)}: " if failure.span.file else ""
+        reason = (place + failure.message)[:LONGEST_REASON]
+        return self._inputs[skip], (rank, reason, round(pause / BEAT_SECONDS))
+
+    def end_search(self) -> None:
+        """Forget the faults of a tick, so that the next one calls the functions again."""
+        self.watch.faults, self.watch.interrupts = [], True
+        if self._pause:
+            self.watch.seconds, self._pause = 2 * self._pause, 0.0
+
+    def look(self, now: float) -> None:
+        """Forget a command that the logs have left behind.  Call this from time to time."""
+        self._started = self._started or now
+        before, contents = self._applied, self._evaluator.contents
+        self._applied = [contents(log + APPLIED) for log in self._logs]
+        has_stalled, self._has_stalled = self._has_stalled, False
+        if has_stalled or any(contents(log + STALLED) for log in self._logs):
+            return
+        if before != self._applied:
+            self.watch.seconds = self._first_try
+            if abs(now - self._started) > AFTER_RESTART:
+                self.watch.forget_hung_call()

@@ -1,0 +1,121 @@
+"""Keeps a digest of some tables up to date, at a cost that follows the writes.
+
+A table's digest is the sum of its rows' digests, as in a store.  So the removed and added rows of
+each commit are enough to update it.  A *scan* reads all rows.  The first one gives the sum to begin
+with.  Later ones are slow, and correct the sum if memory has changed without a write.
+
+All work waits in a queue and happens in short steps, between which the node goes on.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import islice
+from sys import maxsize
+
+from bloomish.runtime.evaluate.changes import size_of
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.store.tables import DIGESTS, stored_table
+from bloomish.runtime.store.translating import Translator
+
+Digests = Mapping[str, str]
+"""The digest of each table."""
+
+STEP_BYTES = 1 << 16
+"""How many bytes of changes one step reads."""
+SLOW_STEPS = 2
+"""How many steps a later scan takes in each call of `scan_slowly`."""
+
+
+class TableDigests:
+    """The digests of some tables of one evaluator."""
+
+    def __init__(self, evaluator: Evaluator, tables: Sequence[str], has_disk: bool) -> None:
+        self._evaluator = evaluator
+        declared = {one.name: one for one in evaluator.program.collections}
+        self._tables = {name: stored_table(declared[name], name, None) for name in tables}
+        self._translator = Translator(self._tables)
+        self.follows_writes = has_disk and all(declared[name].durable for name in tables)
+        """Whether commits report all changes.  Otherwise each reading needs a scan."""
+        self._commits: list[dict[str, bytes]] = []
+        """The changes that are not in the queue yet."""
+        self._queue: deque[Iterator[None]] = deque()
+        self._written = Counter[str]()
+        """What the changes have added to each digest since the start."""
+        self._base: dict[str, int] | None = None
+        """What the last scan has found, less what had been written until then."""
+        self._slow_scan: Iterator[None] | None = None
+
+    def follow(self, packed: Mapping[str, bytes]) -> None:
+        """Take the changes of a commit."""
+        if self.follows_writes and (names := packed.keys() & self._tables):
+            self._commits.append({name: packed[name] for name in names})
+
+    def catch_up(self) -> None:
+        """Put the changes so far into the queue."""
+        commits, self._commits = self._commits, []
+        if commits:
+            self._queue.append(self._add(commits))
+
+    def read(self, take: Callable[[Digests], None], scan: bool) -> None:
+        """Let a later step give `take` the digests of this moment.  Begin a scan if asked to.
+
+        The last tick must not have changed the tables: a commit has the rows of `<+` at once, and
+        a scan only after the next tick.
+        """
+        self.catch_up()
+        is_needed = self._base is None or not self.follows_writes
+        if is_needed or (scan and self._slow_scan is None):
+            copies = self._evaluator.select([*map(Selection, self._tables)], maxsize)
+            self._queue.append(self._begin_scan(copies, is_needed))
+        self._queue.append(self._give(take))
+
+    def step(self) -> bool:
+        """Do a little of the work in the queue.  Return whether more is left."""
+        if self._queue and not [*islice(self._queue[0], 1)]:
+            self._queue.popleft()
+        return bool(self._queue)
+
+    def scan_slowly(self) -> bool:
+        """Go on with a later scan.  Return whether that has ended it."""
+        if self._slow_scan is None or len([*islice(self._slow_scan, SLOW_STEPS)]) == SLOW_STEPS:
+            return False
+        self._slow_scan = None
+        return True
+
+    def _add(self, commits: Sequence[Mapping[str, bytes]]) -> Iterator[None]:
+        for some in _in_steps(commits):
+            self._written.update(self._translator.digests(some))
+            yield
+
+    def _begin_scan(self, copies: Sequence[Iterator[list[Row]]], at_once: bool) -> Iterator[None]:
+        scan = self._scan(copies, self._written.copy())
+        if at_once:
+            yield from scan
+        else:
+            self._slow_scan = scan
+
+    def _scan(self, copies: Sequence[Iterator[list[Row]]], written: Counter[str]) -> Iterator[None]:
+        base = {name: -written[name] for name in self._tables}
+        for (name, table), steps in zip(self._tables.items(), copies, strict=True):
+            for rows in filter(None, steps):
+                base[name] += table.digest(table.to_sql(rows))
+                yield
+        self._base = base
+
+    def _give(self, take: Callable[[Digests], None]) -> Iterator[None]:
+        assert self._base is not None, "the first scan comes earlier in the queue"
+        sums = {name: (base + self._written[name]) % DIGESTS for name, base in self._base.items()}
+        take({name: f"{total:016x}" for name, total in sums.items()})
+        yield
+
+
+def _in_steps(commits: Sequence[Mapping[str, bytes]]) -> Iterator[Sequence[Mapping[str, bytes]]]:
+    start = size = 0
+    for end, commit in enumerate(commits, start=1):
+        size += size_of(commit)
+        if size >= STEP_BYTES or end == len(commits):
+            yield commits[start:end]
+            start, size = end, 0

@@ -1,0 +1,85 @@
+"""Tries the migrations of the offered version, when `serving/core/migrations.py` asks for that.
+
+A column with another kind of number counts as a migration, because it may round some value.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir.migrations import CLOSING
+from bloomish.ir.service import SERVING
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused
+from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.migrations import Tables, decided_attempt, migrated, needs_trial
+from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
+from bloomish.runtime.store.upgrade import upgraded
+
+LONGEST = 1000
+"""How many characters of a problem the log keeps."""
+
+
+class MigrationTrial:
+    """The migrations between the version that a replica runs, and the one that it offers."""
+
+    def __init__(self, running: ir.Program, offered: Version, evaluator: Evaluator) -> None:
+        self._old, self._new, self._evaluator = running, offered, evaluator
+        facts = (one for one in offered.program.facts if one.collection == f"{SERVING}.version")
+        ((mark,),) = next(facts).rows
+        evaluator.insert(f"{SERVING}.migration_offer", [(offered.name, mark)])
+        self._tried: set[Row] = set()
+        self._result: _Result | None = None
+
+    @staticmethod
+    def of(running: ir.Program, offered: Version, evaluator: Evaluator) -> MigrationTrial | None:
+        """Tell a replica of the migrations that it offers.  Return None if there are none."""
+        is_needed = needs_trial(running, offered.program)
+        return MigrationTrial(running, offered, evaluator) if is_needed else None
+
+    def serve(self) -> bool:
+        """Try the migrations if the rules want that.  Return whether a result waits for a tick."""
+        wanted = set(self._evaluator.contents(f"{SERVING}.wanted_trial")) - self._tried
+        for (attempt,) in wanted:
+            self._evaluator.insert(f"{SERVING}.trial_result", [(attempt, self._problem(attempt))])
+        self._tried |= wanted
+        if self._result and not wanted and not self._evaluator.count(CLOSING):
+            self._result = None  # another group has called it off
+        return bool(wanted)
+
+    def _problem(self, attempt: object) -> str:
+        new, self._result = self._new, None
+        stored = durable_tables(self._old).values()
+        tables = {table.name: LazyRows.of(self._evaluator, table) for table in stored}
+        try:
+            between, rows = migrated(self._old, new.program, tables, new.externals)
+            if between is not self._old:
+                upgraded(between, new.program, rows, new.values, Path("the data"))
+        except (UpgradeRefused, RowRefused, MemoryError) as fault:
+            return (str(fault) or repr(fault)).encode(errors="replace").decode()[:LONGEST]
+        # The switch empties this evaluator before the new tables are written.  So keep only names.
+        names = {id(some): name for name, some in tables.items()}
+        kept = {name: names[id(some)] for name, some in rows.items() if id(some) in names}
+        derived = {name: some for name, some in rows.items() if name not in kept}
+        self._result = _Result(attempt, between, derived, kept, tables.keys() - rows.keys())
+        return ""
+
+    def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
+        """Do what `Version.switched` does, but with the rows that the trial has derived."""
+        result, self._result = self._result, None
+        if result is None or result.attempt != decided_attempt(tables, self._new.name):
+            return self._new.switched(old, tables)
+        kept = {name: rows for name, rows in tables.items() if name not in result.dropped}
+        kept |= {name: tables[old_name] for name, old_name in result.kept.items()}
+        return result.program, {**kept, **result.derived, CLOSING: []}
+
+
+class _Result(NamedTuple):
+    attempt: object
+    program: ir.Program
+    derived: Tables
+    kept: dict[str, str]
+    """For each table whose rows stay: its old name."""
+    dropped: set[str]

@@ -1,0 +1,262 @@
+"""Chooses the version of the program that a replica of a log runs.
+
+All replicas must apply a command with the same rules, so they change to a new version at the same
+slot: see `programs/log/versions.py`.  Until then, a replica that is started with a new version
+goes on with the old one.  Its store holds the old program, but not its Python functions.  These
+must still be there, unchanged: under the same names, or as functions of the new version.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from pathlib import Path
+from typing import Any, cast
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.ir.json import stored_program, stored_text
+from bloomish.ir.once import once_per_key
+from bloomish.lattices.values import Values
+from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+from bloomish.runtime.node.replica.digests import PREFIX, code_digest, digest, known_digests
+from bloomish.runtime.node.replica.membership import membership_inputs
+from bloomish.runtime.node.replica.token_digests import OUR_FUNCTIONS, had_digest
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.store.database import NEXT, PROGRAM
+from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.migrations import Tables, at_switch, migrated, needs_trial
+from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
+from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import (
+    OFFERED,
+    Migrate,
+    check_restore,
+    check_rows,
+    check_upgrade,
+    converter,
+    finish_rewrite,
+    open_store,
+    saved_note,
+    saved_program,
+)
+from bloomish.targets.externals import find_external
+from bloomish.version import __version__
+
+Declared = ir.FunctionDecl | ir.LatticeDecl
+FUNCTIONS = "functions"
+"""The note with the digests of bloomish's own functions, by which they are found if they move."""
+OURS = "bloomish."
+"""Functions of bloomish never change their results, so a new release is no new version for them."""
+
+
+@dataclass(frozen=True)
+class Version:
+    """A program with its Python functions."""
+
+    program: ir.Program
+    externals: Externals
+
+    @cached_property
+    def text(self) -> str:
+        """The program as its store keeps it."""
+        return stored_text(self.program)
+
+    @cached_property
+    def name(self) -> str:
+        """A name that depends on everything that decides what a command does."""
+        return digest(self.text)
+
+    @cached_property
+    def values(self) -> Values:
+        """The values of its types."""
+        return Values(self.program.lattices, self.externals.lattices)
+
+    def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
+        """Return the tables of a replica after the migrations with which this version begins."""
+        return at_switch(old, self.program, self.name, tables, self.externals)
+
+    def restored(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
+        """Return the tables of a backup after the migrations that they lack."""
+        check_restore(old, self.program, tables)
+        return migrated(old, self.program, tables, self.externals, is_backup=True)
+
+
+def version_of(program: ir.Program, externals: Externals) -> Version:
+    """Return a program as a version.
+
+    That of a replica has digests of its functions, and nothing that does not matter to the log.
+    """
+    if not membership_inputs(program, NEW_DISK):
+        return Version(program, externals)
+    functions = tuple(
+        replace(one, digest=_code_digest(one.path, externals.functions[one.name]))
+        for one in program.functions
+    )
+    lattices = tuple(
+        replace(one, digest=_code_digest(one.path, externals.lattices[one.name]))
+        for one in program.lattices
+    )
+
+    def bare() -> ir.Program:
+        return replace(
+            program,
+            functions=functions,
+            lattices=lattices,
+            collections=tuple(replace(one, doc="") for one in program.collections),
+            doc="",
+            classes=(),
+            modules=(),
+        )
+
+    # The nodes of one process get the same object, and so they share its plan.
+    return Version(once_per_key(program, ("version", functions, lattices), bare), externals)
+
+
+def open_version(
+    path: Path, address: str, newest: Version, demanded: str = ""
+) -> tuple[Version, Store]:
+    """Open the store of a node.  Return the version that the node runs, and the store.
+
+    A replica runs the version that wrote its store until its log has `demanded` another one.  The
+    store also keeps all versions that the replica has offered since then.
+    """
+    text = saved_note(path, PROGRAM)
+    offered = json.loads(saved_note(path, OFFERED) or "{}")
+    ours = json.loads(saved_note(path, FUNCTIONS) or "{}")
+    saved = saved_program(path) if text != newest.text or offered else None
+    if saved is None or not membership_inputs(saved, NEW_DISK):
+        store = open_store(path, address, newest.program, newest.values, TABLES)
+        if not ours and membership_inputs(newest.program, NEW_DISK):
+            store.set_note(FUNCTIONS, json.dumps(_our_digests(newest)))
+        return newest, store
+    if unfinished := saved_note(path, NEXT):
+        demanded = digest(unfinished)
+    runs = demanded or digest(text)
+    offered[digest(text)] = text
+    if demanded:
+        offered = {runs: offered[runs]}
+    programs = {name: stored_program(text) for name, text in offered.items()}
+    for name, program in programs.items():
+        # A trial may call an upgrade off, and then the operator must be able to take it back.
+        if name == runs or not needs_trial(programs[runs], program):
+            check_upgrade(program, newest.program, path)
+    version = newest
+    if runs != newest.name:
+        version = saved_version(path, programs[runs], newest)
+    opening = (path, address, version.program, version.values, TABLES, version.switched)
+    if unfinished:
+        finish_rewrite(*opening)
+    store = open_store(*opening)
+    if newest.name not in offered:  # later, the log may have decided the switch
+        try:
+            check_rows(version.program, newest.program, store)
+        except UpgradeRefused:
+            store.close()
+            raise
+    store.set_note(FUNCTIONS, json.dumps(ours | _our_digests(newest)))
+    store.set_note(OFFERED, json.dumps({**offered, newest.name: newest.text}))
+    return version, store
+
+
+def switch_store(
+    store: Store, old: ir.Program, evaluator: Evaluator, newest: Version, migrate: Migrate
+) -> None:
+    """Do to an open store what `open_version` does when the log demands the newest version.
+
+    The store then gives the rows that the old evaluator has, until its first commit.  That
+    evaluator frees all other rows now.
+    """
+    convert = converter(old, newest.program, newest.values, migrate, store.path)
+
+    def from_memory(stored: Mapping[str, LazyRows]) -> Tables:
+        held = {n: stored[n].also_in(evaluator, one) for n, one in durable_tables(old).items()}
+        tables = convert({**stored, **held})
+        sources = filter(None, (getattr(rows, "held", None) for rows in tables.values()))
+        evaluator.keep_only({one.collection for one in sources if one.evaluator is evaluator})
+        return tables
+
+    notes = {OFFERED: json.dumps({newest.name: newest.text})}
+    store.rewrite(newest.program, newest.values, TABLES, from_memory, notes, later=True)
+
+
+def saved_version(path: Path, program: ir.Program, newest: Version) -> Version:
+    """Return a program of a store with its functions.  Raise BloomishError if one has changed."""
+    ours = OUR_FUNCTIONS | json.loads(saved_note(path, FUNCTIONS) or "{}")
+    return Version(program, _old_externals(program, newest, ours))
+
+
+def adopt(version: Version) -> dict[str, Callable[[Row], Row]]:
+    """Return what to change in the tables of a replica so that its log demands this version."""
+
+    def change(row: Row) -> Row:
+        known = Configuration(*cast("Any", row[0]))
+        return (tuple(known._replace(version=version.name)),)
+
+    return dict.fromkeys(membership_inputs(version.program, CONFIGURATION), change)
+
+
+def _old_externals(program: ir.Program, newest: Version, ours: Mapping[str, str]) -> Externals:
+    """Return the functions of a saved program.  Raise BloomishError if one is not as it was.
+
+    `ours` has the digests of bloomish's own functions, by their paths.
+    """
+    declared: list[Declared] = [*program.functions, *program.lattices]
+    present = [*newest.externals.functions.values(), *newest.externals.lattices.values()]
+    found = {one: _unchanged(one, ours.get(one.path, one.digest), present) for one in declared}
+    lost = [one.path for one in declared if found[one] is None]
+    if changed := [path for path in lost if not path.startswith(OURS)]:
+        raise BloomishError(
+            f"the log has commands for the old version of {', '.join(changed)}\n"
+            "  help: put back the old function, and give the new one another name. Remove the old "
+            "one after all replicas have switched to the new rules"
+        )
+    if lost:
+        raise BloomishError(
+            f"the log has commands for {', '.join(lost)}, which bloomish {__version__} lacks\n"
+            "  help: install the release that wrote the data again, and report this as a bug"
+        )
+    return Externals(
+        {one.name: found[one] for one in program.functions},
+        {one.name: found[one] for one in program.lattices},
+    )
+
+
+def _unchanged(declared: Declared, wanted: str, present: Sequence[Any]) -> Any:
+    """Return the function or class with this digest: at its old path, or under a new name."""
+    try:
+        at_path = [find_external(declared)]
+    except (AttributeError, ImportError):
+        at_path = []
+    if at_path and declared.path.startswith(OURS):
+        return at_path[0]
+    return with_digest(declared, wanted, (*at_path, *present))
+
+
+def with_digest(declared: Declared, wanted: str, candidates: Sequence[Any]) -> Any:
+    """Return the first of some functions and classes that has this digest, or None."""
+    for found in candidates:
+        if wanted.startswith(PREFIX):
+            if wanted in known_digests(found):
+                return found
+        elif found.__name__ == declared.path.rpartition(":")[2].rpartition(".")[2]:
+            if not wanted or had_digest(found, wanted):
+                return found
+    return None
+
+
+def _our_digests(version: Version) -> dict[str, str]:
+    """Return the digests of bloomish's own functions, which are no part of a version."""
+    return {
+        one.path: code_digest(version.externals.functions[one.name])
+        for one in version.program.functions
+        if one.path.startswith(OURS)
+    }
+
+
+def _code_digest(path: str, external: Any) -> str:
+    return "" if path.startswith(OURS) else code_digest(external)

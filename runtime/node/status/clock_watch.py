@@ -1,0 +1,85 @@
+"""Drives `TrustedClock` on a real machine: it asks the replicas what their clocks show."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from bloomish import ir
+from bloomish.ir.walk import mentions
+from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.peers import REACH, ask_all
+from bloomish.runtime.node.status.clocks import NOTICED, duration, inserted_clocks, uptime
+from bloomish.targets.roles import Roles
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
+
+AT_START = 1.0
+"""How many seconds the first tick of a node may wait for the clocks."""
+SOON, SELDOM = 2.0, 60.0
+"""Seconds between two comparisons: while the own clock is not confirmed, and while it is."""
+
+
+def timekeepers(declared: Roles, name: str) -> list[str]:
+    """Return the nodes whose clocks overrule that of a node.  A service has rules for this."""
+    own = declared.of(name).program
+    if own.service is not None or not any(mentions(rule, ir.Now) for rule in own.rules):
+        return []
+    keeping = (r for r in declared.roles if log_prefixes(r.program) or inserted_clocks(r.program))
+    return [node for role in keeping for node in role.nodes]
+
+
+class ClockWatch:
+    """Compares the clock of a node with those of its timekeepers."""
+
+    def __init__(self, node: Node, keepers: Sequence[str]) -> None:
+        self._node, self._keepers = node, keepers
+        self._is_starting, self._has_compared = asyncio.Event(), asyncio.Event()
+
+    async def before_first_tick(self) -> None:
+        """Begin to compare, and wait a moment, because the first tick may date a command."""
+        if len(self._keepers) > 1:
+            self._is_starting.set()
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._has_compared.wait(), AT_START)
+
+    async def run(self) -> None:
+        """Compare the clocks again and again, once the node starts."""
+        node = self._node
+        await self._is_starting.wait()
+        while True:
+            await self._compare()
+            self._has_compared.set()
+            if abs(ahead := time.time() - node.loop.now()) > NOTICED:
+                self._warn(ahead)
+            for _ in range(round(SELDOM / SOON)):
+                await asyncio.sleep(SOON)
+                if not node.loop.clock.confirms(time.time(), uptime()):
+                    break
+
+    async def _compare(self) -> None:
+        node, began = self._node, uptime()
+        keepers = node.core.members or self._keepers
+        offsets = [time.time() - began] if node.address in keepers else []
+        node.loop.clock.hear(offsets, len(keepers))
+
+        async def hear(other: RemoteNode) -> None:
+            if other.clock is not None and uptime() - began < REACH:
+                offsets.append(other.clock - uptime())
+            if node.loop.clock.hear(offsets, len(keepers)):
+                self._has_compared.set()
+
+        await ask_all(node.transport.context, sorted({*keepers} - {node.address}), hear)
+
+    def _warn(self, ahead: float) -> None:
+        side = "ahead of" if ahead > 0 else "behind"
+        self._node.transport.context.warn(
+            "clock",
+            f"the clock of this machine is {duration(abs(ahead))} {side} those of most replicas, "
+            "so `now()` follows theirs\n  help: correct the clock",
+        )

@@ -1,0 +1,162 @@
+"""What a node says about its clock and the agreed time, and what is wrong with those of a cluster.
+
+The agreed time is the greatest clock that a log has seen.  So it stays ahead after a wrong clock is
+corrected.  Services have one, and so have rules behind an inserted log that read `now()`.
+
+Services keep one wrong clock out of the log with rules.  For other programs, `TrustedClock` does.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import timedelta
+from functools import partial
+from math import inf
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.service import SERVING
+from bloomish.ir.walk import atoms_of
+from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.status.service_status import serving_rows
+
+NOTICED = 5.0
+"""Clocks that are this many seconds apart are worth a warning.  No status takes so long."""
+HARMFUL = 60.0
+"""An agreed time that is this many seconds ahead is a problem."""
+OVERLOOKED = 0.04
+"""A smaller step of the clock does not count.  `stale_reads.py` leaves a margin for it."""
+CLOCK_STEP = f"{SERVING}.backward_step"
+_FLOAT = ir.Plain("float")
+_STAMP = (ir.Column("time", _FLOAT), ir.Column("seed", _FLOAT))
+_AGREED = (ir.Column("time", ir.Lattice("Max", (_FLOAT,))),)
+CORRECT_CLOCK = "correct the wrong one of the two clocks, for example with NTP"
+_CURES = {
+    True: "correct the clocks, then run `bloomish reset-time`",
+    False: "correct the clocks, also of senders. Then wait, or back up and restore the cluster",
+}
+"""By whether the nodes run a service."""
+
+Statuses = Mapping[str, Mapping[str, Any]]
+"""The nodes that answer.  Those of older releases have no `clock`."""
+
+
+def inserted_clocks(program: ir.Program) -> list[str]:
+    """Return the tables in which inserted logs keep their agreed time.
+
+    Such a table takes the stamps that a log delivers.  That also holds in a printed program, and in
+    one that an earlier release has stored.
+    """
+    columns = {one.name: one.columns for one in program.collections}
+
+    def readers(sources: set[str], shape: tuple[ir.Column, ...]) -> set[str]:
+        shaped = {name for name in columns if columns[name] == shape}
+        rules = (rule for rule in program.rules if rule.head in shaped)
+        return {r.head for r in rules if any(one.collection in sources for one in atoms_of(r))}
+
+    delivered = {name for guard in program.guards for name in guard.ordered}
+    return sorted(readers(readers(delivered, _STAMP), _AGREED))
+
+
+def clock_status(program: ir.Program, evaluator: Evaluator, now: float) -> dict[str, Any]:
+    """Return the node's clock, its agreed time if it has one, and how far that was set back."""
+
+    def greatest(rows: Sequence[Any]) -> float:
+        return float(max((row[0] for row in rows), default=0.0))
+
+    if program.service is None:
+        clocks = [row for table in inserted_clocks(program) for row in evaluator.contents(table)]
+        agreed, set_back = greatest(clocks), 0.0
+    else:
+        agreed, set_back = (greatest(serving_rows(evaluator, x)) for x in ("agreed", "setbacks"))
+    return {"time": now, "agreed": agreed - set_back if agreed else None, "set_back": set_back}
+
+
+uptime = partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+"""Returns the seconds of a clock that never steps, and that counts while the machine sleeps."""
+
+
+class TrustedClock:
+    """The time that a node's rules read: its own clock, unless most replicas agree on another time.
+
+    An *offset* is a clock, less the `uptime` of this node.  So a leap of the own clock shows at
+    once, also at a node that is cut off.
+    """
+
+    def __init__(self) -> None:
+        self._offset: float | None = None
+        """That of the last majority."""
+
+    def hear(self, offsets: Sequence[float], replicas: int) -> bool:
+        """Take the offsets of some of so many replicas.  Return whether a majority agrees."""
+        if replicas < 2:  # one clock is no better than another
+            self._offset = None
+            return True
+        ranked, least = sorted(offsets), replicas // 2 + 1
+        runs = [ranked[first : first + least] for first in range(len(ranked) - least + 1)]
+        closest = min(runs, key=lambda run: run[-1] - run[0], default=None)
+        if closest is None or closest[-1] - closest[0] > NOTICED:
+            return False
+        self._offset = (closest[0] + closest[-1]) / 2
+        return True
+
+    def confirms(self, now: float, steady: float) -> bool:
+        """Return whether the own clock is near that of a majority."""
+        return self._offset is not None and abs(now - steady - self._offset) <= NOTICED
+
+    def read(self, now: float, steady: float) -> float:
+        """Return the time, given the own clock and the uptime."""
+        return now if self._offset is None or self.confirms(now, steady) else steady + self._offset
+
+
+class ClockSteps:
+    """Tells the rules that bound the age of stale tables when `now()` has gone back."""
+
+    def __init__(self, evaluator: Evaluator) -> None:
+        self._evaluator = evaluator
+        self._is_needed = any(one.name == CLOCK_STEP for one in evaluator.program.collections)
+        self._offset = -inf
+        """The greatest difference between the two clocks since the last step."""
+
+    def watch(self, now: float, steady: float) -> None:
+        """Compare `now()` of the next tick with a clock that never steps."""
+        if self._is_needed:
+            offset = now - steady
+            if offset < self._offset - OVERLOOKED:
+                self._evaluator.insert(CLOCK_STEP, [(True,)])
+                self._offset = offset
+            self._offset = max(self._offset, offset)
+
+
+def duration(seconds: float) -> str:
+    """Return a time for people: `40 s`, or `8:00:00`."""
+    if seconds < HARMFUL:
+        return f"{seconds:.0f} s"
+    return str(timedelta(seconds=round(min(seconds, timedelta.max.days * 86400))))
+
+
+def wrong_clocks(statuses: Statuses) -> Iterator[tuple[str, str]]:
+    """Yield each node whose clock is far from that of the machine that has asked, and a text."""
+    for name, status in statuses.items():
+        if abs(ahead := status.get("clock", {}).get("ahead_of_client", 0.0)) > NOTICED:
+            side = "ahead of" if ahead > 0 else "behind"
+            yield name, f"its clock is {duration(abs(ahead))} {side} the clock of this machine"
+
+
+def times_ahead(statuses: Statuses) -> Iterator[tuple[bool, str, str]]:
+    """For each agreed time that is ahead, yield whether that is harmful, a text, and the cure."""
+    leads: dict[tuple[str, bool], list[float]] = defaultdict(list)
+    for name, status in statuses.items():
+        if (clock := status.get("clock")) and clock["agreed"] is not None:
+            is_service = bool(status.get("service"))
+            leads[role_name(name), is_service].append(clock["agreed"] - clock["time"])
+    for (role, is_service), some in leads.items():
+        if (ahead := sorted(some)[(len(some) - 1) // 2]) > NOTICED:
+            text = (
+                f"the agreed time of {role} is {duration(ahead)} ahead of its clocks, so `now()` "
+                "is wrong, and deadlines come late"
+            )
+            yield ahead > HARMFUL, text, _CURES[is_service]

@@ -1,0 +1,459 @@
+"""Judges a cluster by the statuses of its nodes.
+
+A cluster is *healthy* if it works, and would survive as many failures as its size allows.  So each
+member must be up, have its vote, and be heard by the others.  A *warning* needs no haste.
+
+Each finding has its cure.  `bloomish status`, the console and errors take the cure from here.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Self
+
+from rich.filesize import decimal
+
+from bloomish.ir.errors import counted
+from bloomish.ir.service import SERVING
+from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.origin import Origin
+from bloomish.runtime.network.tls import RENEW, expiry_warning
+from bloomish.runtime.node.replica.checksums import differences_text
+from bloomish.runtime.node.replica.kept_commands import lost_rows_warning
+from bloomish.runtime.node.replica.logs import STUCK
+from bloomish.runtime.node.status.clocks import CORRECT_CLOCK, times_ahead, wrong_clocks
+
+BEHIND = 100
+"""A replica that is this many slots behind is a problem."""
+DISK_FREE = 1 << 30
+"""A disk with fewer bytes left is a problem."""
+SURVIVES = 3
+"""A log with fewer members stops when one of them fails."""
+FRESH = 15.0
+"""A repair counts as a problem for this many seconds, so that a polling script notices it."""
+HELP = "\n  help: "
+
+Status = Mapping[str, Any]
+"""The status of a node, or the state of one of its logs.  Older releases lack some keys."""
+Statuses = Mapping[str, Status | str]
+"""By node: its status, or why it does not answer."""
+
+
+class NoAnswer(str):
+    """Why a node does not answer.  Without a `cure`, the node is taken to have stopped."""
+
+    cure: str
+
+    def __new__(cls, why: str, cure: str = "") -> Self:
+        made = super().__new__(cls, why)
+        made.cure = cure
+        return made
+
+
+@dataclass(frozen=True)
+class Finding:
+    """What somebody should look at, and what to do about it."""
+
+    text: str
+    cure: str
+    node: str = ""
+    """The node that the text is about, if it is about one."""
+    is_warning: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.node and f'{self.node}: '}{self.text}{HELP}{self.cure}"
+
+
+@dataclass(frozen=True)
+class Health:
+    """All findings about a cluster."""
+
+    findings: list[Finding]
+
+    @property
+    def problems(self) -> list[str]:
+        return [str(one) for one in self.findings if not one.is_warning]
+
+    @property
+    def warnings(self) -> list[str]:
+        return [str(one) for one in self.findings if one.is_warning]
+
+
+def health(statuses: Statuses) -> Health:
+    """Return what is wrong with a cluster."""
+    up = {name: one for name, one in statuses.items() if not isinstance(one, str)}
+    of_logs, spare = _of_logs(statuses)
+    found = [
+        Finding(
+            f"no replica of the group {group} answers, so no call for its keys can run",
+            "start its replicas. If most of its disks are lost, `bloomish restore` all groups",
+        )
+        for group in lost_groups(statuses)
+    ]
+    running = {*up, *(name for name, one in statuses.items() if getattr(one, "cure", ""))}
+    for name, status in statuses.items():
+        if name not in spare:
+            found += (Finding(*one, name) for one in _of_node(name, status))
+        if name in up:
+            warnings = _warnings_of(up[name], running)
+            found += (Finding(*one, name, is_warning=True) for one in warnings)
+    found += _of_identities({name: up[name] for name in up if name not in spare})
+    found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
+    found += (*_of_migrations(up), *_of_repairs(up))
+    found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in wrong_clocks(up))
+    found += (Finding(text, cure, "", not harms) for harms, text, cure in times_ahead(up))
+    return Health(found)
+
+
+def logs_in(statuses: Statuses) -> dict[tuple[str, str], dict[str, Status]]:
+    """Return, by role and path, each log as the replicas that answer see it."""
+    logs: dict[tuple[str, str], dict[str, Status]] = defaultdict(dict)
+    for name, status in statuses.items():
+        for log in () if isinstance(status, str) else status["logs"]:
+            logs[role_name(name), log["path"]][name] = log
+    return logs
+
+
+def members_in(states: Mapping[str, Status]) -> Sequence[str]:
+    """Return the members of the latest epoch that a replica knows."""
+    members: Sequence[str] = max(states.values(), key=lambda log: log.get("epoch", 0))["members"]
+    return members
+
+
+def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
+    """Return each group of a partitioned service of which no replica answers, with its replicas."""
+    answering = {role for role, _ in logs_in(statuses)}
+    return {
+        group: nodes
+        for groups in declared_roles(statuses).values()
+        if answering.intersection(groups)
+        for group in groups
+        for nodes in [[name for name in statuses if role_name(name) == group]]
+        if all(isinstance(statuses[name], str) for name in nodes)
+    }
+
+
+def foreign_disk_cure(name: str) -> str:
+    """Return the cure for a replica that runs with a disk of another cluster."""
+    return (
+        f"start {name} with its own data folder. If that is lost, start it with an empty "
+        f"one, then `bloomish members replace {name}`"
+    )
+
+
+def stale_disk_cure(name: str, status: Status) -> str:
+    """Return the cure for a replica that runs with an older copy of its disk."""
+    pending = (status.get("service") or {}).get("pending")
+    wait = f"wait until the log has its {counted(pending, 'free call')}; then " if pending else ""
+    return (
+        f"{wait}start {name} with an empty data folder, then `bloomish members replace "
+        f"{name}`. If no majority is left, `bloomish restore` from the newest store"
+    )
+
+
+def _of_identities(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield the replicas that belong to another cluster than most others."""
+    origins = {
+        name: Origin("", one["identity"]) if one.get("adopted") else Origin(one.get("identity"))
+        for name, one in up.items()
+    }
+    origins = {name: one for name, one in origins.items() if one.identity is not None}
+    foes = {name: sum(map(one.is_foreign_to, origins.values())) for name, one in origins.items()}
+    for name, count in foes.items():
+        if count and count == max(foes.values()):
+            named = ", ".join(f"{other} ({one.name or 'none'})" for other, one in origins.items())
+            yield Finding(
+                f"has a disk of another cluster; these are replicas of different clusters: {named}",
+                foreign_disk_cure(name),
+                name,
+            )
+
+
+def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield the replicas that differ from a majority, and differences that no majority decides."""
+    outvoted = {name for name, one in up.items() if one.get("outvoted")}
+    for name in sorted(outvoted):
+        cure = "wait; it takes the rows of the majority by itself"
+        yield Finding(differences_text(up[name]["differences"]), cure, name)
+    for name, one in up.items():
+        if name not in outvoted and one.get("differences", {}).keys() - outvoted:
+            yield Finding(
+                differences_text(one["differences"]),
+                "look for a function that is not deterministic, or for a rule that treats the "
+                "replicas differently. Unless one takes the rows of a majority by itself, choose "
+                "a replica: `bloomish repair --from NAME`",
+                name,
+            )
+
+
+def _of_skips(up: Mapping[str, Status], nodes: Collection[str]) -> Iterator[Finding]:
+    """Yield the replicas that have skipped commands which others may have applied."""
+    sizes = Counter(map(role_name, nodes))
+    for name, one in up.items():
+        skipped = one["counters"].get("commands_skipped_alone")
+        if skipped and sizes[role_name(name)] > 1:
+            yield Finding(
+                f"has skipped {counted(skipped, 'command')} for a fault of its machine, so it may "
+                "differ from the other replicas; its log cannot stall",
+                "the node's log names the fault. Compare its tables with those of another replica. "
+                "A restart ends this report. Use `Replicated` in place of `Sequenced`",
+                name,
+            )
+
+
+def _of_repairs(up: Mapping[str, Status]) -> Iterator[Finding]:
+    for name, one in up.items():
+        for repair in one.get("repairs", ()):
+            yield Finding(
+                f"held other rows in {repair['tables']}, and has replaced them",
+                f"look at the rows in {repair['file']}, then move that file away",
+                name,
+                is_warning=repair["seconds_ago"] >= FRESH,
+            )
+
+
+def _of_commits(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield each group of a partitioned service whose commits cannot get to another group."""
+
+    def is_cut_off(status: Status, group: str) -> bool:
+        peers = {peer for peer in status["queues"] if role_name(peer) == group}
+        return bool(peers) and peers.issubset(status["unreachable"])
+
+    for role in sorted({*map(role_name, up)}):
+        replicas = [one for name, one in up.items() if role_name(name) == role]
+        replicas = [one for one in replicas if not one.get("why_not_ready")]
+        commits = ((replicas[0].get("service") if replicas else None) or {}).get("commits") or {}
+        for group in sorted(commits.get("owed", ())):
+            if all(is_cut_off(one, group) for one in replicas):
+                yield Finding(
+                    f"{role} cannot reach {group}, so its commits wait, with "
+                    f"{counted(commits['locked'], 'locked key')} and "
+                    f"{counted(commits['queued'], 'queued call')}",
+                    f"start the replicas of {group}, or look at the network between the groups, "
+                    "and at their cluster files. The commits then end by themselves",
+                )
+
+
+def _of_migrations(up: Mapping[str, Status]) -> Iterator[Finding]:
+    services = {name: one.get("service") or {} for name, one in up.items()}
+    if closed := [name for name, one in services.items() if one.get("migrating")]:
+        yield Finding(
+            f"{', '.join(closed)}: no call runs until a migration has ended",
+            "wait until each group has run the migration",
+        )
+    for problem in sorted({one.get("migration_problem") or "" for one in services.values()} - {""}):
+        yield Finding(
+            f"the upgrade is called off: {problem}",
+            "correct the migration or the rows, and restart each replica in turn",
+            is_warning=True,
+        )
+
+
+def _of_node(name: str, status: Status | str) -> Iterator[tuple[str, str]]:
+    """Yield each problem of one node, with its cure."""
+    if isinstance(status, str):
+        restart = (
+            "start it again; its log says why it has stopped. If its disk is lost, start it with "
+            f"an empty one, then `bloomish members replace {name}`"
+        )
+        yield str(status), (isinstance(status, NoAnswer) and status.cure) or restart
+        return
+    if status["rejected_rows"]:
+        yield (
+            f"{status['rejected_rows']:,} rejected rows; they made a tick fail",
+            "the node's log names the rule that fails. `node.rejected_rows()` returns the rows, "
+            "and `node.replay()` tries them again",
+        )
+    if status["counters"]["violations"]:
+        yield (
+            f"{status['counters']['violations']:,} rows of invariants",
+            "the node's log has these rows. Keep the data, and look for the cause",
+        )
+    if status["disk_free_bytes"] is not None and status["disk_free_bytes"] < DISK_FREE:
+        yield (
+            f"the disk has only {decimal(status['disk_free_bytes'])} left",
+            "make room; the node stops when a write fails",
+        )
+    for view in status.get("suspended", ()):
+        yield (
+            f"{view} is suspended, because a rule fails on the stored rows; see the node's log",
+            "correct the rule or the rows; the node tries again by itself",
+        )
+    if lost := (status.get("service") or {}).get("lost"):
+        yield (
+            f"has answered {counted(len(lost), 'free call')} that the log cannot take, because an "
+            "operator has written, or because the version or the members have changed: "
+            f"{', '.join(lost)}",
+            f"repeat them; the table {SERVING}.lost of this replica has their writes. "
+            "Then empty its folder, and run `bloomish members replace`",
+        )
+    if (waited := status.get("undecided_seconds", 0)) > STUCK:
+        yield (
+            f"none of its commands has got through the log for {waited:.0f} s",
+            "it does not reach the leader, or the leader reaches no majority. "
+            "Cure the other problems",
+        )
+    for log in status["logs"]:
+        if log["demanded"]:
+            yield (
+                "applies no commands, because the others run another version of the program "
+                f"({log['demanded']})",
+                "install their version of the program there, and restart it",
+            )
+        if log["behind"] > BEHIND:
+            yield (
+                f"{log['behind']:,} slots behind",
+                "it catches up by itself. If the number grows, look at its disk and its processor",
+            )
+        if log.get("repair_from") and not status.get("outvoted"):
+            yield f"replaces its rows by those of {log['repair_from']}", "wait until it has them"
+        yield from map(_of_stall, log.get("stalls", ()))
+
+
+def _of_stall(stall: Status) -> tuple[str, str]:
+    if missing := ", ".join(stall["missing"]):
+        cure = (
+            f"it waits until {missing} can finish it or cannot. Start a member that is down, "
+            "restart one that hangs, or `bloomish members remove NAME --force`"
+        )
+    else:
+        cure = (
+            f"it will try again. If the command never ends, `bloomish give-up {stall['position']}`"
+        )
+    return (
+        f"cannot finish the command at position {stall['position']}: {stall['command']}\n"
+        f"  because {stall['reason']}",
+        cure,
+    )
+
+
+def _warnings_of(status: Status, running: Collection[str]) -> Iterator[tuple[str, str]]:
+    """Yield each warning about one node, with its cure."""
+    if warning := expiry_warning(status.get("certificate_days")):
+        yield warning, RENEW
+    if copied := sorted({one for log in status["logs"] for one in log.get("copied_tables", ())}):
+        yield lost_rows_warning(copied)
+    for log in status["logs"]:
+        if log.get("kept_commands") and log["leads"] and (silent := ", ".join(log["silent"])):
+            yield (
+                f"keeps {counted(log['kept_commands'], 'command')} in its log until {silent} is "
+                f"back, because no snapshot can bring {', '.join(log['kept_for'])}",
+                f"bring {silent} back, or `bloomish members remove` what is gone for good",
+            )
+    if not (service := status.get("service")):
+        return
+    for operation, (rows, tries) in service["still_due"].items():
+        due = f"{operation}: {counted(rows, 'row')} still due after up to {counted(tries, 'call')}"
+        error = service.get("last_errors", {}).get(operation)
+        yield (
+            f"{due}; the last error: {error}" if error else due,
+            "remove the cause; the service tries these rows again by itself",
+        )
+    for operation, why in service.get("failing", {}).items():
+        cure = "correct the rule, or change the row with `bloomish exec`"
+        yield f"{operation}.due fails: {why}", cure
+    if service["pending"] and status["why_not_ready"]:
+        yield (
+            f"{counted(service['pending'], 'free call')} only on this replica's disk",
+            "keep this disk until the replica reaches the log again",
+        )
+    for log in status["logs"]:
+        for silent in log["silent"] if log["leads"] else ():
+            first = f"cure the problem of {silent}" if silent in running else f"start {silent}"
+            cure = f"{first}, or `bloomish members remove {silent}`"
+            yield f"cannot forget the ids of some calls until {silent} is back or removed", cure
+            for one in service.get("rights", ()):
+                if one["replica"] == silent:
+                    share = f"{one['amount']:,} of {one['counter']}"
+                    yield f"nobody can spend {share} until {silent} is back or removed", cure
+
+
+def _of_logs(statuses: Statuses) -> tuple[list[Finding], set[str]]:
+    """Return what is wrong with the logs, and the nodes that no log needs."""
+    found, spare, logs = list[Finding](), set[str](), logs_in(statuses)
+    for (role, path), states in logs.items():
+        members = members_in(states)
+        others = [name for name in statuses if role_name(name) == role and name not in members]
+        of_role = f" of {role}" if any(other != role for other, _ in logs) else ""
+        log = "the log" if path.startswith(f"{SERVING}.") else f"the log {path}".strip()
+        found += _of_log(log + of_role, states, members, statuses)
+        if 0 < len(members) < SURVIVES:
+            text = f"with {counted(len(members), 'member')}, no replica{of_role} may fail"
+            cure = "add replicas with `bloomish members add NAME`"
+            found.append(Finding(text, cure, is_warning=True))
+        for name in others if members else ():
+            is_spare = len(members) >= SURVIVES or isinstance(statuses[name], str)
+            spare |= {name} if is_spare else set()
+            cure = f"`bloomish members add {name}`, or delete it from the cluster file"
+            found.append(Finding("no member of the log", cure, name, is_warning=is_spare))
+    return found, spare
+
+
+def _of_log(
+    log: str, states: Mapping[str, Status], members: Sequence[str], statuses: Statuses
+) -> Iterator[Finding]:
+    """Yield what is wrong with a log.  `states` has the log's state at each running replica."""
+    voters = [name for name in members if name in states and states[name].get("votes", True)]
+    for name in members:
+        if not isinstance(status := statuses.get(name), str):
+            yield from (Finding(*one, name) for one in _of_member(name, status, states, voters))
+    late = {tuple(pair) for one in states.values() for pair in one.get("voted_stale", ())}
+    for name, witness in sorted(late):
+        yield Finding(
+            f"{name} has voted with an older copy of its disk while {witness} was away, so "
+            "acknowledged commands may be lost, and the replicas may differ",
+            f"stop all replicas, and `bloomish restore` from one store. That of {witness} "
+            "has the commands from before the copy was put back, and the others have those since",
+        )
+    if 2 * len(voters) <= len(members) or not any(one["quorum"] for one in states.values()):
+        yield Finding(
+            f"{log} has no majority: no command can be decided",
+            "start the members that are down. If most disks are lost, `bloomish restore` from a "
+            "backup or from the newest store",
+        )
+    elif not any(one["leads"] for one in states.values()):
+        cure = "wait some seconds; the replicas elect one"
+        yield Finding(f"{log} has no leader at the moment", cure)
+
+
+def _of_member(
+    name: str, status: Status | None, states: Mapping[str, Status], voters: Sequence[str]
+) -> Iterator[tuple[str, str]]:
+    """Yield each reason why a running member cannot do its part, with the cure."""
+    versions = {states[one]["version"] for one in voters}
+    if status is None:
+        yield (
+            "a member, but not in the cluster file",
+            f"write it into the file, or `bloomish members remove {name}`",
+        )
+    elif name in states and states[name].get("stale"):
+        yield (
+            "has no vote, because its disk is an older copy; a later state is known "
+            f"to {', '.join(states[name]['stale'])}",
+            stale_disk_cure(name, status),
+        )
+    elif name in states and versions and states[name]["version"] not in versions:
+        yield (
+            f"has no vote, and runs version {states[name]['version']} of the program; "
+            f"the others run {min(versions)}",
+            f"start it with their program, then `bloomish members replace {name}`",
+        )
+    elif name not in voters:
+        yield (
+            "has no vote, because it runs with another disk or lacks the state yet",
+            f"if its disk was lost, `bloomish members replace {name}`",
+        )
+    else:
+        if states[name].get("unconfirmed"):
+            yield (
+                "has started, and does not vote until the others confirm its disk",
+                "start the members that are down",
+            )
+        if cut := set(voters).intersection(states[name]["silent"], status["unreachable"]):
+            yield (
+                f"cannot reach {', '.join(sorted(cut))}",
+                "look at the network between them, and at their cluster files",
+            )

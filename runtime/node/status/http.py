@@ -1,0 +1,171 @@
+"""Lets others watch a node over HTTP: /health, /ready and /metrics.
+
+The server runs in threads of its own, and asks the node's event loop for its status. So a node that
+hangs does not answer, and a supervisor such as Kubernetes restarts it. Nobody can see rows here.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Callable, Iterator
+from copy import deepcopy
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from itertools import accumulate
+from threading import Thread
+from typing import Any, TypeVar
+from urllib.parse import urlsplit
+
+from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
+from prometheus_client.core import (
+    CounterMetricFamily,
+    GaugeMetricFamily,
+    HistogramMetricFamily,
+    Metric,
+)
+from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4
+
+from bloomish.runtime.network.tls import RENEW, expiry_warning
+from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.status.latencies import BOUNDS
+
+PATIENCE = 5.0
+"""Seconds that the event loop may take to answer."""
+
+Result = TypeVar("Result")
+
+
+class HttpServer:
+    """The HTTP server of one node."""
+
+    def __init__(self, node: Node, host: str, port: int) -> None:
+        self._node = node
+        self._loop = asyncio.get_running_loop()
+        self._registry = CollectorRegistry()
+        self._registry.register(self)
+        ProcessCollector(registry=self._registry)
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        server_class = type("Server", (ThreadingHTTPServer,), {"address_family": family})
+        self._server = server_class((host, port), _handler(self))
+        self.port = int(self._server.server_address[1])
+        Thread(target=self._server.serve_forever, daemon=True).start()
+
+    def close(self) -> None:
+        """Stop the server."""
+        self._server.shutdown()
+        self._server.server_close()
+
+    def status(self) -> dict[str, Any]:
+        """Return the node's status.  Raise TimeoutError if its event loop does not answer."""
+        return self._in_loop(self._node.administration.status)
+
+    def _in_loop(self, look: Callable[[], Result]) -> Result:
+        async def looked() -> Result:
+            return look()
+
+        return asyncio.run_coroutine_threadsafe(looked(), self._loop).result(PATIENCE)
+
+    def metrics(self) -> bytes:
+        """Return all metrics in the text format of Prometheus."""
+        return generate_latest(self._registry)
+
+    def describe(self) -> Iterator[Metric]:
+        """Yield nothing: the names of the metrics are known once there is a status."""
+        return iter(())
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield the metrics of the node; docs/reference/metrics.md explains them."""
+        status = self.status()
+        for name, value in status["counters"].items():
+            yield CounterMetricFamily(f"bloomish_{name}", name.replace("_", " "), value)
+        gauges = {
+            "rejected_rows": status["rejected_rows"],
+            "store_bytes": status["store_bytes"],
+            "disk_free_bytes": status["disk_free_bytes"],
+            "clients": status["clients"],
+            "ready": not status["why_not_ready"],
+            "undecided_seconds": status["undecided_seconds"],
+            "suspended_views": len(status["suspended"]),
+            "differing_replicas": len(status["differences"]),
+            "repair_files": len(status["repairs"]),
+            "stalled_commands": sum(len(log["stalls"]) for log in status["logs"]),
+            "certificate_days": status["certificate_days"],
+        }
+        for name, value in gauges.items():
+            if value is not None:
+                yield GaugeMetricFamily(f"bloomish_{name}", name.replace("_", " "), value)
+        queued = GaugeMetricFamily("bloomish_queue_bytes", "Rows for a peer", labels=["peer"])
+        down = GaugeMetricFamily("bloomish_unreachable", "1: no connection", labels=["peer"])
+        for peer, (_, size) in status["queues"].items():
+            queued.add_metric([peer], size)
+            down.add_metric([peer], peer in status["unreachable"])
+        yield from (queued, down)
+        for name, text in {
+            "slot": "The slot of the log that is applied next",
+            "behind": "How many slots other replicas are ahead",
+            "kept_commands": "How many commands the log keeps until all members have applied them",
+            "leads": "1: this replica leads the log",
+            "votes": "1: this replica has a vote",
+        }.items():
+            family = GaugeMetricFamily(f"bloomish_log_{name}", text, labels=["log"])
+            for log in status["logs"]:
+                family.add_metric([log["path"]], log[name])
+            yield family
+        sizes = GaugeMetricFamily("bloomish_table_rows", "Rows of a table", labels=["table"])
+        for name, count in self._in_loop(self._node.administration.table_sizes).items():
+            sizes.add_metric([name], count)
+        yield sizes
+        latencies = self._in_loop(lambda: deepcopy(self._node.latencies))
+        for name, text, histogram in (
+            ("tick", "Duration of a series of ticks", latencies.tick),
+            ("commit", "Duration of a commit", latencies.commit),
+            ("answer", "From a question to its answer", latencies.answer),
+        ):
+            bounds = (*map(str, BOUNDS), "+Inf")
+            buckets = list(zip(bounds, accumulate(histogram.counts), strict=True))
+            yield HistogramMetricFamily(
+                f"bloomish_{name}_seconds", text, buckets, histogram.seconds
+            )
+
+
+def _handler(server: HttpServer) -> type[BaseHTTPRequestHandler]:
+    class Handler(BaseHTTPRequestHandler):
+        """Answers one request."""
+
+        def do_GET(self) -> None:
+            """Answer with 200 if all is well, 503 if not, 404 for other paths."""
+            path = urlsplit(self.path).path
+            try:
+                if path == "/metrics":
+                    self._answer(200, server.metrics(), CONTENT_TYPE_PLAIN_0_0_4)
+                elif path == "/health":
+                    server.status()
+                    self._answer(200, b"healthy\n")
+                elif path == "/ready":
+                    status = server.status()
+                    why = status["why_not_ready"]
+                    text = f"{why or 'ready'}\n"
+                    if warning := expiry_warning(status["certificate_days"]):
+                        text += f"warning: {warning}\n  help: {RENEW}\n"
+                    self._answer(503 if why else 200, text.encode())
+                else:
+                    self._answer(404, b"there are /health, /ready and /metrics\n")
+            except TimeoutError:
+                self._answer(503, f"the node has not answered for {PATIENCE:g} s\n".encode())
+
+        def do_HEAD(self) -> None:
+            """Answer like `do_GET`, without a body."""
+            self.do_GET()
+
+        def _answer(self, code: int, body: bytes, kind: str = "text/plain; charset=utf-8") -> None:
+            self.send_response(code)
+            self.send_header("Content-Type", kind)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            if self.command != "HEAD":
+                self.wfile.write(body)
+
+        def log_message(self, *arguments: object) -> None:
+            """Leave requests out of the log."""
+
+    return Handler

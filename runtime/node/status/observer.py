@@ -1,0 +1,194 @@
+"""Counts, logs and traces the rare events of a node's loop.
+
+Such events are refused and rejected rows, suspended views, repairs, edits, broken invariants,
+members that leave, and a log that demands another version of the program.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.errors import counted
+from bloomish.ir.service import EDITED, SCANNING, TIMED
+from bloomish.ir.text import row_text
+from bloomish.ir.visible import visible
+from bloomish.programs.log.interface import SWITCH
+from bloomish.runtime.evaluate.evaluator import Refusal, RejectedRow, Series, Tick, TickFailed
+from bloomish.runtime.network.context import Context
+from bloomish.runtime.node.replica.logs import demanded_version
+from bloomish.runtime.node.replica.membership import membership_inputs
+from bloomish.runtime.node.replica.repairs import Repaired, RepairFiles
+from bloomish.runtime.node.status.recorder import Recorder
+from bloomish.runtime.node.step.core import Core, Ready
+from bloomish.runtime.node.step.rejected_rows import Recovery
+
+HIDDEN = " (`--log-rows` shows the values)"
+"""Ends a message of the log that leaves out values."""
+KEPT = " (`rejected_rows()` of a client shows the row)"
+
+
+class Observer:
+    """Watches the steps of one node.  `switch` stops it for another version of the program."""
+
+    def __init__(
+        self,
+        program: ir.Program,
+        context: Context,
+        core: Core,
+        recorder: Recorder | None,
+        repair_files: RepairFiles,
+        switch: Callable[[str], None],
+    ) -> None:
+        self.recorder = recorder
+        self._context, self._core = context, core
+        self._repair_files, self._switch = repair_files, switch
+        self._switches = membership_inputs(program, SWITCH)
+        self._invariants = {c.name for c in program.collections if c.kind == "invariant"}
+        self._channels = {c.wire for c in program.collections if c.kind == "channel"}
+        self.outputs = frozenset((*self._switches, *self._invariants, EDITED))
+        """The collections that it reads, whether or not a client watches them."""
+        self._suspended: set[str] = set()
+        """The views that the log has called suspended."""
+
+    def explained(self, failure: TickFailed) -> str:
+        """Return why a tick has failed, for the log."""
+        return str(failure) if self._context.log_rows else f"{failure.place} fails{HIDDEN}"
+
+    def event(self, what: str, text: str = "") -> None:
+        """Write something that is no tick into the trace, if there is one."""
+        if self.recorder is not None:
+            self.recorder.event(what, text)
+
+    def refused(self, sender: str, refused: Sequence[Refusal]) -> None:
+        """Count and log rows that do not fit this program."""
+        context = self._context
+        for refusal in refused:
+            if refusal.channel:
+                context.counters.rows_refused += refusal.rows
+            else:
+                context.counters.frames_refused += 1
+            known = refusal.channel in self._channels
+            channel = f" for {refusal.channel}" if refusal.channel else ""
+            reason = refusal.reason
+            if refusal.row is not None and not context.log_rows:
+                reason = f"a value does not fit its column{HIDDEN}"
+            context.warn(
+                f"refused {refusal.channel if known else '?'}",
+                f"refused {counted(refusal.rows, 'row')} from {sender}{channel}: {reason}",
+            )
+
+    # -- the moments of a step
+
+    def before_commit(self, ready: Ready) -> Sequence[RejectedRow]:
+        """Log what was unusual about a series.  Return the rows that it has rejected."""
+        for sender, refused in ready.refused:
+            self.refused(sender, refused)
+        departed = self._context.departed
+        if ready.departed or departed:
+            departed.update(ready.departed)
+            departed.difference_update(self._core.members)
+        if self._core.suspended.views or self._suspended:
+            self._report_suspended()
+        if ready.repaired and ready.repaired.changes:
+            self._report_repair(ready.repaired)
+        return self._report_recovery(ready.recovery) if ready.recovery else ()
+
+    def concerned_by(self, ticks: Sequence[Tick]) -> bool:
+        """Return whether these ticks have output something that it reads."""
+        ignores = self.outputs.isdisjoint
+        for tick in ticks:  # noqa: SIM110, because a generator takes longer
+            if not (ignores(tick.events) and ignores(tick.added)):
+                return True
+        return False
+
+    def after_sends(self, done: Series, now: float) -> None:
+        """Log the edits and the broken invariants of a series, and trace it."""
+        if self.recorder is not None:
+            self.recorder.tick_number = done.number
+        for tick in done.shown:
+            if EDITED in tick.events:
+                self._report_edits(tick.events[EDITED])
+            if self._invariants:
+                self._report_violations(tick)
+        if self.recorder is not None:
+            self.recorder.ticked(done.shown[0] if done.shown else Tick(done.number), now)
+
+    def after_answers(self, ticks: Sequence[Tick]) -> None:
+        """Stop if a log demands another version of the program, and this node has it."""
+        version, possible = demanded_version(self._switches, ticks, self._core.evaluator)
+        if possible:
+            self._switch(version)
+        elif version:
+            self._context.warn(
+                "version",
+                "this replica applies no commands, because the others run another version of the "
+                f"program ({version})\n  help: just after an upgrade, this ends by itself. If it "
+                "lasts, install the same version here",
+            )
+
+    # -- the messages
+
+    def _report_repair(self, repaired: Repaired) -> None:
+        try:
+            kept = f"the differing rows are in {self._repair_files.save(repaired)}"
+        except OSError as fault:
+            kept = f"the differing rows cannot be saved: {fault}"
+        tables = ", ".join(repaired.changes)
+        self._context.log.error("took the rows of %s in %s; %s", repaired.giver, tables, kept)
+
+    def _report_suspended(self) -> None:
+        views, warn = self._core.suspended.views, self._context.warn
+        for view in views.keys() - self._suspended:
+            warn("suspended", f"suspended {view}: {self.explained(views[view])}")
+        for view in self._suspended - views.keys():
+            warn("resumed", f"{view} works again")
+        self._suspended = set(views)
+
+    def _report_recovery(self, recovery: Recovery) -> Sequence[RejectedRow]:
+        context, rejected, failures = self._context, recovery.rejected, recovery.failures
+        counters, warn = context.counters, context.warn
+        counters.ticks_failed += len(failures)
+        if (skipped := recovery.skipped) is not None:
+            counters.ticks_failed += 1
+            is_local = skipped.rule.startswith((TIMED, SCANNING))
+            what = "a call has failed outside the log" if is_local else "skipped a command of a log"
+            warn(f"skipped {skipped.rule}", f"{what}: {self.explained(skipped)}")
+            self.event("skipped", str(skipped))
+        counters.commands_skipped_alone += recovery.skipped_alone
+        if (stalled := recovery.stalled) is not None:
+            counters.ticks_failed += 1
+            warn("stalled", f"cannot finish a command of a log: {self.explained(stalled)}")
+            self.event("stalled", str(stalled))
+        counters.rows_rejected += len(rejected)
+        for entry, why in zip(rejected, failures, strict=False):
+            warn(
+                f"rejected {why.rule}",
+                f"rejected row no. {entry.number}, {entry.collection}"
+                + (f"{entry.row!r}: {why}" if context.log_rows else f": {why.place} fails{KEPT}"),
+            )
+        if len(rejected) > len(failures):
+            context.log.warning("rejected a whole batch: %s rows", f"{len(rejected):,}")
+        for entry in rejected:
+            self.event("rejected", f"{entry.collection}{entry.row!r}: {entry.reason}")
+        return rejected
+
+    def _report_edits(self, rows: Sequence[Any]) -> None:
+        for _, (user, host, summary, text) in rows:
+            statement = f", with: {text}" if text and self._context.log_rows else ""
+            line = " ".join(f"the operator {user}@{host} has {summary}{statement}".split())
+            self._context.log.warning("%s", visible(line))
+
+    def _report_violations(self, tick: Tick) -> None:
+        context = self._context
+        for name in self._invariants:
+            rows = [*tick.events.get(name, ()), *tick.added.get(name, ())]
+            context.counters.violations += len(rows)
+            for row in rows:
+                self.event("violated", f"invariant violated: {row_text(name, row)}")
+                context.warn(
+                    f"invariant {name}",
+                    f"invariant violated at tick {tick.number}: {name}"
+                    + (repr(row) if context.log_rows else HIDDEN),
+                )

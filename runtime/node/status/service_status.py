@@ -1,0 +1,133 @@
+"""What the status of a node says about its service.
+
+Of the service's data, it shows only escrow rights, errors of tasks, the oldest row of each task and
+timer, and where a `due` rule fails.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from heapq import nlargest
+from operator import itemgetter
+from typing import Any
+
+from bloomish.deprecated.serving import FORMER_NAMES
+from bloomish.ir.errors import where
+from bloomish.ir.service import FAILED, SERVING, part
+from bloomish.ir.text import row_text, value_text
+from bloomish.runtime.evaluate.evaluator import Evaluator, TickFailed
+
+SHOWN = 5
+"""How many keys of each holder and counter are named."""
+LONGEST_ROW = 200
+"""How many characters of a row are shown."""
+
+
+def service_status(
+    evaluator: Evaluator, running: Mapping[str, int] | None = None
+) -> dict[str, Any]:
+    """Return how many free calls no log has yet, and which timers and tasks get nowhere.
+
+    `still_due` has, by operation, the number of rows that stay due, and the most calls for one.
+    `lost` has the ids of the free calls that an older copy of the disk has answered in vain.
+    `failing` says, by operation, why a `due` rule fails.  `running` counts the functions of tasks.
+    """
+    still_due: dict[str, tuple[int, int]] = {}
+    unchecked = {*serving_rows(evaluator, "unchecked_row")}
+    for operation, row, calls, *_ in serving_rows(evaluator, "row_pause"):
+        if (operation, row) not in unchecked:
+            rows, most = still_due.get(operation, (0, 0))
+            still_due[operation] = (rows + 1, max(most, calls))
+    errors = dict(serving_rows(evaluator, "last_error"))
+    pending = len(serving_rows(evaluator, "pending_call"))
+    rights, commits = _rights(evaluator), _commits(evaluator)
+    return {
+        "pending": pending,
+        "lost": [id_ for _, id_, _ in serving_rows(evaluator, "lost")],
+        "still_due": still_due,
+        "last_errors": {name: error for name, error in errors.items() if name in still_due},
+        "scheduled": dict(_scheduled(evaluator, running or {}, still_due, errors)),
+        "failing": {name: _failure(one) for name, one in evaluator.left_out.recent().items()},
+        "rights": rights,
+        "commits": commits,
+        "migrating": bool(serving_rows(evaluator, "migration_closing")),
+        "migration_problem": min(
+            (one for (one,) in serving_rows(evaluator, "migration_problem")), default=None
+        ),
+    }
+
+
+def serving_rows(evaluator: Evaluator, name: str) -> list[Any]:
+    """Return the rows of a collection of the protocol, or none if the service lacks its module."""
+    # During an update, the rules of an older release still run.
+    for known_name in (name, FORMER_NAMES.get(name, name)):
+        with suppress(KeyError):
+            return evaluator.contents(f"{SERVING}.{known_name}")
+    return []
+
+
+def _scheduled(
+    evaluator: Evaluator,
+    running: Mapping[str, int],
+    still_due: Mapping[str, tuple[int, int]],
+    errors: Mapping[str, str],
+) -> Iterator[tuple[str, dict[str, Any]]]:
+    """Yield each timer and task with its state.  Only the leader knows which rows are due."""
+    kinds = {name: kind for name, kind, _ in serving_rows(evaluator, "operations")}
+    started = Counter(name for name, *_ in serving_rows(evaluator, "open_attempt"))
+    backlog = {name: rest for name, *rest in serving_rows(evaluator, "due_backlog")}
+    for _, name in sorted(serving_rows(evaluator, "schedule")):
+        due, (since, row) = backlog.get(name, (0, (0.0, ())))
+        state = {
+            "kind": kinds[name],
+            "due": due,
+            "running": (started if kinds[name] == "timer" else running).get(name, 0),
+            "failing": still_due.get(name, (0, 0))[0],
+            "oldest_row": row_text(name, row)[:LONGEST_ROW] if due else None,
+            "oldest_seconds": max(0.0, time.time() - since) if due else None,
+            "last_error": errors.get(name) or errors.get(part(name, FAILED)),
+        }
+        yield name, state
+
+
+def _failure(failure: TickFailed) -> str:
+    """Return where a `due` rule fails, on which rows of the service's tables, and why."""
+    rows = [row_text(*one) for one in failure.rows if not one[0].startswith(f"{SERVING}.")]
+    place = f"{where(failure.span)}: " if failure.span.file else ""
+    return f"{place}{failure.message}" + (f", for {', '.join(rows)}" if rows else "")
+
+
+def _commits(evaluator: Evaluator) -> dict[str, Any] | None:
+    """Count the locked keys, the calls that wait, and what other groups have yet to log."""
+    roles = dict(serving_rows(evaluator, "groups"))
+    if not roles:
+        return None
+    return {
+        "locked": len(serving_rows(evaluator, "locks")),
+        "queued": len(serving_rows(evaluator, "parked")),
+        "owed": dict(Counter(roles[group] for group, *_ in serving_rows(evaluator, "debts"))),
+    }
+
+
+def _rights(evaluator: Evaluator) -> list[dict[str, Any]]:
+    """Return the escrow rights of each replica to each counter, as the log has them."""
+    held: dict[tuple[str, str], list[tuple[int, list[object]]]] = {}
+    for (counter, *key), (replica, _), _, amount in serving_rows(evaluator, "valid_right"):
+        if amount:
+            held.setdefault((counter, replica), []).append((amount, key))
+    return [
+        {
+            "counter": counter,
+            "replica": replica,
+            "keys": len(some),
+            "amount": sum(amount for amount, _ in some),
+            "largest": [
+                (", ".join(map(value_text, key)), amount)
+                for amount, key in nlargest(SHOWN, some, itemgetter(0))
+            ],
+        }
+        for (counter, replica), some in sorted(held.items())
+    ]

@@ -1,0 +1,124 @@
+"""Counts the calls of each operation of a service, or the rows on each channel of a program.
+
+Counting looks into each message, which takes time.  So a node counts only while some client keeps
+asking for the counts.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import asdict
+from secrets import token_hex
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.service import page_input, result_input
+from bloomish.programs.serving import records
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.network.framing import LENGTH, Malformed, rows_in_frame, unpack
+from bloomish.runtime.node.status.latencies import Histogram, Latencies
+from bloomish.version import __version__
+
+LEASE = 30.0
+"""For how many seconds a node counts after it was asked."""
+LONGEST_REASON = 300
+"""How many characters of the reason of a failure are kept."""
+_OUTCOMES = {records.OK: "ok", records.REFUSED: "refused", records.DECLINED: "refused"}
+"""Every other outcome counts as `failed`."""
+
+
+class Traffic:
+    """The counts of one node.  They only grow."""
+
+    def __init__(self, program: ir.Program, latencies: Latencies) -> None:
+        self._service, self.latencies = program.service, latencies
+        self.counts_calls = self.counts_rows = False
+        self._operations = {
+            input_: one.name
+            for one in (self._service.operations if self._service else ())
+            for input_ in (one.name, page_input(one.name), result_input(one.name))
+        }
+        self._names = {one.wire: one.name for one in program.collections if one.wire}
+        self._id = token_hex(8)
+        self._end: asyncio.TimerHandle | None = None
+        self._open: dict[str, str] = {}
+        """The operation of each question that has no answer yet."""
+        self._outcomes: dict[str, Counter[str]] = defaultdict(Counter)
+        self._durations: dict[str, Histogram] = defaultdict(Histogram)
+        self._failures: dict[str, str] = {}
+        """Why the last failed call of each operation has failed."""
+        self._rows = Counter[str]()
+
+    def report(self) -> dict[str, Any]:
+        """Return the counts so far, and go on counting.  Counts with another `id` began anew."""
+        service = self._service
+        self.counts_calls, self.counts_rows = service is not None, service is None
+        if self._end is not None:
+            self._end.cancel()
+        self._end = asyncio.get_running_loop().call_later(LEASE, self._pause)
+        return {
+            "id": self._id,
+            "release": __version__,
+            "calls": {
+                name: {"outcomes": dict(outcomes), "durations": self._durations[name].counts}
+                | {"last_failure": self._failures.get(name, "")}
+                for name, outcomes in self._outcomes.items()
+            },
+            "channels": {self._names.get(wire, wire): rows for wire, rows in self._rows.items()},
+            "latencies": asdict(self.latencies),
+            "free": service.free if service else (),
+            "escrow": service.escrow if service else (),
+        }
+
+    def _pause(self) -> None:
+        self.counts_calls = self.counts_rows = False
+        self._open.clear()
+
+    def asked(self, question: str, input_: str) -> None:
+        """Note a question that may be a call."""
+        if operation := self._operations.get(input_):
+            self._open[question] = operation
+
+    def asked_in(self, frames: bytes, prefix: str) -> None:
+        """Note the questions in frames that the engine has taken, and so has checked."""
+        start = 0
+        while start < len(frames):
+            end = start + LENGTH.size + LENGTH.unpack_from(frames, start)[0]
+            with suppress(Malformed):  # a call must not fail because it cannot be counted
+                _, first, verb, given = unpack(frames[start + LENGTH.size : end], strict=False)
+                for number, (input_, _, _) in enumerate([given] if verb == "ask" else given, first):
+                    self.asked(f"{prefix}.{number}", input_)
+            start = end
+
+    def answered(self, replies: Sequence[Row], seconds: float) -> None:
+        """Count the replies to questions that have waited so long."""
+        reply: Any
+        for reply in replies:
+            if operation := self._open.pop(reply[0], None):
+                outcome, reason, _ = reply[1]
+                if (
+                    outcome != records.RETRY or reason != records.NOT_REMEMBERED
+                ):  # only a look-up of an id
+                    self._count(operation, _OUTCOMES.get(outcome, "failed"), seconds)
+                    if outcome not in _OUTCOMES:
+                        self._failures[operation] = reason[:LONGEST_REASON]
+
+    def unanswered(self, question: str, seconds: float) -> None:
+        """Count a question that will get no answer."""
+        if operation := self._open.pop(question, None):
+            self._count(operation, "failed", seconds)
+            self._failures[operation] = f"no answer after {seconds:.0f} s"
+
+    def _count(self, operation: str, outcome: str, seconds: float) -> None:
+        self._outcomes[operation][outcome] += 1
+        self._durations[operation].add(seconds)
+
+    def sent(self, frames: Sequence[tuple[str, bytes]]) -> None:
+        """Count the rows in frames that leave."""
+        for _, body in frames:
+            with suppress(Malformed):
+                for wire, rows in rows_in_frame(body).items():
+                    self._rows[wire] += len(rows)

@@ -1,0 +1,1 @@
+"""Takes rows in, takes ticks, commits them, and lets the results leave."""

@@ -1,0 +1,98 @@
+"""Lets a node commit now or within a moment, and stops the node if a commit fails."""
+
+from __future__ import annotations
+
+import asyncio
+import traceback
+
+from bloomish.runtime.network.counters import Counters
+from bloomish.runtime.node.step.commits import Commits
+from bloomish.runtime.node.step.life import Life
+from bloomish.runtime.node.step.sender import Sender
+from bloomish.runtime.node.step.upkeep import Upkeep
+from bloomish.runtime.store.errors import StoreError
+
+COMMIT_DELAY = 0.01
+"""Maximum delay, in seconds, before committing changes whose results nobody has seen."""
+
+
+class CommitSchedule:
+    """When the commits of one node happen.  One that `always_waits` syncs in no other thread."""
+
+    def __init__(
+        self,
+        life: Life,
+        commits: Commits,
+        sender: Sender,
+        upkeep: Upkeep,
+        counters: Counters,
+        always_waits: bool,
+    ) -> None:
+        self._life, self._commits, self._sender, self._upkeep = life, commits, sender, upkeep
+        self._counters, self._always_waits = counters, always_waits
+        self._scheduled: dict[float, bool] = {}
+        """The delay of each timer, and whether later changes want one like it."""
+
+    def now(self, wait: bool) -> None:
+        """Commit, or raise StoreError.  Without `wait`, a slow disk works in the background."""
+        before = self._counters.commits
+        acknowledgements = self._commits.commit(wait or self._always_waits)
+        if self._counters.commits > before or self._commits.is_syncing:
+            self._upkeep.committed()
+        if acknowledgements and self._life.stopped is None:
+            self._sender.send(acknowledgements)
+
+    def now_or_stop(self, wait: bool = True) -> None:
+        """Commit all ticks so far, or stop the node."""
+        if self._life.stopped:
+            # The node has failed, maybe in the middle of a tick.  What it has not committed
+            # was not acknowledged, and half of a tick must not reach the disk.
+            return
+        try:
+            self.now(wait)
+        except StoreError as fault:
+            self._life.stop(f"cannot commit: {fault}")
+
+    def for_clients(self) -> bool:
+        """Commit all ticks so far.  Return whether clients may see their rows."""
+        if self._life.stopped is None:
+            self.now_or_stop()
+        return self._life.stopped is None
+
+    def soon(self, delay: float = 0.0) -> None:
+        """Let the pending changes share the next commit, because nobody has seen their results."""
+        delay = max(delay, COMMIT_DELAY)
+        if delay not in self._scheduled:
+            begun = self._counters.commits + self._commits.is_syncing
+            asyncio.get_running_loop().call_later(delay, self._due, delay, begun)
+        self._scheduled[delay] = delay in self._scheduled
+
+    def _due(self, delay: float, commits_before: int) -> None:
+        has_later_changes = self._scheduled.pop(delay)
+        if self._counters.commits <= commits_before:
+            self.now_or_stop(wait=self._life.stopped is not None)
+        elif has_later_changes:
+            # An urgent commit has taken the old changes along.  The next one may take the others.
+            self.soon(delay)
+
+    def disk_has_synced(self) -> None:
+        """Go on after a sync of the other thread."""
+        try:
+            if self._commits.go_on():
+                self.now(wait=False)
+        except StoreError as fault:
+            self._life.stop(f"cannot commit: {fault}")
+        except Exception:
+            self._life.stop(f"a commit ended in a bug of bloomish:\n{traceback.format_exc()}")
+
+    def before_stop(self, has_failed: bool) -> None:
+        """Let the answers that wait come before the last word, or drop them after a failure."""
+        if has_failed:
+            self._commits.close()
+        elif self._commits.is_holding:
+            self.now_or_stop()
+
+    def close(self) -> None:
+        """Commit what is left, and then nothing more."""
+        self.now_or_stop()
+        self._commits.close()

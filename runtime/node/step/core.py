@@ -1,0 +1,553 @@
+"""What a node decides, without sockets, files, clocks or an event loop.
+
+A *driver* does the I/O: `loop.py` on a real machine, and the simulator in virtual time.  It hands
+rows to the core, calls `tick`, and then does what the returned `Ready` says, in this order:
+
+1. Send the *early* frames.  They depend on nothing that is not on disk, so the core hands them over
+   while the tick still runs.  A leader's peers vote while its own disk works.
+2. Write `writes()`.
+3. If `Ready.sync` is `NOW`, sync the disk, call `synced`, and send the acknowledgements that it
+   returns.  If it is `SOON`, do the same within a moment.  A driver may always sync earlier.
+4. Answer the clients, and send `frames(ready)`.
+5. If `Ready.again` holds, call `tick` again without waiting for anything.
+
+So nothing leaves a node that a crash could make untrue.  `frames` asserts that.  Only tables that
+are *recoverable from peers* may lag behind what others have heard: see `checks/regained.py`.
+
+A driver need not wait in step 3 if it holds back all that would leave meanwhile: see `commits.py`.
+
+The native loop has a copy of the ordinary decisions, in `engine/src/node/core.rs`.  Change both.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence, Set
+from dataclasses import dataclass
+from enum import Enum
+from operator import itemgetter
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from bloomish import ir
+from bloomish.checks.ephemeral import command_steps, works_in_steps
+from bloomish.checks.regained import regained_tables
+from bloomish.runtime.evaluate.evaluator import (
+    FRAME_LIMIT,
+    Evaluator,
+    Refusal,
+    Row,
+    Series,
+    TickFailed,
+)
+from bloomish.runtime.evaluate.machine_faults import WATCH
+from bloomish.runtime.evaluate.reference.series import SERIES_TICKS, alone, followed
+from bloomish.runtime.network.framing import channels_in_frame, frame_of_rows, pack
+from bloomish.runtime.node.replica.absences import Absences
+from bloomish.runtime.node.replica.checksums import Checksums, Sums
+from bloomish.runtime.node.replica.logs import Logs
+from bloomish.runtime.node.replica.repairs import Repaired, Repairs, agreeing
+from bloomish.runtime.node.replica.snapshots import Snapshots
+from bloomish.runtime.node.replica.stalls import Stalls
+from bloomish.runtime.node.replica.trials import MigrationTrial
+from bloomish.runtime.node.status.clocks import ClockSteps
+from bloomish.runtime.node.step.durable_delivery import (
+    LARGEST,
+    DurableDelivery,
+    Frames,
+    durable_channels,
+    fifo_channels,
+)
+from bloomish.runtime.node.step.rejected_rows import Recovery, RejectedRows, recover, skip_inputs
+from bloomish.runtime.node.step.suspended import SuspendedViews
+
+if TYPE_CHECKING:
+    from bloomish.runtime.node.step.native_delivery import NativeDelivery
+
+SERIES_SECONDS = 0.002
+"""After this time no further tick joins a series, so that new arrivals get their turn."""
+WHOLE_SERIES_SECONDS = 0.1
+"""The same for nodes with durable channels, whose commits should hold the whole effect of a row."""
+LOOK_EVERY = 0.5
+"""Seconds between two looks at the logs: who the members are, and whether commands get through."""
+
+Writes = list[Mapping[str, bytes]]
+"""Changes of durable tables, in order, as `pack_changes` makes them."""
+
+
+class Sync(Enum):
+    """When the disk must have the writes."""
+
+    NO = "there are none"
+    SOON = "nobody hears of them yet"
+    NOW = "before anything else leaves the node"
+
+
+_NO, _SOON, _NOW = Sync  # a member of an Enum takes long to look up
+
+
+@dataclass(slots=True)
+class Ready:
+    """What a series of ticks has done, and what the driver must do next."""
+
+    done: Series
+    sync: Sync = Sync.NO
+    again: bool = False
+    recovery: Recovery | None = None
+    """What the first tick left out, if it failed."""
+    refused: Sequence[tuple[str, Sequence[Refusal]]] = ()
+    """Rows of durable channels that do not fit this program, by sender."""
+    rows_early: int = 0
+    """Rows that have left early, and that `done` does not count."""
+    departed: Sequence[str] = ()
+    """Nodes that have left the log, and whose messages were dropped."""
+    repaired: Repaired | None = None
+    """What a repair has changed, if one has ended."""
+    changes: Sequence[Mapping[str, bytes]] = ()
+    """All changes of durable tables, also at a node without a disk."""
+    may_have_skipped: bool = False
+    """Whether a snapshot may have taken the place of commands, and so of their events."""
+
+
+class Policy(NamedTuple):
+    """What the native core must know about a program.  The fields of `Core` explain it."""
+
+    has_disk: bool
+    commits_series: bool
+    limit: int
+    seconds: float
+    recoverable: Set[str]
+    votes: Set[str]
+    configurations: Set[str]
+    log_channels: Set[str]
+    durable_channels: Set[str]
+    command_steps: Sequence[str]
+    signals: Sequence[str]
+
+
+class Unsaved(NamedTuple):
+    """What the disk lacks.  The two cores hand it to each other, and `Core` explains its fields."""
+
+    must_sync: bool
+    unsynced: bool
+    has_voted: bool
+    writes: Writes
+
+
+class Waiting(NamedTuple):
+    """The frames of a series that the native core has not finished: see the same fields."""
+
+    held: Frames
+    early: Frames
+    rows_early: int
+
+
+class Core:
+    """The state of one node between two starts.
+
+    `nodes` are those of the cluster, and `stream` is a name that no earlier start has had.  `timer`
+    measures how long ticks take.  Without one, time never ends a series.  A core that is `stepwise`
+    takes one tick at a time.  `note` is memory that outlives the process: see `machine_faults.py`.
+    If the core `is_lent` to the native loop, the engine keeps the state of its durable channels.
+    """
+
+    def __init__(
+        self,
+        program: ir.Program,
+        evaluator: Evaluator,
+        nodes: Container[str],
+        stream: str,
+        *,
+        has_disk: bool,
+        send_early: Callable[[Frames], None],
+        timer: Callable[[], float] | None = None,
+        stepwise: bool = False,
+        suspended: SuspendedViews | None = None,
+        note: Any = None,
+        trial: MigrationTrial | None = None,
+        is_lent: bool = False,
+    ) -> None:
+        self.evaluator, self.stream = evaluator, stream
+        self.delivery: DurableDelivery | NativeDelivery
+        if is_lent:
+            from bloomish.runtime.node.step import native_delivery
+
+            self.delivery = native_delivery.NativeDelivery(program, evaluator, nodes, stream)
+        else:
+            self.delivery = DurableDelivery(program, evaluator.node, nodes, stream)
+        self.logs = Logs(program, evaluator)
+        self.checksums = Checksums(program, evaluator, has_disk)
+        self.stalls = Stalls(program, evaluator, note)
+        self.clock_steps = ClockSteps(evaluator)
+        self.rejected_rows = RejectedRows()
+        self.suspended = suspended or SuspendedViews()
+        self.tick_number = 0
+        self.members: frozenset[str] = frozenset()
+        """The members of the node's logs, as of the last look."""
+        self.follows = False
+        """Whether the node has logs and leads none of them, as of the last look."""
+        self.must_sync = False
+        """Whether a crash could take something that others must not hear of before it is safe."""
+        self.commits_series = self.delivery.sends or (has_disk and works_in_steps(program))
+        """Whether all effects of a row are committed together, although they take several ticks."""
+        self._program, self._nodes = program, nodes
+        self._has_fifo = bool(fifo_channels(program))
+        self._frame_limit = LARGEST if self._has_fifo else FRAME_LIMIT
+        """The rows that a tick sends on FIFO channels arrive together, so they need one frame."""
+        self._refused: list[tuple[str, Sequence[Refusal]]] = []
+        self._absences = Absences(program, evaluator)
+        self._repairs = Repairs(program, evaluator)
+        self._snapshots = Snapshots(evaluator, stream)
+        self._signals = self._snapshots.signals + self.checksums.signals + self._repairs.signals
+        """The collections with which the rules ask the runtime for something."""
+        self._was_asked = False
+        self.watch = self.stalls.watch if self.stalls else None
+        self._trial = trial
+        self.has_disk = has_disk
+        self._send_early = send_early
+        self._timer = timer
+        self._limit = 1 if stepwise else SERIES_TICKS
+        self._command_steps = [] if stepwise else command_steps(program)
+        self._skips = skip_inputs(program)
+        self._recoverable = regained_tables(program)
+        self._votes = self.logs.tables - self._recoverable
+        self._has_voted = False
+        """Whether a vote has changed.  Then the disk works while the others vote."""
+        self._writes: Writes = []
+        self._changes: Writes = []
+        """The changes of durable tables in the current series."""
+        self._unsynced = False
+        self._sync_is_due = False
+        self._held: Frames = []
+        """Frames of the current series that wait for its end."""
+        self._early: Frames = []
+        """Those that depend on nothing unsynced.  They leave as soon as a sync would delay them."""
+        self._of_one_channel = tuple(
+            frame_of_rows(evaluator.node, pack({wire: None})[:-1]) for wire in self.logs.channels
+        )
+        """How the frames begin that have rows of only one channel of a log."""
+        self._rows_early = 0
+        self._looked = 0.0
+
+    def load(self, stored: Mapping[str, Iterable[Row]], now: float) -> None:
+        """Go on from the tables on the disk.  Call this before the first tick."""
+        self.evaluator.load(self.delivery.load(stored, now))
+
+    # -- events
+
+    def durable_arrived(self, sender: str, frame: bytes) -> Frames:
+        """Take a message of a durable channel, or its acknowledgement.  Return what to send now.
+
+        Afterwards, `delivery` says whether a message waits for a tick, or is owed a sync.
+        """
+        self.delivery.receive(sender, frame)
+        return self.delivery.due()
+
+    def compare(self, others: Mapping[str, Mapping[str, Sums]]) -> bool:
+        """Take the checksums of other members.  Return whether a repair waits for a tick."""
+        self.checksums.compare(others, self.members)
+        return self.checksums.is_outvoted and self._repairs.begin(
+            agreeing(self.checksums.sums, others, len(self.members))
+        )
+
+    def tick(
+        self, now: float, is_seen: Callable[[Series], bool], done: Series | TickFailed | None = None
+    ) -> Ready:
+        """Take a tick, and those that follow it directly.
+
+        If the native core has taken the ticks already, `done` is their result or their failure.
+        `is_seen` says whether clients will be told something about these ticks.  Raise
+        `UnrecoverableTick` if the node cannot go on.
+        """
+        delivery = self.delivery
+        refused = self._refused = (
+            self._receive(delivery.take()) if done is None and delivery.waiting else []
+        )
+        recovery = None
+        watching = WATCH.set(self.watch)
+        try:
+            if isinstance(done, TickFailed):
+                raise done
+            if done is None:
+                done = self._whole_series(now) if self.commits_series else self._series(now)
+        except TickFailed as failure:
+            recovery = self._recover(failure, now)
+            done = alone(recovery.tick)
+            self._keep(done)
+        finally:
+            WATCH.reset(watching)
+        if recovery or (self.stalls.watch.faults and not done.again):
+            self.stalls.end_search()
+        self.tick_number = done.number
+        again = done.again or bool(delivery.waiting)
+        ready = Ready(done, _NO, again, recovery, refused, self._rows_early, changes=self._changes)
+        self._rows_early, self._changes = 0, []
+        is_asked = any(map(self.evaluator.count, self._signals))
+        if is_asked or self._was_asked or self._trial is not None:
+            self._was_asked = is_asked
+            self._serve(ready, now)
+        if self.seconds_until_look(now) <= 0:
+            ready.departed = self._look(now)
+        if self._unsynced or delivery.unfinished:
+            is_told = done.rows_out or (recovery and recovery.rejected) or is_seen(done)
+            urgent = self._has_voted or (is_told and (self.must_sync or delivery.unfinished))
+            ready.sync = _NOW if urgent else _SOON
+            self._sync_is_due = bool(urgent)
+        return ready
+
+    def _receive(self, frames: Frames) -> list[tuple[str, Sequence[Refusal]]]:
+        return [(sender, self.evaluator.receive(frame).refused) for sender, frame in frames]
+
+    def _serve(self, ready: Ready, now: float) -> None:
+        """Do what the rules ask for: snapshots, checksums, trials of migrations, and repairs."""
+        ready.again |= self._snapshots.serve() | self.checksums.serve(now)
+        ready.may_have_skipped = self._snapshots.has_stopped_taking()
+        if self._trial is not None:
+            ready.again |= self._trial.serve()
+        if repaired := self._repairs.serve(self.checksums):
+            ready.repaired = repaired
+            self.checksums = Checksums(self._program, self.evaluator, self.has_disk)
+            self.checksums.look(now)  # before the log reaches a pause that is planned already
+
+    def writes(self, syncing: bool = False) -> Writes:
+        """Return what to write.  Before a sync, this includes the state of durable channels."""
+        writes, self._writes = self._writes, []
+        if syncing and self.delivery.unfinished:
+            changes = self.delivery.packed_changes()
+            if changes and self.has_disk:
+                writes.append(changes)
+        return writes
+
+    def synced(self) -> Frames:
+        """Note that the disk has all of `writes(syncing=True)`.  Return the acknowledgements."""
+        assert not self._writes, "a sync has left out some writes"
+        self._unsynced = self._sync_is_due = self.must_sync = self._has_voted = False
+        return self.delivery.acknowledgements()
+
+    def frames(self, ready: Ready) -> Frames:
+        """Return the frames of a series that have not left early."""
+        assert not self._sync_is_due, "rows or answers would leave before the sync"
+        if not ready.done.rows_out:
+            return []
+        later = self.delivery.due() if self.commits_series else self.evaluator.frames()
+        if not (self._early or self._held):
+            return later
+        held, self._early, self._held = self._early + self._held, [], []
+        return sorted(held + later, key=itemgetter(0))
+
+    # -- the native core
+
+    def policy(self) -> Policy:
+        """Return what the native core must know about the program."""
+        seconds = WHOLE_SERIES_SECONDS if self.commits_series else SERIES_SECONDS
+        return Policy(
+            self.has_disk,
+            self.commits_series,
+            self._limit,
+            seconds if self._timer else _FOR_EVER,
+            self._recoverable,
+            self._votes,
+            set(self.logs.configurations),
+            self.logs.channels,
+            set(durable_channels(self._program)),
+            self._command_steps,
+            self._signals,
+        )
+
+    @property
+    def is_ordinary(self) -> bool:
+        """Whether the native core can take the next tick."""
+        watch = self.stalls.watch
+        if watch.faults or watch.has_called or self.suspended.views or self._trial is not None:
+            return False
+        return not (self._was_asked or self.delivery.waiting or self.delivery.has_early)
+
+    def unsaved(self) -> Unsaved:
+        """Return the flags and the writes with which the native core goes on."""
+        return Unsaved(self.must_sync, self._unsynced, self._has_voted, self._writes)
+
+    def go_on_after(self, number: int, unsaved: Unsaved, saved: int, waiting: Waiting) -> None:
+        """Go on from the native core's last tick.
+
+        `unsaved` has all its new writes.  `saved` says how many old and new ones it has committed.
+        """
+        self.tick_number = number
+        self.must_sync, self._unsynced, self._has_voted, writes = unsaved
+        for packed in writes if self.has_disk else ():
+            self._follow(packed)
+        del self._writes[:saved]
+        held, self._early, self._rows_early = waiting
+        self._held = self.delivery.keep(held)
+
+    def has_called(self) -> bool:
+        """Return whether a function or a long join has run since the last call."""
+        has_called = self.stalls.watch.has_called
+        if has_called:
+            self.stalls.watch.end_ticks()
+        return has_called
+
+    # -- series of ticks
+
+    def _series(self, now: float) -> Series:
+        """Take a tick and the ticks that it wants.
+
+        If the first rows that they send need no sync, these leave before that of later ticks.
+        """
+        seconds = SERIES_SECONDS if self._timer else _FOR_EVER
+        first = self.evaluator.series(now, self._limit, seconds, self.has_disk)
+        self._write(first)
+        if not (self.has_disk and first.again and first.rows_out) or first.count == self._limit:
+            return first
+        if not self.must_sync:
+            self._early = self.evaluator.frames()
+            if self._votes and not first.packed:  # a leader asks for votes, and casts its own next
+                self._leave_early(first)
+        try:
+            more = self.evaluator.series(now, self._limit - first.count, seconds)
+        except TickFailed:
+            return first  # the next series starts with this tick and reports the failure
+        self._write(more)
+        if self._early and self.must_sync:
+            self._leave_early(first)
+        return followed(first, more)
+
+    def _recover(self, failure: TickFailed, now: float) -> Recovery:
+        if self._skips and not self.stalls:  # only to learn whether this machine is to blame
+            self.stalls.watch.let_run()
+            WATCH.set(self.stalls.watch)
+        recovery = recover(
+            self.evaluator,
+            self.rejected_rows,
+            failure,
+            now,
+            self.tick_number + 1,
+            self._skips,
+            self.suspended.suspend,
+            self.stalls,
+        )
+        if recovery.skipped is not None:
+            self.evaluator.left_out.note(recovery.skipped)
+        return recovery
+
+    def _leave_early(self, done: Series) -> None:
+        self._release_early()
+        self._rows_early, done.rows_out = done.rows_out, 0
+
+    def _whole_series(self, now: float) -> Series:
+        """Take ticks until nothing changes, so that one commit has all effects of a row.
+
+        Otherwise a crash could leave half of its effects, and the row would not come again.
+
+        Each message of a FIFO channel needs a tick of its own, but they share the commit.
+        """
+        limit, timer = self._limit, self._timer
+        end = timer() + WHOLE_SERIES_SECONDS if timer else 0.0
+        done = self.evaluator.series(now, limit, WHOLE_SERIES_SECONDS if timer else _FOR_EVER, True)
+        self._keep(done)
+        while (done.again or self._may_take_more()) and done.count < 2 * limit:
+            ticks, seconds = limit - done.count, end - timer() if timer else _FOR_EVER
+            if ticks <= 0 or seconds <= 0:
+                if not (done.again and any(map(self.evaluator.contents, self._command_steps))):
+                    break
+                ticks = 1  # only finish the current command
+            try:
+                if done.again:
+                    more = self.evaluator.series(now, ticks, seconds, self._has_fifo)
+                else:
+                    more = self._series_with_next_messages(now, ticks, seconds)
+            except TickFailed:
+                break  # as above
+            self._keep(more)
+            done = followed(done, more)
+        return done
+
+    def _may_take_more(self) -> bool:
+        """Return whether messages of FIFO channels may join a series that has come to rest."""
+        if not (self._has_fifo and self.delivery.waiting):
+            return False
+        return not any(map(self.evaluator.count, self._signals))
+
+    def _series_with_next_messages(self, now: float, ticks: int, seconds: float) -> Series:
+        """Take ticks with the messages that wait.  If the first one fails, they wait on."""
+        refused = self._receive(self.delivery.offer())
+        try:
+            done = self.evaluator.series(now, ticks, seconds, True)
+        except TickFailed:
+            self.evaluator.set_arrivals([])
+            raise
+        self.delivery.accept()
+        self._refused += refused
+        return done
+
+    def _keep(self, done: Series) -> None:
+        """Note the writes of some ticks, and hold their frames until these are synced.
+
+        Equal rows of two ticks are two messages, so each tick needs frames of its own.
+        """
+        self._write(done)
+        if self.commits_series and done.rows_out:
+            frames = self.evaluator.frames(self._frame_limit)
+            if not self._are_of_logs(frames):
+                self._held += self.delivery.keep(frames)
+            elif self._held or self.must_sync or self.delivery.unfinished:
+                self._held += frames
+            else:
+                self._early += frames
+        if self._early and (self.must_sync or not done.packed):
+            self._release_early()  # a log asks the others for their votes before it writes its own
+
+    def _are_of_logs(self, frames: Frames) -> bool:
+        """Return whether these frames have only rows of logs."""
+        return all(
+            body.startswith(self._of_one_channel)
+            or self.logs.channels.issuperset(channels_in_frame(body))
+            for _, body in frames
+        )
+
+    def _release_early(self) -> None:
+        frames, self._early = self._early, []
+        self._send_early(frames)
+
+    def _write(self, done: Series) -> None:
+        has_called = self.has_called()
+        if done.packed:
+            self._changes.append(done.packed)
+        # The first write marks a disk as used, even if it is empty.
+        if self.has_disk and (done.packed or not self.tick_number):
+            self._follow(done.packed)
+            self._unsynced = True
+            if not self._recoverable.issuperset(done.packed):
+                self.must_sync = True
+                self._has_voted |= not self._votes.isdisjoint(done.packed)
+            # A replica that has answered a command must not forget that, and then renounce it.
+            self.must_sync |= has_called
+
+    def _follow(self, packed: Mapping[str, bytes]) -> None:
+        self._writes.append(packed)
+        self.checksums.follow(packed)
+        self._absences.follow(packed)
+        if not packed.keys().isdisjoint(self.logs.configurations):
+            self._looked = -LOOK_EVERY  # after a restart, nothing would say who has left
+
+    # -- following the logs
+
+    def seconds_until_look(self, now: float) -> float:
+        """Return how soon a tick must look at the logs again."""
+        return LOOK_EVERY - abs(now - self._looked)
+
+    def _look(self, now: float) -> list[str]:
+        """Look at the logs.  Return the nodes that have left, and drop their messages."""
+        self._looked = now
+        self.logs.waited(now)
+        self.stalls.look(now)
+        if self.has_disk and self.logs.prefixes:
+            self._absences.look(now, self.checksums.tables)
+        self.follows = self.logs.follows()
+        before, self.members = self.members, self.logs.members()
+        if self.members in (before, frozenset()):
+            return []
+        unknown = {one for one in self.delivery.unacknowledged() if one not in self._nodes}
+        departed = sorted((before | unknown) - self.members - {self.evaluator.node})
+        self.delivery.drop(departed)
+        return departed
+
+
+_FOR_EVER = 1e6

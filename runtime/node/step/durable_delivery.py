@@ -1,0 +1,424 @@
+"""Delivers each message of a durable channel exactly once, even if both ends crash.
+
+Suppose that `shop` sends an order to `stock`, and either of them may be killed at any moment:
+
+1. `shop` puts the order into its *outbox*, in the commit of the tick that sends it.
+2. After the commit it sends the order, and repeats it until `stock` acknowledges it.
+3. `stock` takes the order in a tick.  The commit of this tick also holds the order's number, so
+   `stock` ignores the order when it comes again.
+4. After this commit, `stock` acknowledges the order, and `shop` removes it from its outbox.
+
+All rows that one tick sends to one receiver have one number.  Numbers are never compared with
+contents, because two equal orders are two orders.
+
+A receiver without its disk would take a sender's number 7 for a new one, and a sender without its
+disk would start again at 1.  So each message also names the first number that is still in the
+outbox, and the sender's *stream*: a name that it draws when it has no numbers yet.  A sender's disk
+may also be an older copy.  So at each start, its numbers jump to the time in microseconds.
+
+A message with rows of a FIFO channel is *early* until all numbers before it are taken.  Only then
+does it wait for a tick, so no tick takes two such messages of one sender.  The receiver alone
+decides this, by its own program.  So neither messages nor disks change if a channel becomes FIFO.
+
+Memory is bounded while all nodes run.  A receiver remembers ranges of numbers, and a sender lets
+its clients wait if a receiver falls behind.  For a node that is down, the outbox grows.
+
+This file neither sends nor stores anything.  Real nodes and simulated ones do that for it.
+
+The native loop has a copy of the protocol, in `engine/src/node/delivery.rs`.  Change both.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Container, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import islice, takewhile
+from typing import Any
+
+from bloomish import ir
+from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, Row
+from bloomish.runtime.network.framing import (
+    Kind,
+    Malformed,
+    channels_in_frame,
+    frame_of_rows,
+    pack,
+    rows_in_frame,
+    unpack,
+)
+
+WINDOW = 1024
+"""How many unacknowledged messages a sender repeats, or sends ahead, to one receiver."""
+BACKLOG = 4 * WINDOW
+"""Clients' inserts wait while a running receiver has more unacknowledged messages than this."""
+STREAMS = 4
+"""How many streams of one sender a receiver remembers.  Only the newest is in use; messages of
+older ones may still be on their way."""
+LARGEST = FRAME_MAXIMUM - 1024
+"""Rows that need more bytes are sent like those of other channels."""
+
+NO_MESSAGE = "not a message of a durable channel"
+
+Frames = list[tuple[str, bytes]]
+"""Frames, each with the node at the other end."""
+Channels = dict[str, tuple[Row, ...]]
+"""Rows by the name of their channel on the wire."""
+
+_ADDRESS, _INT = ir.Plain("Address"), ir.Plain("int")
+OUTBOX = ir.Collection(
+    "-outbox",
+    "table",
+    (
+        ir.Column("receiver", _ADDRESS, key=True),
+        ir.Column("number", _INT, key=True),
+        ir.Column("rows", ir.Plain("bytes")),
+    ),
+    durable=True,
+    doc="messages that are not acknowledged",
+)
+SENT = ir.Collection(
+    "-sent",
+    "table",
+    (
+        ir.Column("receiver", _ADDRESS, key=True),
+        ir.Column("stream", ir.Plain("str")),
+        ir.Column("last", _INT),
+    ),
+    durable=True,
+    doc="the number of the last message",
+)
+TAKEN = ir.Collection(
+    "-taken",
+    "table",
+    (
+        ir.Column("sender", _ADDRESS, key=True),
+        ir.Column("streams", ir.Plain("Any")),
+    ),
+    durable=True,
+    doc="for each stream its name, and which of its messages were taken",
+)
+TABLES = (OUTBOX, SENT, TAKEN)
+
+StoredRow = tuple[Any, ...]
+"""A row of one of these tables."""
+Changes = tuple[list[StoredRow], list[StoredRow]]
+"""Removed and added rows."""
+Taken = tuple[int, tuple[int, ...]]
+"""All messages up to the first number were taken, and those with the other numbers."""
+
+
+def durable_channels(program: ir.Program) -> dict[str, int | None]:
+    """Return the number of key columns of each durable channel, by its name on the wire.
+
+    It is None if the whole row is the key.
+    """
+    return {
+        c.wire or c.name: sum(column.key for column in c.columns) or None
+        for c in program.collections
+        if c.kind == "channel" and c.durable
+    }
+
+
+def fifo_channels(program: ir.Program) -> frozenset[str]:
+    """Return the names that the FIFO channels have on the wire."""
+    return frozenset(c.wire or c.name for c in program.collections if c.fifo)
+
+
+def _keys(frame: bytes, channels: Mapping[str, int | None]) -> frozenset[object]:
+    """Return what identifies the rows of a frame in a tick."""
+    return frozenset(
+        (wire, row[: channels.get(wire)])
+        for wire, rows in rows_in_frame(frame).items()
+        for row in rows
+    )
+
+
+@dataclass(frozen=True)
+class Waiting:
+    """A message that no tick has taken yet."""
+
+    first: int
+    """The first number in the sender's outbox."""
+    frame: bytes
+    keys: frozenset[object]
+
+
+def waiting_in(peer: str, message: Sequence[Any], channels: Mapping[str, int | None]) -> Waiting:
+    """Return the content of a message of kind KEPT, or raise Malformed."""
+    _, _, first, number, rows = message
+    if not (isinstance(number, int) and isinstance(first, int) and isinstance(rows, bytes)):
+        raise Malformed(NO_MESSAGE)
+    frame = frame_of_rows(peer, rows)
+    return Waiting(first, frame, _keys(frame, channels))
+
+
+class StoredRows(dict[Any, StoredRow]):
+    """The rows of a table by key.  They remember what has changed since the last commit."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.before: dict[Any, StoredRow | None] = {}
+        """For each key whose row may have changed: the row at the last commit."""
+
+    def __setitem__(self, key: Any, row: StoredRow) -> None:
+        self.before.setdefault(key, self.get(key))
+        super().__setitem__(key, row)
+
+    def __delitem__(self, key: Any) -> None:
+        self.before.setdefault(key, self[key])
+        super().__delitem__(key)
+
+    def changes(self) -> Changes:
+        """Return the removed and the added rows since the last call."""
+        pairs = [(old, self.get(key)) for key, old in sorted(self.before.items())]
+        self.before = {}
+        removed = [old for old, new in pairs if old is not None and old != new]
+        added = [new for old, new in pairs if new is not None and old != new]
+        return removed, added
+
+
+@dataclass
+class Outgoing:
+    """Which messages to one receiver are on their way."""
+
+    numbers: deque[int] = field(default_factory=deque)
+    """The numbers that it has got, from the first one that is still in the outbox."""
+    sent: int = 0
+    """How many of them were sent, since the sender last started to repeat its messages."""
+
+
+class DurableDelivery:
+    """The durable channels of one node: what it has sent, and what it has taken."""
+
+    def __init__(
+        self, program: ir.Program, address: str, nodes: Container[str], stream: str
+    ) -> None:
+        self._channels = durable_channels(program)
+        self._fifo = fifo_channels(program)
+        self._address = address
+        self._nodes = nodes
+        """All nodes of the cluster.  Messages to anyone else are not kept."""
+        self._stream = stream
+        self._least_number = 1
+        self._outbox, self._sent, self._taken = StoredRows(), StoredRows(), StoredRows()
+        self._outgoing = defaultdict[str, Outgoing](Outgoing)
+        self.waiting: dict[tuple[str, str, int], Waiting] = {}
+        """The messages that wait for a tick, by sender, stream and number."""
+        self._offered = 0
+        """How many of them the last offer has."""
+        self._early: dict[str, tuple[str, dict[int, Waiting]]] = {}
+        """For each sender: the stream that it has used last, and its early messages by number."""
+        self._owed: dict[tuple[str, str], None] = {}
+        """Senders and streams that get an acknowledgement after the next commit."""
+
+    @property
+    def sends(self) -> bool:
+        """Whether the node's program has durable channels."""
+        return bool(self._channels)
+
+    @property
+    def has_early(self) -> bool:
+        """Whether a message of a FIFO channel waits for an earlier one."""
+        return any(early for _, early in self._early.values())
+
+    @property
+    def unfinished(self) -> bool:
+        """Whether a commit has something to store or to acknowledge."""
+        return bool(self._owed or self._outbox.before or self._taken.before or self._sent.before)
+
+    # -- sending
+
+    def keep(self, frames: Iterable[tuple[str, bytes]]) -> Frames:
+        """Put the durable rows of a tick's frames into the outbox.  Return frames with the rest."""
+        rest = []
+        for receiver, frame in frames:
+            if self._channels.keys().isdisjoint(channels_in_frame(frame)):
+                rest.append((receiver, frame))
+                continue
+            plain, durable = self._split(frame)
+            if receiver not in self._nodes or len(frame) > LARGEST:
+                rest.append((receiver, frame))
+                continue
+            if plain:
+                rest.append((receiver, pack([Kind.ROWS, self._address, plain])))
+            _, stream, last = self._sent.get(receiver, (receiver, self._stream, 0))
+            number = max(last + 1, self._least_number)
+            self._sent[receiver] = (receiver, stream, number)
+            self._outbox[receiver, number] = (receiver, number, pack(durable))
+            self._outgoing[receiver].numbers.append(number)
+        return rest
+
+    def _split(self, frame: bytes) -> tuple[Channels, Channels]:
+        """Return the rows of plain channels, and those of durable ones."""
+        plain: Channels = {}
+        durable: Channels = {}
+        for wire, rows in rows_in_frame(frame).items():
+            (durable if wire in self._channels else plain)[wire] = rows
+        return plain, durable
+
+    def due(self) -> Frames:
+        """Return the messages to send now.  They must have been committed."""
+        due = []
+        for receiver, outgoing in self._outgoing.items():
+            stream, numbers = self._sent[receiver][1], outgoing.numbers
+            while outgoing.sent < min(len(numbers), WINDOW):
+                number = numbers[outgoing.sent]
+                outgoing.sent += 1
+                if (kept := self._outbox.get((receiver, number))) is not None:
+                    message = [Kind.KEPT, stream, numbers[0], number, kept[2]]
+                    due.append((receiver, pack(message)))
+        return due
+
+    def unacknowledged(self) -> dict[str, int]:
+        """Return the first number in the outbox for each receiver that has not taken everything."""
+        return {receiver: one.numbers[0] for receiver, one in self._outgoing.items() if one.numbers}
+
+    def behind(self) -> list[str]:
+        """Return the receivers that have too much to acknowledge."""
+        return [receiver for receiver, one in self._outgoing.items() if len(one.numbers) > BACKLOG]
+
+    def repeat(self, receivers: Iterable[str]) -> None:
+        """Let `due` return the messages to these receivers again, because they may be lost."""
+        for receiver in receivers:
+            if (outgoing := self._outgoing.get(receiver)) is not None:
+                outgoing.sent = 0
+
+    def drop(self, receivers: Iterable[str]) -> None:
+        """Forget the messages to these receivers, because they have left the cluster."""
+        for receiver in receivers:
+            if receiver in self._sent:
+                _, stream, last = self._sent[receiver]
+                self._acknowledged(receiver, stream, last, ())
+
+    def _acknowledged(self, receiver: str, stream: str, below: int, beyond: Iterable[int]) -> None:
+        """Forget the messages that the receiver has committed."""
+        outgoing = self._outgoing.get(receiver)
+        if outgoing is None or self._sent[receiver][1] != stream:
+            return
+        numbers = outgoing.numbers
+        for number in (*takewhile(lambda one: one <= below, numbers), *beyond):
+            if (receiver, number) in self._outbox:
+                del self._outbox[receiver, number]
+        while numbers and (receiver, numbers[0]) not in self._outbox:
+            numbers.popleft()
+            outgoing.sent = max(outgoing.sent - 1, 0)
+
+    # -- receiving
+
+    def receive(self, peer: str, frame: bytes) -> None:
+        """Handle a message of kind KEPT or COMMITTED."""
+        message = unpack(frame)
+        if message[0] == Kind.COMMITTED:
+            _, stream, below, beyond = message
+            self._acknowledged(peer, stream, below, beyond)
+            return
+        _, stream, _, number, _ = message
+        content = waiting_in(peer, message, self._channels)
+        below, beyond = self._streams(peer).get(stream, (0, ()))
+        if number <= below or number in beyond:
+            self._owed[peer, stream] = None
+        elif (peer, stream, number) in self.waiting or not self._is_fifo(content):
+            self.waiting[peer, stream, number] = content
+        else:
+            if self._early.get(peer, (None,))[0] != stream:
+                self._early[peer] = stream, {}  # a stream that is still in use repeats its messages
+            self._early[peer][1][number] = content
+            if number <= max(below + 1, content.first):
+                self._admit(peer, stream, number)
+
+    def _is_fifo(self, message: Waiting) -> bool:
+        return bool(self._fifo) and not self._fifo.isdisjoint(channels_in_frame(message.frame))
+
+    def _admit(self, sender: str, stream: str, number: int) -> None:
+        """Let an early message wait for a tick, if it has arrived."""
+        known, early = self._early.get(sender, (None, {}))
+        if known == stream and number in early:
+            self.waiting[sender, stream, number] = early.pop(number)
+
+    def take(self) -> Frames:
+        """Return the rows for the next tick, as frames with their senders."""
+        frames = self.offer()
+        self.accept()
+        return frames
+
+    def offer(self) -> Frames:
+        """Return the same as `take`, but let the messages wait on until `accept` is called.
+
+        A tick sees equal rows as one.  So messages with equal rows, or with rows of equal key, go
+        into different ticks.
+        """
+        frames: Frames = []
+        there: set[object] = set()
+        for (sender, _, _), message in self.waiting.items():
+            if not message.keys.isdisjoint(there):
+                break
+            there |= message.keys
+            frames.append((sender, message.frame))
+        self._offered = len(frames)
+        return frames
+
+    def accept(self) -> None:
+        """Count the messages of the last offer as taken."""
+        for sender, stream, number in [*islice(self.waiting, self._offered)]:
+            first = self.waiting.pop((sender, stream, number)).first
+            streams = self._streams(sender)
+            before = streams.pop(stream, (0, ()))
+            taken = _with_number(before, first, number)
+            newest = [*streams.items(), (stream, taken)][-STREAMS:]
+            self._taken[sender] = (sender, tuple(newest))
+            self._owed[sender, stream] = None
+            known, early = self._early.get(sender, (None, {}))
+            if known == stream and first > before[0] + 1:  # the sender no longer has these
+                self._early[sender] = stream, {n: one for n, one in early.items() if n >= first}
+            self._admit(sender, stream, taken[0] + 1)
+        self._offered = 0
+
+    def _streams(self, sender: str) -> dict[str, Taken]:
+        """Return which messages of a sender were taken, by stream."""
+        _, streams = self._taken.get(sender, (sender, ()))
+        return dict(streams)
+
+    def acknowledgements(self) -> Frames:
+        """Return what to tell the senders after a commit."""
+        if not self._owed:
+            return []
+        owed, self._owed = self._owed, {}
+        return [
+            (sender, pack([Kind.COMMITTED, stream, *self._streams(sender).get(stream, (0, ()))]))
+            for sender, stream in owed
+        ]
+
+    # -- storing
+
+    def changes(self) -> dict[str, Changes]:
+        """Return the removed and added rows of each table since the last call."""
+        tables = {OUTBOX.name: self._outbox, SENT.name: self._sent, TAKEN.name: self._taken}
+        return {name: rows.changes() for name, rows in tables.items() if rows.before}
+
+    def packed_changes(self) -> dict[str, bytes]:
+        """Return the same in the form of a write."""
+        return pack_changes(self.changes())
+
+    def load(
+        self, stored: Mapping[str, Iterable[StoredRow]], now: float = 0.0
+    ) -> dict[str, Iterable[StoredRow]]:
+        """Continue from these stored tables at this time.  Return those of the program."""
+        tables, self._least_number = dict(stored), int(now * 1e6)
+        self._outbox.update({row[:2]: row for row in tables.pop(OUTBOX.name, ())})
+        self._sent.update({row[0]: row for row in tables.pop(SENT.name, ())})
+        self._taken.update({row[0]: row for row in tables.pop(TAKEN.name, ())})
+        for receiver, number in sorted(self._outbox):
+            self._outgoing[receiver].numbers.append(number)
+        return tables
+
+
+def _with_number(taken: Taken, first: int, number: int) -> Taken:
+    """Add a number to those that were taken.  All numbers under `first` were taken before."""
+    below = max(taken[0], first - 1)
+    beyond = {other for other in (*taken[1], number) if other > below}
+    while below + 1 in beyond:
+        below += 1
+        beyond.remove(below)
+    return below, tuple(sorted(beyond))

@@ -1,0 +1,325 @@
+"""The loop of a running node: takes rows in, takes ticks, commits them, and sends the results.
+
+A tick takes all rows that have arrived when it starts.  Small batches make a node quick
+to answer; big batches make it fast under load.  So a tick waits only for the end of the
+event loop's turn, and takes everything that has arrived by then.  Rows of peers do not even
+wait for that if the node follows a leader, or has few peers and no disk.  A tick may want
+another one without any new rows; such ticks follow each other directly and share one commit.
+Nothing is polled: a node without work sleeps.
+
+This is the driver of `core.py` on a real machine.  `rows_arrived` checks a row from the network and
+keeps it for the next tick.  `batch_arrived` starts the tick.  `step` lets the core run the rules,
+and then writes, syncs and sends as it says.  The step only moves bytes.  What needs the values of
+rows is behind two interfaces: `Audience` for the clients, and `Observer` for rare events.
+
+If the engine is there, it takes the ordinary steps itself: see `native_loop.py`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+import traceback
+from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property
+from typing import Protocol
+
+from bloomish.runtime.evaluate.evaluator import RejectedRow, Row, Series, Tick, TickFailed
+from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.framing import START_OF_DURABLE, START_OF_ROWS, channels_in_frame
+from bloomish.runtime.node.status.clocks import TrustedClock, uptime
+from bloomish.runtime.node.status.latencies import Histogram
+from bloomish.runtime.node.status.observer import Observer
+from bloomish.runtime.node.step.commit_schedule import CommitSchedule
+from bloomish.runtime.node.step.core import Core, Sync
+from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.life import Life
+from bloomish.runtime.node.step.rejected_rows import UnrecoverableTick
+from bloomish.runtime.node.step.repeats import Repeats
+from bloomish.runtime.node.step.sender import Sender
+from bloomish.runtime.node.step.suspended import RETRY
+from bloomish.runtime.store.errors import StoreError
+
+FEW_NODES = 5
+"""Up to this size of a cluster, rows of several peers seldom arrive in one turn of the loop."""
+LOOK_AGAIN = 0.1
+"""How many seconds after the last progress a node looks whether what it sends is news."""
+_NO, _NOW = Sync.NO, Sync.NOW  # a member of an Enum takes long to look up
+
+
+class Audience(Protocol):
+    """The clients of a node, as its loop sees them."""
+
+    def concerned_by(self, done: Series) -> bool:
+        """Return whether clients will be told something about these ticks."""
+
+    def after_ticks(
+        self, ticks: Sequence[Tick], rejected: Sequence[RejectedRow]
+    ) -> Callable[[], None] | None:
+        """Return what tells clients of these ticks, if any.  Call it when they are committed."""
+
+    def tables_changed(self, packed: Mapping[str, bytes]) -> None:
+        """Tell the clients whose queries may have other answers now."""
+
+    def tell_of_gap(self) -> None:
+        """Tell those who watch events that they may have missed some."""
+
+    def end_suspended_watches(self) -> None:
+        """End the watches of suspended views, which would look empty."""
+
+    def congestion_changed(self) -> None:
+        """Continue with inserts that had to wait, if no peer is too slow any more."""
+
+
+class Loop:
+    """Decides when a node ticks, and takes its steps."""
+
+    audience: Audience
+    """Whoever makes the loop sets this before the first step."""
+
+    def __init__(
+        self,
+        life: Life,
+        context: Context,
+        core: Core,
+        commits: CommitSchedule,
+        sender: Sender,
+        repeats: Repeats,
+        observer: Observer,
+        latency: Histogram,
+    ) -> None:
+        self.clock = TrustedClock()
+        self.tick_wanted = False
+        self.is_lent = False
+        """Whether the native loop takes wanted ticks.  It calls `tick_soon` if it cannot."""
+        self._life, self._context, self._core = life, context, core
+        self._commits, self._sender, self._repeats = commits, sender, repeats
+        self._observer, self._latency = observer, latency
+        self._ticks_at_once = not core.has_disk and len(context.directory.nodes) <= FEW_NODES
+        self._has_new_rows = False
+        self._last_progress = time.monotonic()
+        self._retry: asyncio.TimerHandle | None = None
+        """Tries the suspended views again."""
+
+    @cached_property
+    def _event_loop(self) -> asyncio.AbstractEventLoop:
+        return asyncio.get_running_loop()  # each such call is a system call
+
+    def now(self) -> float:
+        """Return the time that the rules would read now."""
+        return self.clock.read(time.time(), uptime())
+
+    def time_of_tick(self) -> float:
+        """Return the time for the next tick, and tell the rules if the clock has gone back."""
+        steady = uptime()
+        now = self.clock.read(time.time(), steady)
+        self._core.clock_steps.watch(now, steady)
+        return now
+
+    @property
+    def idle_seconds(self) -> float:
+        """For how long the node has only sent signs of life."""
+        return time.monotonic() - self._last_progress
+
+    # -- rows arrive from peers
+
+    def rows_arrived(self, sender: str, incarnation: int, number: int, body: bytes) -> None:
+        """Check the rows of a frame, and keep the valid ones for the next tick."""
+        counters = self._context.counters
+        counters.frames_in += 1
+        counters.bytes_in += len(body)
+        if body.startswith(START_OF_DURABLE):
+            self._durable_arrived(sender, body)
+        else:
+            received = self._core.evaluator.receive(body)
+            if received.rows:
+                self._has_new_rows = True
+            if received.refused:
+                self._observer.refused(sender, received.refused)
+        if self._observer.recorder is not None:
+            self._observer.recorder.received(sender, incarnation, number, body)
+
+    def own_rows_arrived(self, body: bytes) -> None:
+        """Keep rows that the node has sent to itself for its next tick."""
+        address = self._context.address
+        if body.startswith(START_OF_DURABLE):
+            self._durable_arrived(address, body)
+            if self._has_new_rows:
+                self.wake()
+        else:
+            self._observer.refused(address, self._core.evaluator.receive(body).refused)
+            self.wake()
+
+    def _durable_arrived(self, sender: str, body: bytes) -> None:
+        """Keep rows of durable channels for a tick, or handle the answer to such rows."""
+        if not self._life.begun:
+            return  # the tables are not loaded yet, and the sender repeats its message
+        if self._life.stopped:
+            return  # the outbox of a node that has failed may hold messages that the disk lacks
+        due = self._core.durable_arrived(sender, body)
+        if self._core.delivery.waiting:
+            self._has_new_rows = True
+        if self._core.delivery.unfinished:
+            self._commits.soon()
+        self._sender.send(due)
+        self.audience.congestion_changed()
+
+    def batch_arrived(self) -> None:
+        """Take a tick if a read has brought rows for it."""
+        if not self._has_new_rows:
+            return
+        if (self._ticks_at_once or self._core.follows) and not self.tick_wanted:
+            self.tick_now()
+        else:
+            self.wake()
+
+    def repeat_to(self, peer: str) -> None:
+        """Repeat standing sends and durable rows, which the peer may have lost."""
+        if self._life.stopped is None:
+            self._repeats.repeat_to(peer)
+
+    def frames_dropped(self, peer: str, first: int, count: int) -> None:
+        """Note in the trace that frames were dropped."""
+        if self._observer.recorder is not None:
+            self._observer.recorder.dropped(peer, first, count)
+
+    # -- rows arrive from clients and timers
+
+    def inserted(self, collection: str, rows: Sequence[Row]) -> None:
+        """Take a tick soon, because the evaluator has got rows of a client."""
+        if self._observer.recorder is not None:
+            self._observer.recorder.inserted(collection, rows)
+        self.asked()
+
+    def asked(self) -> None:
+        """Take a tick soon, because the evaluator has taken questions of a client."""
+        self._last_progress = time.monotonic()
+        self.wake()
+
+    def fired(self, periodic: str, number: int) -> None:
+        """Put the row of a timer into the next tick."""
+        self._core.evaluator.insert(periodic, [(number,)])
+        if self._observer.recorder is not None:
+            self._observer.recorder.inserted(periodic, [(number,)])
+        self.wake()
+
+    # -- a step
+
+    def wake(self) -> None:
+        """Take a tick at the end of the event loop's turn, so that other arrivals share it."""
+        if not self.tick_wanted:
+            self.tick_wanted = True
+            if not self.is_lent:
+                self.tick_soon()
+
+    def tick_soon(self) -> None:
+        """Let Python take the tick that is wanted."""
+        self._event_loop.call_soon(self._tick)
+
+    def give_tick(self) -> bool:
+        """Return whether a tick is wanted.  The caller must take it."""
+        is_wanted, self.tick_wanted, self._has_new_rows = self.tick_wanted, False, False
+        return is_wanted
+
+    def tick_now(self) -> None:
+        """Take a tick without waiting for other arrivals."""
+        self.tick_wanted = True
+        self._tick()
+
+    def _tick(self) -> None:
+        if self._life.begun and self._life.stopped is None and self.give_tick():
+            self.or_stop(self.step)
+
+    def or_stop(self, steps: Callable[[], object]) -> object:
+        """Take steps, and return their result.  If they fail, stop the node and return None."""
+        life = self._life
+        try:
+            return steps()
+        except UnrecoverableTick as stuck:
+            failure = self._observer.explained(stuck.failure)
+            life.stop(f"a tick fails even without arrived rows: {failure}")
+        except StoreError as fault:
+            life.stop(f"cannot commit a tick: {fault}")
+        except Exception:
+            life.stop(f"a tick ended in a bug of bloomish:\n{traceback.format_exc()}")
+        return None
+
+    def step(self, ticked: Series | TickFailed | None = None, now: float = 0.0) -> None:
+        """Tick, write and sync, answer and send.  The native loop may have `ticked` at `now`."""
+        core, audience, observer = self._core, self.audience, self._observer
+        began, now = time.monotonic(), self.time_of_tick() if ticked is None else now
+        ready = core.tick(now, audience.concerned_by, ticked)
+        ended = time.monotonic()
+        self._latency.add(ended - began)
+        done, counters, is_traced = (
+            ready.done,
+            self._context.counters,
+            observer.recorder is not None,
+        )
+        rejected = observer.before_commit(ready)
+        if core.suspended.views:
+            self._retry_suspended_soon()
+        if ready.sync is not _NO:
+            if ready.sync is _NOW or is_traced:
+                self._commits.now(wait=False)
+            else:
+                self._commits.soon()
+        # What the node could forget is committed now, or else `Commits.leave` holds what leaves.
+        counters.ticks += done.count
+        counters.rows_in += done.rows_in
+        frames = core.frames(ready)
+        if ready.may_have_skipped:
+            self._sender.leave(audience.tell_of_gap)
+        tell = audience.after_ticks(done.shown, rejected)
+        if tell and not is_traced:
+            self._sender.leave(tell)  # clients wait for their answers, and peers mostly do not
+        for packed in ready.changes:
+            audience.tables_changed(packed)
+        if done.rows_out or ready.rows_early:
+            counters.rows_out += done.rows_out + ready.rows_early
+            if frames:
+                self._sender.send(frames)
+            self._repeats.sent_something()
+        if is_traced or (done.shown and observer.concerned_by(done.shown)):
+            observer.after_sends(done, now)
+            if tell and is_traced:
+                self._sender.leave(tell)
+            observer.after_answers(done.shown)
+        if ready.again or core.delivery.waiting:
+            self.wake()
+        is_news = done.again or done.shown or ready.changes or rejected
+        if is_news or (frames and self._says_news(frames, ended)):
+            self._last_progress = ended
+
+    def stepped_natively(self, has_news: bool, sent: Frames, unsent: Frames, stand: bool) -> None:
+        """Finish the steps of the native loop.  `stand` says whether it has standing sends."""
+        if unsent:
+            self._sender.send(unsent)
+        if frames := sent + unsent:
+            self._repeats.sent_something(stand)
+        now = time.monotonic()
+        if has_news or (frames and self._says_news(frames, now)):
+            self._last_progress = now
+
+    def _says_news(self, frames: Frames, now: float) -> bool:
+        """Return whether the node sends more than signs of life.
+
+        A busy node looks only now and then, because that takes time.
+        """
+        heartbeats = self._core.logs.heartbeats
+        if not heartbeats:
+            return True
+        return now - self._last_progress > LOOK_AGAIN and not all(
+            body.startswith(START_OF_ROWS) and heartbeats.issuperset(channels_in_frame(body))
+            for _, body in frames
+        )
+
+    def _retry_suspended_soon(self) -> None:
+        self.audience.end_suspended_watches()
+        if self._retry is None:
+            self._retry = self._event_loop.call_later(RETRY, self._retry_suspended)
+
+    def _retry_suspended(self) -> None:
+        self._retry = None
+        self._core.suspended.try_again(self._core.evaluator, self.now())
+        self.tick_now()

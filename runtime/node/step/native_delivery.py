@@ -1,0 +1,92 @@
+"""The durable channels of a node whose engine may take steps on its own.
+
+`durable_delivery.py` explains the protocol and each method.  Here the engine has the state, so that
+the native loop and Python can take turns with it: see `engine/src/node/delivery.rs`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterable, Mapping
+from typing import NamedTuple, Self
+
+from bloomish import _engine, ir
+from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.evaluate.native import NativeEvaluator
+from bloomish.runtime.network.framing import Kind, Malformed, unpack
+from bloomish.runtime.node.step import durable_delivery as protocol
+from bloomish.runtime.node.step.durable_delivery import Frames, StoredRow
+
+
+class Terms(NamedTuple):
+    """What the engine must know about the node and about the protocol."""
+
+    address: str
+    stream: str
+    channels: dict[str, int | None]
+    fifo: set[str]
+    window: int
+    streams: int
+    largest: int
+
+
+class NativeDelivery(_engine.Delivery):
+    """Stands for a `DurableDelivery`."""
+
+    sends: bool
+    _evaluator: NativeEvaluator
+    _nodes: Container[str]
+
+    def __new__(
+        cls, program: ir.Program, evaluator: Evaluator, nodes: Container[str], stream: str
+    ) -> Self:
+        assert isinstance(evaluator, NativeEvaluator)
+        channels = protocol.durable_channels(program)
+        limits = protocol.WINDOW, protocol.STREAMS, protocol.LARGEST
+        fifo = set(protocol.fifo_channels(program))
+        self = super().__new__(cls, Terms(evaluator.node, stream, channels, fifo, *limits))
+        self.sends, self._evaluator, self._nodes = bool(channels), evaluator, nodes
+        return self
+
+    def keep(self, frames: Iterable[tuple[str, bytes]]) -> Frames:
+        """Put the durable rows of a tick's frames into the outbox.  Return frames with the rest."""
+        rest = ((to, self._keep(to, frame) if to in self._nodes else frame) for to, frame in frames)
+        return [(to, frame) for to, frame in rest if frame is not None]
+
+    def behind(self) -> list[str]:
+        """Return the receivers that have too much to acknowledge."""
+        return self._behind(protocol.BACKLOG)
+
+    def repeat(self, receivers: Iterable[str]) -> None:
+        """Let `due` return the messages to these receivers again."""
+        for receiver in receivers:
+            self._repeat(receiver)
+
+    def drop(self, receivers: Iterable[str]) -> None:
+        """Forget the messages to these receivers."""
+        for receiver in receivers:
+            self._drop(receiver)
+
+    def receive(self, peer: str, frame: bytes) -> None:
+        """Handle a message of kind KEPT or COMMITTED."""
+        if (message := unpack(frame))[0] == Kind.KEPT:
+            protocol.waiting_in(peer, message, {})  # no tick must get rows that nobody can read
+        if not self._receive(peer, frame):
+            raise Malformed(protocol.NO_MESSAGE)
+
+    def take(self) -> Frames:
+        """Put rows into the next tick.  Return only the frames that the engine cannot read."""
+        frames = self.offer()
+        self.accept()
+        return frames
+
+    def offer(self) -> Frames:
+        """Do the same, but let the messages wait on until `accept` is called."""
+        return self._offer(self._evaluator.engine)
+
+    def load(
+        self, stored: Mapping[str, Iterable[StoredRow]], now: float = 0.0
+    ) -> dict[str, Iterable[StoredRow]]:
+        """Continue from these stored tables at this time.  Return those of the program."""
+        tables = dict(stored)
+        self._load(tuple([*tables.pop(one.name, ())] for one in protocol.TABLES), int(now * 1e6))
+        return tables

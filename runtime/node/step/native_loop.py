@@ -1,0 +1,234 @@
+"""Lets the engine take the ordinary steps of a node, without Python and without its lock.
+
+Whenever the event loop would wait, the engine waits in its place.  It reads rows and requests,
+ticks, commits, answers and sends: see `engine/src/node/steps.rs`.  Such a *run* ends when Python
+has work, or after a while.  No other Python code of the node runs meanwhile.
+
+Python owns all state.  It hands some of it over before a run, and takes note of the run afterwards.
+It also finishes a step that has turned out to be unusual, for example one whose tick has failed.
+The engine syncs on the spot, so a step that must commit to a slow disk is unusual, too.
+
+Python takes all steps of a node that writes a trace, or is shown in a console.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+from math import inf
+from typing import Any, NamedTuple
+
+from bloomish import _engine
+from bloomish.runtime.evaluate.evaluator import Row, Series, TickFailed
+from bloomish.runtime.evaluate.machine_faults import WATCH
+from bloomish.runtime.evaluate.native import NativeEvaluator
+from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.clients.requests import Awaited
+from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.step import commit_schedule
+from bloomish.runtime.node.step.core import Unsaved, Waiting
+from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.event_loop import EventLoop, Events, Select
+from bloomish.runtime.node.step.lender import Lender, Use
+from bloomish.runtime.node.step.native_delivery import NativeDelivery
+from bloomish.runtime.store.store import Commit
+
+LINGER = 0.1
+"""For how many seconds a run goes on after its first read.  Timers may be set so much later."""
+WORK = 0.03
+"""A run ends when its ticks have taken so many seconds, so that Python's work comes in parts."""
+COMMIT_DELAY = 0.1
+"""So many seconds after a run, its last changes are committed.  Each timer ends the next run."""
+LONGEST_REST = 255
+"""After runs that have finished no step, the event loop skips at most so many runs."""
+
+
+class Times(NamedTuple):
+    """See `Times` in `steps.rs`."""
+
+    timeout: float
+    look: float
+    linger: float
+    work: float
+    commit: float
+    now: float
+    wants_tick: bool
+    clock_runs: bool = True
+
+
+@dataclass(slots=True)
+class Run:
+    """What the engine has done in one run."""
+
+    number: int
+    """That of the last tick."""
+    ticks: int
+    rows_in: int
+    rows_out: int
+    seconds: list[float]
+    """How long each series has taken."""
+    has_news: bool
+    wants_tick: bool
+    has_standing_sends: bool
+    unsaved: Unsaved
+    saved: int
+    waiting: Waiting
+    """See `Core.go_on_after` for these three."""
+    commits: list[Commit]
+    fault: int | None
+    """The number of the error with which the next commit has failed."""
+    unfinished: tuple[Series | TickFailed, float] | None
+    """The ticks of a step that Python must finish, and their time."""
+    used: list[Use]
+    inserts: list[tuple[int, int, bytes]]
+    """Those without a reply: the socket, the number and the request of each."""
+    unsent: Frames
+    untold: list[tuple[str, list[Row]]]
+    waits: list[tuple[float, int]]
+    """For how many seconds answered questions have waited, and how many."""
+
+    @classmethod
+    def of(cls, fields: dict[str, Any]) -> Run:
+        """Return what the engine has reported, with names for the parts of its tuples."""
+        run = cls(**fields)
+        run.unsaved, run.waiting = Unsaved._make(run.unsaved), Waiting._make(run.waiting)
+        run.used = [*map(Use._make, run.used)]
+        return run
+
+
+@contextmanager
+def native_steps(node: Node) -> Iterator[None]:
+    """Let the engine take the steps of a node that has begun, if this event loop allows it."""
+    loop = asyncio.get_running_loop()
+    if (
+        isinstance(loop, EventLoop)
+        and loop.selector.waiter is None
+        and hasattr(_engine, "NativeLoop")
+        and node.observer.recorder is None
+    ):
+        loop.selector.waiter, node.loop.is_lent = NativeLoop(node).wait, True
+        try:
+            yield
+        finally:
+            loop.selector.waiter, node.loop.is_lent = None, False
+            node.loop.tick_soon()
+    else:
+        yield
+
+
+class NativeLoop:
+    """The runs of one node."""
+
+    def __init__(self, node: Node) -> None:
+        assert isinstance(node.evaluator, NativeEvaluator) and isinstance(node.transport, Transport)
+        assert isinstance(node.core.delivery, NativeDelivery)
+        self._node, self._questions = node, node.clients.questions
+        self._lender = Lender(node.transport, node.clients, node.core)
+        self._rest = self._next_rest = 0
+        self._asked = asked = _engine.Asked()
+        self._questions.asked_natively = lambda: self._lender.with_sessions(asked.copy())
+        answering = [one for one in self._questions.outputs if one not in node.observer.outputs]
+        inputs = [one.name for one in node.program.collections if one.kind == "input"]
+        self._engine = _engine.NativeLoop(
+            node.evaluator.engine,
+            node.core.delivery,
+            asked,
+            node.core.policy(),
+            ([*self._questions.inputs], inputs),
+            answering,
+        )
+
+    def wait(self, poller: int, timeout: float | None, select: Select) -> Events:
+        """Let the engine run until Python has work, if it may.  Return the events for Python."""
+        loop = self._node.loop
+        if (timeout != 0 or loop.tick_wanted) and (plan := self._plan(timeout)):
+            leaves_sockets = loop.or_stop(partial(self._run, poller, *plan))
+            return [] if leaves_sockets is False else select(0)
+        if loop.tick_wanted and self._node.stopped is None:
+            loop.tick_soon()
+            return select(0)
+        return select(timeout)
+
+    def _plan(self, timeout: float | None) -> tuple[Times, Awaited] | None:
+        """Return the terms of the next run, or None if Python must take the steps."""
+        if self._rest:
+            self._rest -= 1
+            return None
+        node = self._node
+        core, store = node.core, node.upkeep.store
+        if node.stopped is not None or not core.is_ordinary:
+            return None
+        if (awaited := node.clients.awaited()) is None or not (store is None or store.can_lend):
+            return None
+        now = node.loop.time_of_tick()
+        if (look := core.seconds_until_look(now)) <= 0:
+            return None
+        timeout, commit = inf if timeout is None else timeout, commit_schedule.COMMIT_DELAY
+        return Times(timeout, look, LINGER, WORK, commit, now, node.loop.give_tick()), awaited
+
+    def _run(self, poller: int, times: Times, awaited: Awaited) -> bool:
+        """Let the engine run.  Return whether it has left some sockets to Python."""
+        core, store = self._node.core, self._node.upkeep.store
+        journal = None if store is None or store.is_slow else store.lend()
+        self._lender.begin()
+        watching = WATCH.set(core.watch)
+        try:
+            leaves_sockets, done = self._engine.run(
+                self._lender, (poller, times), core.unsaved(), journal, awaited
+            )
+        finally:
+            WATCH.reset(watching)
+        if done is not None:
+            run = Run.of(done)
+            has_worked = bool(run.seconds or run.commits)
+            self._rest = 0 if has_worked else self._next_rest
+            self._next_rest = 0 if has_worked else min(2 * self._rest + 1, LONGEST_REST)
+            self._take_note(run)
+        return leaves_sockets
+
+    def _take_note(self, run: Run) -> None:
+        node = self._node
+        self._questions.asked |= self._lender.with_sessions(self._asked.take())
+        node.core.go_on_after(run.number, run.unsaved, run.saved, run.waiting)
+        for use in run.used:  # first, or the last word after a failed commit could cut into a frame
+            self._lender.take_back(use)
+        self._count(run)
+        if node.upkeep.store is not None and (run.commits or run.fault is not None):
+            node.upkeep.store.take_back(run.commits, run.fault)
+            node.upkeep.committed()
+        if node.core.delivery.unfinished:
+            node.commits.soon()
+        elif run.unsaved.unsynced:
+            node.commits.soon(COMMIT_DELAY)
+        self._lender.take_inserts(run.inserts)
+        for packed in run.unsaved.writes:
+            node.clients.tables_changed(packed)
+        for output, rows in run.untold:
+            self._questions.answer(output, rows)
+        sent = [("", body) for use in run.used for body in use.sent]
+        node.loop.stepped_natively(run.has_news, sent, run.unsent, run.has_standing_sends)
+        if run.unfinished is not None:
+            node.loop.step(*run.unfinished)
+        if run.wants_tick:
+            node.loop.wake()
+        if node.stopped is None:
+            self._lender.pass_on(run.used)
+            if node.core.delivery.sends:
+                node.clients.congestion_changed()
+
+    def _count(self, run: Run) -> None:
+        counters, latencies = self._node.counters, self._node.latencies
+        counters.ticks += run.ticks
+        counters.native_ticks += run.ticks
+        counters.rows_in += run.rows_in
+        counters.rows_out += run.rows_out
+        counters.commits += len(run.commits)
+        for seconds in run.seconds:
+            latencies.tick.add(seconds)
+        for _, _, seconds in run.commits:
+            latencies.commit.add(seconds)
+        for seconds, questions in run.waits:
+            latencies.answer.add(seconds, questions)

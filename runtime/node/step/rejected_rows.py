@@ -1,0 +1,391 @@
+"""Finds the rows that make a tick fail, and takes the tick without them.
+
+One bad row must not stop a node: a user's function may raise an exception, or two rows
+may have the same key.  A failed tick changes nothing, so it can be tried again.  The
+arrived rows are sorted by collection and value.  Bisection finds the shortest prefix
+that fails; its last row is rejected, and the tick is tried without it.  To other nodes a
+rejected row looks like a lost message.  The node keeps it, so that clients can list it
+and replay it.
+
+That search takes long if many rows fail.  So after 64 rows of one collection, the node
+rejects each of its rows that fails alone.  If that is not enough, it rejects the rest of
+that collection.  The rows of other collections never pay for it.
+
+A tick may also fail without any arrived row.  If it fails because of commands that a log
+delivers, the log skips these.  A module with a log has an input `skip` for this purpose,
+which only this file fills: see `programs/log/rounds.py`.  All replicas of a log skip the same
+commands, because a replica's ticks depend only on the log.  If this does not help, the
+node suspends the view that fails (`suspended.py`).  If it cannot, it stops.
+
+A log does not skip a command for a fault of this machine, because other replicas may finish it.
+It stalls instead: see `stalls.py`.  One such fault is a tick that exceeds the limit of its size.
+Arrived rows are not searched for that, because each try would take seconds: all are rejected.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from bloomish import ir
+from bloomish.ir.errors import where
+from bloomish.ir.limits import TOO_MANY_ROWS
+from bloomish.ir.service import SERVING
+from bloomish.programs.log.interface import SKIP
+from bloomish.runtime.evaluate.evaluator import (
+    Arrival,
+    Evaluator,
+    RejectedRow,
+    Tick,
+    TickFailed,
+)
+from bloomish.runtime.node.replica.stalls import Stalls
+
+LIMIT = 64
+"""Rows that are rejected one by one, in each collection, before the search gets coarser."""
+LOCAL_SKIP = f"{SERVING}.{SKIP}"
+"""The same for the queries and early calls of a service, which concern only this replica."""
+BLAME = "blame"
+"""A service has this input beside each `SKIP`.  It gets the rank and the message of a failure."""
+NEEDS = " needs "
+"""Is in the name of a rule that fails on purpose, between another rule and a suspended view."""
+ALL = 1 << 32
+"""More commands than a log delivers in one tick."""
+KEEP = 10_000
+"""Rejected rows that a node keeps.  It forgets the oldest ones first."""
+
+Probe = Callable[[Sequence[Arrival]], TickFailed | None]
+"""Returns how the tick would fail with only these arrived rows."""
+Suspend = Callable[[TickFailed, bool], list[Arrival]]
+"""See `SuspendedViews.suspend`."""
+
+
+@dataclass
+class RejectedRows:
+    """The rejected rows of a node, oldest first."""
+
+    rows: list[RejectedRow] = field(default_factory=list)
+    total: int = 0
+
+    def add(self, arrivals: Sequence[Arrival], tick: int, reason: str) -> list[RejectedRow]:
+        """Keep these rows, and return them with their numbers."""
+        new = []
+        for collection, row in arrivals:
+            self.total += 1
+            new.append(RejectedRow(self.total, collection, row, tick, reason))
+        self.rows.extend(new)
+        del self.rows[: max(0, len(self.rows) - KEEP)]
+        return new
+
+    def take(self, numbers: Sequence[int] | None = None) -> list[RejectedRow]:
+        """Remove and return the rows with these numbers, or all rows."""
+        wanted = None if numbers is None else set(numbers)
+        taken = [row for row in self.rows if wanted is None or row.number in wanted]
+        numbers_taken = {row.number for row in taken}
+        self.rows = [row for row in self.rows if row.number not in numbers_taken]
+        return taken
+
+
+class UnrecoverableTick(Exception):
+    """A tick fails even without arrived rows, so the node cannot go on."""
+
+    def __init__(self, failure: TickFailed) -> None:
+        super().__init__(str(failure))
+        self.failure = failure
+
+
+@dataclass(frozen=True)
+class Recovery:
+    """A tick that succeeded after some rows were rejected or a command was skipped."""
+
+    tick: Tick
+    rejected: list[RejectedRow]
+    failures: list[TickFailed]
+    """Why: one failure for each rejected row, but only one for a batch that is too large."""
+    skipped: TickFailed | None = None
+    """Why a log skipped a command, if it did."""
+    stalled: TickFailed | None = None
+    """Why a log has stalled in a command, if it has."""
+    skipped_alone: int = 0
+    """How many commands a log that cannot stall has skipped for a fault of this machine."""
+
+
+def skip_inputs(program: ir.Program) -> tuple[str, ...]:
+    """Return the inputs that make the program's logs skip a command."""
+    scopes = {guard.scope for guard in program.guards if guard.ordered}
+    names = {f"{scope}.{SKIP}" if scope else SKIP for scope in scopes}
+    return tuple(c.name for c in program.collections if c.kind == "input" and c.name in names)
+
+
+def recover(
+    evaluator: Evaluator,
+    rejected_rows: RejectedRows,
+    failure: TickFailed,
+    now: float,
+    number: int,
+    skips: Sequence[str] = (),
+    suspend: Suspend = lambda failure, last_resort: [],
+    stalls: Stalls | None = None,
+) -> Recovery:
+    """Take the tick that failed with `failure`, without the rows that make it fail.
+
+    `number` is the tick's number, and `skips` are the program's `skip_inputs`.
+    `suspend` returns the rows that suspend a view which fails.  Raise UnrecoverableTick if the tick
+    fails without any row, and neither helps.
+    """
+    arrivals = evaluator.arrivals()
+    has_met_fault = bool(stalls and stalls.watch.faults)
+    remedies = _Remedies(evaluator, now, skips, suspend, stalls)
+    skipping = remedies.find()
+    of_logs = remedies.skipped, remedies.stalled, remedies.skipped_alone
+    if stalls:
+        stalls.watch.let_run()  # a function that no command has called may take any time
+    if skipping or has_met_fault or not arrivals:  # a function may have failed only once
+        evaluator.set_arrivals([*skipping, *arrivals])
+        try:
+            return Recovery(evaluator.tick(now), [], [], *of_logs)
+        except TickFailed as other:
+            failure = other
+    rejected: list[RejectedRow] = []
+    failures: list[TickFailed] = []
+    searches: Counter[str] = Counter()
+
+    def probe(rows: Sequence[Arrival]) -> TickFailed | None:
+        return evaluator.probe(now, [*skipping, *rows])
+
+    while True:
+        if is_too_large(failure):
+            failures.append(failure)
+            rejected += rejected_rows.add(arrivals, number, str(failure))
+            arrivals = []
+        else:
+            blamed = _rows_to_blame(probe, arrivals, failure, searches)
+            for place, why in blamed.items():
+                failures.append(_explained(why))
+                rejected += rejected_rows.add([arrivals[place]], number, str(failures[-1]))
+            arrivals = [row for place, row in enumerate(arrivals) if place not in blamed]
+        evaluator.set_arrivals([*skipping, *arrivals])
+        try:
+            return Recovery(evaluator.tick(now), rejected, failures, *of_logs)
+        except TickFailed as again:
+            if not arrivals:
+                raise UnrecoverableTick(again) from again
+            failure = again
+
+
+def _rows_to_blame(
+    probe: Probe, arrivals: Sequence[Arrival], failure: TickFailed, searches: Counter[str]
+) -> dict[int, TickFailed]:
+    """Return the places of some rows to reject, all of one collection, each with the reason.
+
+    `searches` counts how often each collection was to blame in this tick.
+    """
+    length, why = _shortest_failing_prefix(probe, arrivals, failure)
+    collection = arrivals[length - 1][0]
+    searches[collection] += 1
+    if searches[collection] <= LIMIT:
+        return {length - 1: why}
+    places = [place for place, (name, _) in enumerate(arrivals) if name == collection]
+    if searches[collection] == LIMIT + 1:
+        alone = {place: found for place in places if (found := probe([arrivals[place]]))}
+        if alone:
+            return alone
+    rest = f"one of the rest of {collection} in a batch in which {LIMIT} of its rows failed"
+    return dict.fromkeys(
+        places, TickFailed(why.rule, why.rows, f"{why.message} ({rest})", why.span)
+    )
+
+
+def is_too_large(failure: TickFailed) -> bool:
+    """Return whether a tick has failed because of its size."""
+    return failure.message.startswith(TOO_MANY_ROWS)
+
+
+def _explained(failure: TickFailed) -> TickFailed:
+    """Return a failure in plain words, if it only says that a suspended view was needed."""
+    rule, needs, view = failure.rule.partition(NEEDS)
+    message = f"it needs {view}, which is suspended because it fails on the stored rows"
+    return TickFailed(rule, (), message, failure.span) if needs else failure
+
+
+Ranges = dict[str, list[tuple[int, int]]]
+"""For each input `SKIP`: the ranges of the ranks to skip."""
+
+
+class _Remedies:
+    """Finds the rows with which a tick without arrivals succeeds."""
+
+    def __init__(
+        self,
+        evaluator: Evaluator,
+        now: float,
+        skips: Sequence[str],
+        suspend: Suspend,
+        stalls: Stalls | None,
+    ) -> None:
+        self._evaluator, self._now, self._skips = evaluator, now, skips
+        self._suspend, self._stalls = suspend, stalls
+        self._suspending: list[Arrival] = []
+        self._faulty_view: TickFailed | None = None
+        """The fault of this machine for which a view is suspended that commands may need."""
+        self._has_met_fault = False
+        self.skipped: TickFailed | None = None
+        self.stalled: TickFailed | None = None
+        self.skipped_alone = 0
+
+    def find(self) -> list[Arrival]:
+        """Return the rows that suspend views, skip commands and stall logs."""
+        while True:
+            try:
+                return self._next_try()
+            except _NoCommand:
+                assert self._stalls is not None
+                self._stalls.watch.let_run()
+
+    def _next_try(self) -> list[Arrival]:
+        while (failure := self._probe([])) is not None:
+            more = [] if self._is_interruption(failure) else self._to_suspend(failure, False)
+            if not more:
+                try:
+                    return self._suspending + self._skipping_rows(failure)
+                except UnrecoverableTick as stuck:  # a view may fail as well
+                    if self._is_interruption(failure) or self._is_interruption(stuck.failure):
+                        raise _NoCommand from None
+                    if not (more := self._to_suspend(stuck.failure, True)):
+                        raise
+                    self._faulty_view = self._faulty_view or self._fault(stuck.failure)
+            self._suspending += more
+        return self._suspending
+
+    def _probe(self, rows: Sequence[Arrival]) -> TickFailed | None:
+        failure = self._evaluator.probe(self._now, [*self._suspending, *rows])
+        self._has_met_fault |= self._fault(failure) is not None
+        return failure
+
+    def _to_suspend(self, failure: TickFailed, last_resort: bool) -> list[Arrival]:
+        return [row for row in self._suspend(failure, last_resort) if row not in self._suspending]
+
+    def _fault(self, failure: TickFailed | None) -> TickFailed | None:
+        """Return the fault of this machine behind a failure, if there is one."""
+        if failure is None or self._stalls is None:
+            return None
+        if NEEDS in failure.rule:
+            return self._faulty_view
+        return failure if self._stalls.is_fault(failure) else None
+
+    def _is_interruption(self, failure: TickFailed) -> bool:
+        return self._stalls is not None and self._stalls.is_interruption(failure)
+
+    def _can_stall(self, name: str) -> bool:
+        return self._stalls is not None and self._stalls.can_stall(name)
+
+    def _skipping_rows(self, failure: TickFailed) -> list[Arrival]:
+        """Return the rows with which the logs skip the commands to blame, or stall in them."""
+        skips = self._skips
+        if not skips or (is_too_large(failure) and LOCAL_SKIP not in skips and not self._stalls):
+            raise UnrecoverableTick(failure)
+        ranges: Ranges = {name: [(0, ALL)] for name in skips}
+        if (without_commands := self._probe(_rows_of(ranges))) is not None:
+            raise UnrecoverableTick(without_commands)
+        stalling: list[Arrival] = []
+        self.skipped_alone = 0
+        for name in skips:
+            blamed = _to_blame(partial(self._succeeds, ranges, name))
+            if self._has_met_fault and name != LOCAL_SKIP:
+                if rows := self._stalling_rows(ranges, name, blamed):
+                    stalling += rows
+                    continue
+            ranges[name] = blamed
+        if self.stalled is None:
+            self.skipped = _explained(failure)
+        return stalling + _rows_of(ranges) + self._blames(ranges)
+
+    def _succeeds(self, ranges: Ranges, name: str, skipped: list[tuple[int, int]]) -> bool:
+        found = self._probe(_rows_of({**ranges, name: skipped}))
+        if found and is_too_large(found) and name != LOCAL_SKIP and not self._can_stall(name):
+            raise UnrecoverableTick(found)
+        return found is None
+
+    def _stalling_rows(
+        self, ranges: Ranges, name: str, blamed: list[tuple[int, int]]
+    ) -> list[Arrival]:
+        """Return the rows that stall a log in the blamed commands that fail only here, perhaps."""
+        assert self._stalls is not None
+        faults = {}
+        for place, (rank, end) in enumerate(blamed[:LIMIT]):
+            why = self._probe(_rows_of({**ranges, name: [*blamed[:place], (end, ALL)]}))
+            if fault := self._fault(why):
+                faults[rank] = fault
+        if faults and self._can_stall(name):
+            rows = self._stalls.rows(name, faults)
+            if self._probe([*rows, *_rows_of({**ranges, name: []})]) is None:
+                self.stalled = faults[min(faults)]
+                return rows
+        # The log cannot stall, or it has the rules of a release whose commands may have no round.
+        for fault in faults.values():
+            if is_too_large(fault) or self._is_interruption(fault):
+                raise UnrecoverableTick(fault)
+        self.skipped_alone += len(faults)
+        return []
+
+    def _blames(self, ranges: Ranges) -> list[Arrival]:
+        """Return the rows that tell a service why each of its calls is skipped."""
+        blames: list[Arrival] = []
+        for name in self._skips if LOCAL_SKIP in self._skips else ():
+            for blamed in ranges[name] if ranges[name] != [(0, ALL)] else ():
+                others = _rows_of({**ranges, name: [one for one in ranges[name] if one != blamed]})
+                if (why := self._probe(others)) is not None:
+                    why = _explained(why)
+                    place = f"{where(why.span)}: " if why.span.file else ""
+                    row = blamed[0], place + why.message
+                    blames.append((name.removesuffix(SKIP) + BLAME, row))
+        return blames
+
+
+class _NoCommand(Exception):
+    """A function was interrupted, and no log can stall for it."""
+
+
+def _rows_of(ranges: Mapping[str, Sequence[tuple[int, int]]]) -> list[Arrival]:
+    return [(name, skipped) for name, rows in ranges.items() for skipped in rows]
+
+
+def _to_blame(succeeds: Callable[[list[tuple[int, int]]], bool]) -> list[tuple[int, int]]:
+    """Return the ranks of the commands that must be skipped, as ranges.
+
+    After 64 commands, all later ones are skipped too.
+    """
+    skipped: list[tuple[int, int]] = []
+    while not succeeds(skipped):
+        if len(skipped) == LIMIT:
+            return [*skipped, (skipped[-1][1], ALL)]
+        start = skipped[-1][1] if skipped else 0
+        good, step = start, 1  # the commands before `good` do no harm
+        while succeeds([*skipped, (good + step, ALL)]):
+            good, step = good + step, 2 * step
+        bad = good + step
+        while bad - good > 1:
+            middle = (good + bad) // 2
+            good, bad = (middle, bad) if succeeds([*skipped, (middle, ALL)]) else (good, middle)
+        skipped.append((good, bad))
+    return skipped
+
+
+def _shortest_failing_prefix(
+    probe: Probe, arrivals: Sequence[Arrival], failure: TickFailed
+) -> tuple[int, TickFailed]:
+    """Return the length of a prefix that fails, and why, although one row less would succeed.
+
+    All arrivals together fail with `failure`, and none of them succeed, so there is one.
+    """
+    succeeds, fails = 0, len(arrivals)
+    while fails - succeeds > 1:
+        middle = (succeeds + fails) // 2
+        found = probe(arrivals[:middle])
+        if found is None:
+            succeeds = middle
+        else:
+            fails, failure = middle, found
+    return fails, failure

@@ -1,0 +1,101 @@
+"""Sends again what peers may have lost: standing sends, and messages of durable channels."""
+
+from __future__ import annotations
+
+from bloomish.runtime.network.context import NodeTransport
+from bloomish.runtime.node.status.recorder import Recorder
+from bloomish.runtime.node.step.core import Core
+from bloomish.runtime.node.step.durable_delivery import Frames
+from bloomish.runtime.node.step.sender import Sender
+from bloomish.runtime.node.step.timers import Resend
+
+RESEND_ROUND_TRIPS = 4
+"""The first repetition waits for this many round trips, or half of it: see `Resend`."""
+LONGEST_FIRST_RESEND = 1.0
+"""It waits no longer than this.  A peer that was paused for a moment looks like a slow network."""
+
+
+class Repeats:
+    """The two timers with which one node repeats its rows."""
+
+    def __init__(
+        self,
+        core: Core,
+        transport: NodeTransport,
+        sender: Sender,
+        recorder: Recorder | None,
+        has_standing_sends: bool,
+    ) -> None:
+        self._core, self._transport = core, transport
+        self._sender, self._recorder = sender, recorder
+        waits = self.first_wait, transport.context.limits.resend_last
+        self._durable = Resend(self._find_unacknowledged, self._repeat_unacknowledged, *waits)
+        self._oldest: dict[str, int] = {}
+        """For each receiver, the oldest unacknowledged message when the timer last looked."""
+        self._standing: Resend | None = None
+        if has_standing_sends:
+            self._standing = Resend(self._find_standing, self._send_standing, *waits)
+        self._found: tuple[Frames, int] = [], 0
+        """The frames of standing sends that the timer is about to repeat, and their rows."""
+
+    def begin(self) -> None:
+        """Send the messages that the disk still had."""
+        if self._core.delivery.unacknowledged():
+            self._sender.send(self._core.delivery.due())
+            self._durable.sent_something()
+
+    def sent_something(self, may_stand: bool = True) -> None:
+        """Look soon, because a tick has sent rows."""
+        if self._core.delivery.sends:
+            self._durable.sent_something()
+        if self._standing is not None and may_stand:
+            self._standing.sent_something()
+
+    def repeat_to(self, peer: str) -> None:
+        """Repeat at once, because the last connection to a peer has broken."""
+        self._core.delivery.repeat([peer])
+        self._sender.send(self._core.delivery.due())
+        if self._standing is not None:
+            self._standing.at_once()
+
+    def stop(self) -> None:
+        """Stop the timers."""
+        if self._standing is not None:
+            self._standing.stop()
+        self._durable.stop()
+
+    def first_wait(self) -> float:
+        """Return the first wait of `Resend`.  No answer can come before a round trip is over."""
+        long = min(RESEND_ROUND_TRIPS * self._transport.round_trip, LONGEST_FIRST_RESEND)
+        return max(self._transport.context.limits.resend_first, long)
+
+    def _find_standing(self) -> int | None:
+        """Find the standing sends that are not new.  `Resend` explains the result."""
+        rows, standing = self._core.evaluator.resend_stood()
+        frames = self._core.evaluator.frames() if rows else []
+        self._found = frames, rows
+        if not rows:
+            return 0 if standing else None
+        return hash(tuple(frames))
+
+    def _send_standing(self) -> None:
+        """Repeat standing sends.  The store was committed before they were first sent."""
+        (frames, rows), self._found = self._found, ([], 0)
+        self._transport.context.counters.rows_resent += rows
+        self._sender.send(frames, resend=True)
+        if self._recorder is not None:
+            self._recorder.repeated()
+
+    def _find_unacknowledged(self) -> int | None:
+        """Find the durable rows that are not new.  `Resend` explains the result."""
+        before, now = self._oldest, self._core.delivery.unacknowledged()
+        self._oldest = now
+        if not now:
+            return None
+        return hash(frozenset(before.items() & now.items())) if before.items() & now.items() else 0
+
+    def _repeat_unacknowledged(self) -> None:
+        self._core.delivery.repeat(self._oldest)
+        self._sender.send(self._core.delivery.due(), resend=True)
+        # A receiver that has fallen behind may be down by now.
+        self._transport.context.clients.congestion_changed()

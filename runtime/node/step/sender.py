@@ -1,0 +1,93 @@
+"""Hands the frames of a node to the queues of its peers, once the disk has what they depend on."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from bloomish.ir.errors import counted
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
+from bloomish.runtime.network.context import NodeTransport
+from bloomish.runtime.network.framing import START_OF_DURABLE, count_rows
+from bloomish.runtime.node.status.recorder import Recorder
+from bloomish.runtime.node.status.traffic import Traffic
+from bloomish.runtime.node.step.commits import Commits
+from bloomish.runtime.node.step.durable_delivery import Frames
+
+
+class Sender:
+    """The way out of one node.  `to_self` takes the frames that the node sends to itself."""
+
+    def __init__(
+        self,
+        transport: NodeTransport,
+        commits: Commits,
+        traffic: Traffic,
+        recorder: Recorder | None,
+        to_self: Callable[[bytes], None],
+    ) -> None:
+        self.leave = commits.leave
+        """Lets an answer to clients wait in the same line as the frames."""
+        self._transport, self._commits = transport, commits
+        self._traffic, self._recorder, self._to_self = traffic, recorder, to_self
+
+    def send(self, frames: Frames, resend: bool = False) -> None:
+        """Send frames now, or after the sync that is under way."""
+        if self._commits.is_holding:
+            self.leave(partial(self._send_now, frames, resend))
+        else:
+            self._send_now(frames, resend)
+
+    def _send_now(self, frames: Frames, resend: bool) -> None:
+        transport, context = self._transport, self._transport.context
+        counters = context.counters
+        if self._traffic.counts_rows:
+            self._traffic.sent(frames)
+        for peer, body in frames:
+            if peer == context.address:
+                self._send_to_self(body, resend)
+                continue
+            outbound = transport.outbound.get(peer)
+            if outbound is None or len(body) > FRAME_MAXIMUM:
+                if not self._deliverable(peer, body, resend):
+                    continue
+                outbound = transport.outbound_to(peer)
+            if resend and outbound.queue:
+                # The same rows wait in the queue already, or behind what waits there.
+                counters.resends_held_back += 1
+                continue
+            counters.frames_out += 1
+            counters.bytes_out += len(body)
+            outbound.send(body)
+            if self._recorder is not None:
+                self._recorder.sent(peer, outbound.last_number, body, resend)
+
+    def _deliverable(self, peer: str, body: bytes, resend: bool) -> bool:
+        """Return whether a frame can be sent.  If not, count its rows as lost, and log them.
+
+        Rows that are sent again are counted only once.
+        """
+        context = self._transport.context
+        if not context.directory.knows(peer):
+            why = f"this cluster has no node {peer!r}"
+        elif len(body) > FRAME_MAXIMUM:
+            why = f"a row for {peer} is too big: its frame has {len(body):,} bytes"
+        else:
+            return True
+        if not resend:
+            rows = count_rows(body)
+            context.counters.rows_lost += rows
+            context.warn("undeliverable", f"{counted(rows, 'row')} lost: {why}")
+        return False
+
+    def _send_to_self(self, body: bytes, resend: bool) -> None:
+        """Pass on rows that the node sends to itself.
+
+        They cannot get lost.  But rules may have ignored them, so standing sends are repeated, too.
+        """
+        if body.startswith(START_OF_DURABLE):
+            if resend:
+                return
+        elif self._recorder is not None:
+            self._recorder.sent_to_self(body)
+        self._to_self(body)

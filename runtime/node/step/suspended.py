@@ -1,0 +1,369 @@
+"""Keeps a node running when one of its views fails although no row has arrived.
+
+A row can do its harm a tick after it was accepted: it enters a table, and then a sum over the table
+overflows.  No row is left to reject.  So the node *suspends* the view: it leaves out the rules of
+the view, and all rules that read it, directly or through other views.  No rule mistakes the view
+for empty.  Everything else goes on, and the node tries the view again every second.  The rules for
+a table or a channel are suspended in the same way.
+
+For this, a node runs its program with one more condition in each of these rules.
+
+More is needed if a protocol or the state of a replica depends on the view:
+
+- A row or a command that needs the view makes its tick fail.  So the row is rejected and the
+  command is skipped as a whole, and none of them takes effect in part.
+- A replica tries the view again in each round of its log, and after it.  So whether the view is
+  suspended follows from the state, and all replicas skip the same commands.
+- A log goes on without the rows.  Any other protocol pauses at this node, as if it were cut off.
+
+The rules of a protocol itself are never suspended, unless only views depend on them.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Set
+from dataclasses import dataclass, field, replace
+from functools import partial, reduce
+from itertools import count
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES, VIEWS, ephemeral_collections
+from bloomish.checks.expression_types import COMPARISONS
+from bloomish.checks.late import checks_late
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import variables_of, walk
+from bloomish.programs.log.interface import (
+    BUSY,
+    DELIVER,
+    DUE,
+    ENTRANCES,
+    INSTALLED,
+    KEEP,
+    PART,
+    SKIP,
+)
+from bloomish.runtime.evaluate.evaluator import Arrival, Evaluator, TickFailed
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.sessions import senders
+from bloomish.runtime.node.step.rejected_rows import NEEDS, is_too_large, skip_inputs
+
+SCOPE = "-views"
+SUSPEND, RESUME = f"{SCOPE}.suspend", f"{SCOPE}.resume"
+"""Two inputs with the name of a view."""
+HELD, TRIED, SUSPENDED = f"{SCOPE}.held", f"{SCOPE}.tried", f"{SCOPE}.suspended"
+"""The table of suspended views, those that this tick tries again, and those that it leaves out."""
+FAILING = f"{SCOPE}.failing"
+"""The head of the rules that make a tick fail."""
+RETRY = 1.0
+"""Seconds between two tries of a suspended view."""
+
+
+@dataclass
+class SuspendedViews:
+    """Which views of a program can be suspended, and which are."""
+
+    view_of: Mapping[str, str] = field(default_factory=dict)
+    """For each rule that may fail without an arrived row: its view."""
+    readers: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """For each of these views: the views that are suspended with it, itself included."""
+    needed: Set[str] = frozenset()
+    """The views on which a protocol or the state of a replica depends."""
+    views: dict[str, TickFailed] = field(default_factory=dict)
+    """The suspended views, with their failures."""
+
+    def suspend(self, failure: TickFailed, last_resort: bool) -> list[Arrival]:
+        """Return the rows that suspend the views to blame; none if that is not possible.
+
+        `last_resort` says that it does not help to skip the commands of this tick.
+        """
+        blamed = {self.view_of[rule] for rule in failure.rule.split(", ") if rule in self.view_of}
+        if not last_resort or is_too_large(failure):  # the size of a tick differs between replicas
+            blamed -= self.needed
+        self.views |= dict.fromkeys(blamed, failure)
+        return [(SUSPEND, (view,)) for view in sorted(blamed)]
+
+    def try_again(self, evaluator: Evaluator, now: float) -> None:
+        """Let the next tick resume the views that work again."""
+        for view in tuple(self.views):
+            if evaluator.probe(now, [(RESUME, (view,))]) is None:
+                evaluator.insert(RESUME, [(view,)])
+                del self.views[view]
+
+    def why(self, collection: str) -> str:
+        """Return why a collection lacks rows now, or ""."""
+        for view, failure in self.views.items():
+            if collection in self.readers[view]:
+                return (
+                    f"{collection} is suspended, because {failure.place} fails on the stored rows\n"
+                    "  help: change these rows or the rule; the node tries again by itself"
+                )
+        return ""
+
+
+@dataclass
+class _Suspension:
+    """What happens while one view is suspended."""
+
+    views: set[str] = field(default_factory=set)
+    stopped: dict[str, ir.Rule] = field(default_factory=dict)
+    refusing: dict[str, ir.Rule] = field(default_factory=dict)
+    """Rules that make the tick fail if a row or a command comes for them."""
+
+
+def suspendable(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
+    """Return the program with the conditions that suspend its views, and these views."""
+    graph = _Graph(program)
+    failing: dict[str, list[ir.Rule]] = defaultdict(list)
+    for rule in filter(graph.may_fail_later, program.rules):
+        failing[rule.head].append(rule)
+    found: dict[str, _Suspension] = {}
+    view_of: dict[str, str] = {}
+    needed = set()
+    for view, rules in failing.items():
+        own = graph.deriving[view] if graph.is_view(view) else rules
+        if (suspension := graph.alone(view, own)) is None:
+            if (suspension := graph.with_refusals(view, own)) is None:
+                continue
+            needed.add(view)
+        found[view] = suspension
+        view_of |= dict.fromkeys((rule.name for rule in own), view)
+    if not found:
+        return program, SuspendedViews()
+    brief = {view for view in found if all(map(graph.is_passing, failing[view]))}
+    guarded = (*_guarded(program, found), *_holding(graph, sorted(needed), sorted(brief)))
+    refusals = (
+        graph.refusal(rule, view) for view in found for rule in found[view].refusing.values()
+    )
+    columns = (ir.Column("view", ir.Plain("str")),)
+    kinds: dict[str, ir.Kind] = {
+        SUSPEND: "input", RESUME: "input", HELD: "table", TRIED: "scratch", SUSPENDED: "scratch"
+    }  # fmt: skip
+    added = (
+        *(ir.Collection(name, kind, columns) for name, kind in kinds.items()),
+        ir.Collection(FAILING, "scratch", (ir.Column("never", ir.Plain("int")),)),
+    )
+    changed = replace(
+        program,
+        collections=(*program.collections, *added),
+        rules=(*guarded, *refusals),
+        guards=(*program.guards, ir.Guard(SCOPE, ())),  # it wakes itself, so no tick looks at it
+    )
+    readers = {view: frozenset(one.views) for view, one in found.items()}
+    return changed, SuspendedViews(view_of, readers, needed)
+
+
+class _Graph:
+    """Which rules read and derive each collection, and what may become of them."""
+
+    def __init__(self, program: ir.Program) -> None:
+        self.declared = {collection.name: collection for collection in program.collections}
+        self.reading: dict[str, list[ir.Rule]] = defaultdict(list)
+        self.deriving: dict[str, list[ir.Rule]] = defaultdict(list)
+        for rule in program.rules:
+            self.deriving[rule.head].append(rule)
+            for name in _reads(rule):
+                self.reading[name].append(rule)
+        self._lattices = {one.name for one in program.lattices}
+        paths = {guard: f"{guard.scope}." if guard.scope else "" for guard in program.guards}
+        self._protocols = sorted(set(paths.values()))
+        keeping = [path for guard, path in paths.items() if guard.ordered or guard.regained]
+        self._has_log = bool(keeping)
+        self._logs = (*keeping, *senders(program))
+        self._parts = {log + PART for log in log_prefixes(program)}
+        self._ephemeral = ephemeral_collections(program)
+        self._delivered = self._same_tick(n for guard in program.guards for n in guard.ordered)
+        skipping = [name.removesuffix(SKIP) for name in skip_inputs(program)]
+        self.rounds = [one + DUE for one in skipping if one + DUE in self.declared]
+        steps = (one + name for one in skipping for name in (BUSY, INSTALLED))
+        self.steps = [name for name in steps if name in self.declared]
+        """The state of a replica changes only in a tick with a row here or in `rounds`."""
+        commands = [one + DELIVER for one in skipping]
+        self._prompt = self._following(commands, SOURCES)
+        self._refusable = self._following(commands, SOURCES - {"periodic"})
+
+    def is_view(self, name: str) -> bool:
+        return self.declared[name].kind in VIEWS
+
+    def is_passing(self, rule: ir.Rule) -> bool:
+        """Return whether a rule needs an event, and so fails for one tick only."""
+        return bool(_events(rule, self._ephemeral))
+
+    def may_fail_later(self, rule: ir.Rule) -> bool:
+        """Return whether a rule can fail in a tick without rows to reject or commands to skip."""
+        if _events(rule, self._prompt) or not self._may_fail(rule):
+            return False
+        # Rows of a snapshot, or others that a log has agreed on, must never be left out.
+        return self.is_view(rule.head) or not any(x.startswith(self._logs) for x in _reads(rule))
+
+    def alone(self, view: str, own: Iterable[ir.Rule]) -> _Suspension | None:
+        """Return how to suspend a view on which no protocol and no replica's state depends."""
+        found, work = _Suspension(), list(own)
+        while work:
+            rule = work.pop()
+            if _reads(rule) & self._delivered and self._may_fail(rule):
+                return None  # it decides whether a log skips a command
+            if rule.head in self._parts:
+                return None  # a snapshot would lack rows
+            found.stopped[rule.name] = rule
+            if not self.is_view(rule.head):
+                if self._has_log or self._protocol_of(rule.head) is not None:
+                    return None
+            elif rule.head not in found.views:
+                found.views.add(rule.head)
+                work += self.reading[rule.head]
+        return found
+
+    def with_refusals(self, view: str, own: Iterable[ir.Rule]) -> _Suspension | None:
+        """Return how to suspend any other view, if that is possible."""
+        if self._protocol_of(view) is not None:
+            return None
+        found, work = _Suspension(), list(own)
+        paused: set[str] = set()
+        while work:
+            rule = work.pop()
+            head, protocol = rule.head, self._protocol_of(rule.head)
+            if rule.name in found.stopped:
+                continue
+            if head != view and self._triggers(rule, paused):
+                found.refusing[rule.name] = rule
+                continue
+            found.stopped[rule.name] = rule
+            if head.startswith(self._logs):
+                if head.rpartition(".")[2] in ENTRANCES:
+                    if head.endswith(KEEP):  # or its commands would be sent anew afterwards
+                        forgetting = (one for one in self.reading[head] if one.op == "<-")
+                        found.stopped |= {one.name: one for one in forgetting}
+                    continue
+                if not self.is_view(head) or head in self._parts:
+                    return None
+            elif protocol is not None and protocol not in paused:
+                paused.add(protocol)
+                inside = (name for name in self.declared if name.startswith(protocol))
+                work += [one for name in inside for one in self.deriving[name]]
+            if self.is_view(head) and head not in found.views:
+                found.views.add(head)
+                work += self.reading[head]
+        at_once = (rule.head for rule in found.stopped.values() if rule.op == "<=")
+        return found if self._same_tick(at_once).isdisjoint(self.rounds) else None
+
+    def refusal(self, rule: ir.Rule, view: str) -> ir.Rule:
+        """Return the rule that fails if something comes for a rule that needs a suspended view."""
+        events = _events(rule, self._refusable)
+        known = {name for atom in events for name in variables_of(atom)}
+        tests = (x for x in rule.body if isinstance(x, ir.Condition) and variables_of(x) <= known)
+        plain = (replace(atom, args=tuple(map(_plain, atom.args))) for atom in events)
+        body: tuple[ir.Literal, ...] = (ir.Atom(SUSPENDED, (ir.Var("-view"),)), *plain, *tests)
+        body += (ir.Condition(ir.Binary("==", ir.Var("-view"), ir.Const(view))),)
+        never = ir.Field(ir.TupleExpr((ir.Var("-view"),)), 1, ir.Plain("int"))
+        return ir.Rule(f"{rule.name}{NEEDS}{view}", FAILING, (never,), "<=", body, span=rule.span)
+
+    def _may_fail(self, rule: ir.Rule) -> bool:
+        if _can_conflict(rule, self.declared[rule.head]) or any(map(_computes, walk(rule))):
+            return True
+        # A log passes its commands on as `Any`, and knows what they are.
+        return not rule.head.startswith(self._logs) and checks_late(
+            rule, self.declared, self._lattices
+        )
+
+    def _triggers(self, rule: ir.Rule, paused: Set[str]) -> bool:
+        """Return whether a rule needs a row that can be refused.  Protocols expect lost ones."""
+        return any(
+            self.declared[atom.collection].durable or not atom.collection.startswith(tuple(paused))
+            for atom in _events(rule, self._refusable)
+        )
+
+    def _protocol_of(self, name: str) -> str | None:
+        return next((path for path in self._protocols if name.startswith(path)), None)
+
+    def _same_tick(self, given: Iterable[str]) -> set[str]:
+        """Return these collections, and all that `<=` rules derive from them."""
+        names = set(given)
+        work = list(names)
+        while work:
+            new = {rule.head for rule in self.reading[work.pop()] if rule.op == "<="} - names
+            names |= new
+            work += new
+        return names
+
+    def _following(self, commands: Iterable[str], kinds: Set[str]) -> set[str]:
+        """Return the collections that are empty in a tick without these commands and arrivals."""
+        names = {*commands, *(name for name, one in self.declared.items() if one.kind in kinds)}
+        work = list(names)
+        while work:
+            for head in {rule.head for rule in self.reading[work.pop()]} - names:
+                if self.is_view(head) and all(
+                    rule.op == "<=" and _events(rule, names) for rule in self.deriving[head]
+                ):
+                    names.add(head)
+                    work.append(head)
+        return names
+
+
+def _reads(rule: ir.Rule) -> set[str]:
+    return {one.collection for one in rule.body if isinstance(one, ir.Atom)}
+
+
+def _events(rule: ir.Rule, names: Set[str]) -> list[ir.Atom]:
+    """Return the positive atoms of a rule for these collections."""
+    return [one for one in rule.body if is_positive(one) and one.collection in names]
+
+
+def _plain(arg: ir.Expr) -> ir.Expr:
+    """Return an argument that needs no other literal."""
+    return arg if isinstance(arg, (ir.Var, ir.Const, ir.Here)) else ir.Wild()
+
+
+def _can_conflict(rule: ir.Rule, head: ir.Collection) -> bool:
+    if rule.op == "<-" or not any(column.key for column in head.columns):
+        return False
+    return not all(
+        column.key or isinstance(column.type, ir.Lattice) or isinstance(arg, ir.Aggregate)
+        for column, arg in zip(head.columns, rule.args, strict=True)
+    )
+
+
+def _computes(part: ir.HeadArg) -> bool:
+    match part:
+        case ir.Binary(op):
+            return op not in (*COMPARISONS, "and", "or")
+        case ir.Aggregate(name):
+            return name in ("sum", "avg")
+    return isinstance(part, (ir.Call, ir.Method, ir.Field, ir.Unary))
+
+
+def _guarded(program: ir.Program, found: Mapping[str, _Suspension]) -> Iterator[ir.Rule]:
+    """Yield the rules of the program, each with a condition for every view that stops it."""
+    stopped_by: dict[str, list[ir.Atom]] = defaultdict(list)
+    for view, suspension in found.items():
+        for name in suspension.stopped:
+            stopped_by[name].append(ir.Atom(SUSPENDED, (ir.Const(view),), negated=True))
+    for rule in program.rules:
+        tests = stopped_by.get(rule.name)
+        yield replace(rule, body=(*rule.body, *tests)) if tests else rule
+
+
+def _holding(graph: _Graph, needed: Iterable[str], brief: Iterable[str]) -> Iterator[ir.Rule]:
+    """Yield the rules that say which views are suspended."""
+
+    def rule(head: str, view: ir.Expr, op: ir.Operator, *body: ir.Literal) -> ir.Rule:
+        return ir.Rule(f"{head} {next(numbers)}", head, (view,), op, body)
+
+    def any_row(name: str) -> ir.Atom:
+        return ir.Atom(name, (ir.Wild(),) * len(graph.declared[name].columns))
+
+    numbers, view = count(), ir.Var("view")
+    held, suspend, resume = (ir.Atom(name, (view,)) for name in (HELD, SUSPEND, RESUME))
+    yield rule(HELD, view, "<=", suspend)
+    yield rule(HELD, view, "<-", held, resume)
+    yield rule(TRIED, view, "<=", resume)
+    yield rule(SUSPENDED, view, "<=", held, ir.Atom(TRIED, (view,), negated=True))
+    for name in map(ir.Const, brief):
+        yield rule(HELD, name, "<-", ir.Atom(HELD, (name,)))
+    is_needed = [ir.Binary("==", view, ir.Const(name)) for name in needed]
+    if is_needed:
+        test = ir.Condition(reduce(partial(ir.Binary, "or"), is_needed))
+        for round_ in map(any_row, graph.rounds):
+            yield rule(TRIED, view, "<=", held, test, round_, replace(suspend, negated=True))
+        for step in map(any_row, (*graph.rounds, *graph.steps)):
+            yield rule(HELD, view, "<-", held, test, step)

@@ -1,0 +1,1 @@
+"""What an operator does to a cluster: start, export, feed, edit, back up and restore it."""

@@ -1,0 +1,606 @@
+"""A running cluster: the processes of its nodes, from the first to the last.
+
+    async with launch("programs/kvs.py") as cluster:
+        async with cluster.connect("client-0") as node:
+            ...
+
+Each process runs `bloomish node` with a cluster file that is written for it. `launch` returns when
+all nodes answer. A process that dies is reported or restarted; no process outlives the cluster.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import math
+import secrets
+import signal
+import time
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, field, replace
+from itertools import product
+from pathlib import Path
+from types import TracebackType
+from typing import Any, Literal
+
+from bloomish.analysis.load import load_target, missing_coordination
+from bloomish.deprecated.files import DirectoryFile
+from bloomish.deprecated.running import former_launch
+from bloomish.ir.errors import BloomishError
+from bloomish.notation.cluster import Cluster
+from bloomish.notation.program import ProgramMeta
+from bloomish.programs.log.interface import ADD, DISK
+from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
+from bloomish.runtime.network.cluster_file import ClusterFile, located
+from bloomish.runtime.network.directory import Directory
+from bloomish.runtime.network.tls import Credentials
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.operate.cluster.launcher import (
+    Launcher,
+    LocalProcesses,
+    NodeProcess,
+    Place,
+    StartFailed,
+)
+from bloomish.runtime.trace.tables import columns, inputs, replicas
+from bloomish.runtime.trace.trace import RunRecord, TraceFile
+from bloomish.targets.roles import Roles, roles
+from bloomish.targets.spec import TargetSpec
+
+log = logging.getLogger("bloomish.cluster")
+
+State = Literal["starting", "running", "stopped", "dead"]
+Restart = Literal["never", "on-failure"]
+Routes = Callable[[str, Directory], Directory]
+"""Returns the addresses under which one node reaches the others, given its name and theirs."""
+NEWS_EVERY = 10.0
+"""Seconds between two progress reports of a slow start."""
+BACKOFF_FIRST, BACKOFF_LAST = 0.1, 30.0
+"""Seconds before a node that keeps dying is started again. The wait doubles each time."""
+STABLE = 60.0
+"""A node that has run for this many seconds is restarted at once when it dies."""
+ASK_AGAIN = 0.5
+"""Seconds between two requests to take in a replica that has moved."""
+
+
+@dataclass(frozen=True)
+class LaunchSettings:
+    """How to run a cluster; `launch` explains the fields."""
+
+    evaluator: str = "auto"
+    seed: int = 0
+    data: Path | None = None
+    trace: Path | None = None
+    cluster_file: Path | DirectoryFile | None = None
+    tls: Path | None = None
+    restart: Restart = "never"
+    limits: Mapping[str, float] = field(default_factory=dict)
+    report: Callable[[str], None] = log.warning
+    check: bool = True
+    launcher: Launcher = field(default_factory=LocalProcesses)
+    routes: Routes = lambda node, directory: directory
+    log_rows: bool = False
+
+
+@dataclass
+class Member:
+    """One node of the cluster."""
+
+    name: str
+    place: Place
+    state: State = "starting"
+    process: NodeProcess | None = None
+    client: RemoteNode | None = None
+    """The supervisor's own connection to the node."""
+    starts: int = 0
+    """How many processes of this node have been started."""
+    reason: str = ""
+    """Why it died."""
+    returning: bool = False
+    """It died and is being restarted."""
+    started: float = 0.0
+    """When it last began to run."""
+    wait: float = 0.0
+    """Seconds before the next restart."""
+
+
+class RunningCluster:
+    """Supervisor of the nodes' processes; `launch` creates it."""
+
+    def __init__(self, declared: Roles, settings: LaunchSettings) -> None:
+        self.roles = declared
+        self.members: dict[str, Member] = {}
+        self.directory = Directory(f"{declared.name} {secrets.token_hex(8)}")
+        self.deaths: list[str] = []
+        self._settings = settings
+        self._closing = asyncio.Event()
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._changed = asyncio.Condition()
+
+    # -- starting
+
+    async def start(self) -> None:
+        """Start every node and wait until all answer."""
+        self._start_trace()
+        try:
+            async with asyncio.TaskGroup() as group:
+                for role in self.roles.roles:
+                    keeps_data = role.durable and self._settings.data is not None
+                    for name in role.nodes:
+                        group.create_task(self._place(name, keeps_data))
+            for name in self.roles.nodes:
+                self.directory.nodes[name] = self.members[name].place.address
+            self._tell_nodes()
+            async with asyncio.TaskGroup() as group:
+                for member in self.members.values():
+                    group.create_task(self._open(member))
+                if self._settings.check:  # it takes no longer than the processes take to start
+                    group.create_task(self._report_missing_coordination())
+            if self._settings.data is not None:
+                await self._replicas_switched()
+        except BaseExceptionGroup as faults:
+            await self.stop()
+            raise faults.exceptions[0] from None
+        except BaseException:
+            await self.stop()
+            raise
+        self._tell_clients()
+
+    async def _replicas_switched(self) -> None:
+        """Wait until the replicas of logs run this version of the program.
+
+        They begin with the version that has written their data.
+        """
+        async with self._news(lambda: "the replicas still run the old version of the program"):
+            while not _run_newest(statuses := await self.status()) or len(statuses) < len(
+                self.running
+            ):
+                for member in self.members.values():
+                    if member.state == "dead" and not member.returning:
+                        raise StartFailed(f"{member.name} is gone: {member.reason}")
+                await asyncio.sleep(0.1)
+
+    @asynccontextmanager
+    async def _news(self, news: Callable[[], str]) -> AsyncIterator[None]:
+        """Report progress every few seconds while the block waits."""
+
+        async def tell() -> None:
+            while True:
+                await asyncio.sleep(NEWS_EVERY)
+                self._settings.report(news())
+
+        telling = asyncio.get_running_loop().create_task(tell())
+        try:
+            yield
+        finally:
+            telling.cancel()
+
+    async def _place(self, name: str, keeps_data: bool) -> None:
+        place = await self._settings.launcher.place(name, keeps_data)
+        self.members[name] = Member(name, place)
+
+    async def _report_missing_coordination(self) -> None:
+        if missing := await asyncio.to_thread(missing_coordination, self.roles.target):
+            self._settings.report(missing)
+
+    def _start_trace(self) -> None:
+        """Write the first line of the trace, over what an earlier run left in the file."""
+        file = self._settings.trace
+        if file is None:
+            return
+        try:
+            with open(file, "w"):
+                pass
+            trace = TraceFile(str(file), self._settings.report)
+        except OSError as fault:
+            raise StartFailed(f"the trace cannot be opened: {fault}") from fault
+        members = [(node, role.program) for role in self.roles.roles for node in role.nodes]
+        trace.write(
+            RunRecord(
+                str(self.roles.spec),
+                self.roles.nodes,
+                "processes",
+                time.time(),
+                self._settings.seed,
+                self.roles.name,
+                tuple(replicas(members)),
+                columns(members),
+                inputs(members),
+            )
+        )
+        trace.close()
+
+    @property
+    def file(self) -> ClusterFile:
+        """The cluster file for clients, also if none is written."""
+        return self._file(self.directory)
+
+    def _file(self, directory: Directory) -> ClusterFile:
+        """Return the content of a cluster file with these addresses."""
+        tls = self._settings.tls
+        spec = self.roles.spec
+        return ClusterFile(
+            replace(spec, text=located(spec.text, Path.cwd())),
+            directory.nodes,
+            directory.cluster,
+            str(tls) if tls is not None else None,
+            self._settings.limits,
+        )
+
+    def _tell_nodes(self) -> None:
+        """Tell every node where the others are."""
+        for name in self.roles.nodes:
+            seen = self._settings.routes(name, self.directory)
+            self.members[name].place.write(self._file(seen))
+
+    def _tell_clients(self) -> None:
+        """Write the cluster file for clients."""
+        path = self._settings.cluster_file
+        if isinstance(path, DirectoryFile):
+            path.write(self.directory)
+        elif path is not None:
+            self._file(self.directory).write(path)
+
+    async def _open(self, member: Member) -> None:
+        """Start a process, and wait until its node answers.
+
+        A node with many rows takes long.  So only the end of its process means that it has failed.
+        """
+        member.starts += 1
+        member.process = await member.place.start(self._arguments(member))
+        if moved := member.place.address != self.directory.nodes[member.name]:
+            self.directory.nodes[member.name] = member.place.address
+            self._tell_nodes()
+            self._tell_clients()
+        if self._closing.is_set():  # `stop` did not see this process
+            member.process.signal(signal.SIGKILL)
+        # A replica that switches to another version just now closes its connections, once.
+        for may_switch in (True, False):
+            try:
+                async with self._news(lambda: _still_starting(member)):
+                    member.client = await self.connect(member.name, math.inf, wait=False)
+                break
+            except RequestFailed as fault:
+                reason = await _why_ended(member.process)
+                if reason or not may_switch:
+                    raise StartFailed(f"{member.name} did not start: {reason or fault}") from fault
+        member.process.ready()
+        member.started = time.monotonic()
+        member.returning = False
+        await self._set(member, "running")
+        self._supervise(self._follow(member))
+        if moved and self._settings.data is None:
+            self._supervise(self._take_in(member, member.client))
+
+    async def _take_in(self, member: Member, client: RemoteNode | None) -> None:
+        """Give a replica that has moved its vote back, as `bloomish members replace` does."""
+        role = self.roles.of(member.name)
+        while client and client is member.client and not self._closing.is_set():
+            with suppress(RequestFailed, TimeoutError):
+                async with asyncio.timeout(NEWS_EVERY):
+                    if all(log["votes"] for log in (await client.status())["logs"]):
+                        return
+                    others = (self.members[one].client for one in role.nodes if one != member.name)
+                    for other, log in product(filter(None, others), log_prefixes(role.program)):
+                        ((disk,),) = await client.contents(log + DISK)
+                        await other.insert(log + ADD, [(member.name, disk)])
+            await asyncio.sleep(ASK_AGAIN)
+
+    def _arguments(self, member: Member) -> list[str]:
+        """Return the arguments of `bloomish node`."""
+        settings = self._settings
+        options = {
+            "--data": settings.data,
+            "--evaluator": settings.evaluator,
+            "--seed": settings.seed,
+            "--trace": settings.trace,
+        }
+        given = [f"{name}={value}" for name, value in options.items() if value is not None]
+        given += ["--log-rows"] if settings.log_rows else []
+        return ["--in-memory", "--insecure", "--log-level=warning", *given]
+
+    def _supervise(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.get_running_loop().create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _follow(self, member: Member) -> None:
+        """Wait until a node's process ends; then report its death or restart it."""
+        client = member.client
+        assert member.process is not None and client is not None
+        status = await member.process.exit_status()
+        reason = await client.gone()  # a node that fails tells its clients why
+        await client.close()
+        member.client = None
+        if self._closing.is_set() or status == 0:
+            await self._set(member, "stopped")
+            return
+        member.reason = reason if status == 1 else _exit_text(status)
+        self.deaths.append(f"{member.name}: {member.reason}")
+        member.returning = self._settings.restart != "never"
+        await self._set(member, "dead")
+        if member.returning:
+            await self._bring_back(member)
+        else:
+            self._settings.report(f"{member.name} is gone: {member.reason}")
+
+    async def _bring_back(self, member: Member) -> None:
+        """Restart a node that died, less and less often while it keeps dying."""
+        if time.monotonic() - member.started > STABLE:
+            member.wait = 0.0
+        while not self._closing.is_set():
+            after = f" in {member.wait:g} s" if member.wait else ""
+            self._settings.report(f"{member.name} is gone ({member.reason}): restarting it{after}")
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._closing.wait(), member.wait)
+            member.wait = min(max(2 * member.wait, BACKOFF_FIRST), BACKOFF_LAST)
+            try:
+                if not self._closing.is_set():
+                    await self.restart(member.name)
+                return
+            except StartFailed as fault:
+                member.reason = str(fault)
+
+    async def restart(self, name: str) -> None:
+        """Start the process of a dead node again."""
+        member = self.members[name]
+        if member.state not in ("dead", "stopped"):
+            raise StartFailed(f"{name} is {member.state}")
+        member.state = "starting"
+        try:
+            await self._open(member)
+        except StartFailed:
+            member.state = "dead"
+            raise
+
+    # -- waiting
+
+    async def _set(self, member: Member, state: State) -> None:
+        member.state = state
+        async with self._changed:
+            self._changed.notify_all()
+
+    async def wait_for(self, state: State, *names: str, timeout: float = 60.0) -> None:
+        """Wait until these nodes are in a state.
+
+        Raise StartFailed after `timeout` seconds. Also raise it if a node should run, but died and
+        will not be restarted.
+        """
+
+        def reached() -> bool:
+            members = [self.members[name] for name in names]
+            for member in members:
+                if (
+                    state == "running"
+                    and member.state == "dead"
+                    and self._settings.restart == "never"
+                ):
+                    raise StartFailed(f"{member.name} did not start: {member.reason}")
+            return all(member.state == state for member in members)
+
+        async with self._changed:
+            try:
+                async with asyncio.timeout(timeout):
+                    await self._changed.wait_for(reached)
+            except TimeoutError:
+                raise StartFailed(f"{', '.join(names)}: not {state} within {timeout:g} s") from None
+
+    async def runs(self, name: str) -> None:
+        """Wait until a node runs; if it is dead, until it has been restarted."""
+        async with self._changed:
+            await self._changed.wait_for(lambda: self.members[name].state == "running")
+
+    async def all_gone(self) -> None:
+        """Wait until no node runs and none is being restarted."""
+        async with self._changed:
+            await self._changed.wait_for(
+                lambda: all(
+                    member.state == "stopped" or (member.state == "dead" and not member.returning)
+                    for member in self.members.values()
+                )
+            )
+
+    @property
+    def running(self) -> list[str]:
+        """Names of the nodes that run."""
+        return [name for name, member in self.members.items() if member.state == "running"]
+
+    # -- clients
+
+    def connect(self, name: str = "", timeout: float = 10.0, wait: bool = True) -> connect:
+        """Connect to a node, or to any of a role: `async with cluster.connect("replica-0")`."""
+        tls = self._settings.tls
+        credentials = Credentials.of(tls, "client") if tls is not None else None
+        return connect(name, cluster=self.directory, tls=credentials, timeout=timeout, wait=wait)
+
+    async def status(self, patience: float = 5.0) -> dict[str, dict[str, Any]]:
+        """Return the status of every running node that answers within `patience` seconds."""
+        names = self.running
+        answers = await asyncio.gather(*(self.status_of(name, patience) for name in names))
+        return {name: one for name, one in zip(names, answers, strict=True) if one is not None}
+
+    async def status_of(self, name: str, patience: float = 5.0) -> dict[str, Any] | None:
+        """Return the status of one node, or None if it does not answer in time."""
+        member = self.members[name]
+        with suppress(TimeoutError, RequestFailed):
+            async with asyncio.timeout(patience):
+                if member.client is not None:
+                    return await member.client.status()
+        return None
+
+    async def quiet(self, window: float = 0.5, poll: float = 0.1) -> dict[str, dict[str, Any]]:
+        """Wait until the cluster is at rest, and return the statuses of its nodes.
+
+        At rest, every row sent to a running node has been processed and no insert waits. For
+        `window` seconds no tick has sent, changed or output anything; repeated sends of the same
+        rows do not count.
+        """
+        loop = asyncio.get_running_loop()
+        while True:
+            before = loop.time()
+            statuses = await self.status()
+            if (
+                all(member.state != "starting" for member in self.members.values())
+                and len(statuses) == len(self.running)
+                and _is_quiet(statuses, window + loop.time() - before)
+            ):
+                return statuses
+            await asyncio.sleep(poll)
+
+    def kill(self, name: str, number: signal.Signals = signal.SIGKILL) -> None:
+        """Send a signal to the process of a node."""
+        process = self.members[name].process
+        assert process is not None
+        process.signal(number)
+
+    # -- stopping
+
+    async def stop(self, patience: float = 5.0) -> None:
+        """Tell every node to stop; kill those that do not within `patience` seconds."""
+        self._closing.set()
+        members = self.members.values()
+        await asyncio.gather(*(_end(one.process, patience) for one in members if one.process))
+        for member in members:
+            member.place.close()
+        if self._tasks:
+            await asyncio.wait(self._tasks)
+        if self._settings.cluster_file is not None:
+            Path(self._settings.cluster_file).unlink(missing_ok=True)
+
+
+def _exit_text(status: int) -> str:
+    if status < 0:
+        return f"its process was killed by {signal.Signals(-status).name}"
+    return f"its process ended with status {status}"
+
+
+def _still_starting(member: Member) -> str:
+    """Return the progress report of a slow start, with the last line that the process printed."""
+    output = member.process.output if member.process is not None else ""
+    return ": ".join([f"{member.name} is still starting", *output.splitlines()[-1:]])
+
+
+async def _why_ended(process: NodeProcess) -> str:
+    """Return what a process printed before it ended, or how it ended; "" if it still runs."""
+    try:
+        status = await asyncio.wait_for(process.exit_status(), 1.0)
+    except TimeoutError:
+        return ""
+    return process.output.removeprefix("bloomish: ") or _exit_text(status)
+
+
+async def _end(process: NodeProcess, patience: float) -> None:
+    """Tell a process to stop; kill it after `patience` seconds."""
+    process.signal(signal.SIGTERM)
+    try:
+        await asyncio.wait_for(process.exit_status(), patience)
+    except TimeoutError:
+        process.signal(signal.SIGKILL)
+        await process.exit_status()
+
+
+def _run_newest(statuses: Mapping[str, Mapping[str, Any]]) -> bool:
+    return all(
+        log["version"] == log["newest"] or name not in log["members"]
+        for name, status in statuses.items()
+        for log in status["logs"]
+    )
+
+
+def _is_quiet(statuses: Mapping[str, Mapping[str, Any]], window: float) -> bool:
+    for name, status in statuses.items():
+        if status["pending"] or status["idle_seconds"] < window:
+            return False
+        if any(peer in statuses for peer in status["unacknowledged"]):
+            return False
+        for peer, number in status["outstanding"].items():
+            if not number or peer not in statuses:
+                continue
+            incarnation, position = statuses[peer]["received"].get(name, (0, 0))
+            if incarnation != status["incarnation"] or position < number:
+                return False
+    return True
+
+
+class launch:
+    """Run a target's nodes as processes of this machine: `async with launch(target) as cluster`.
+
+    `target` is a TARGET or the roles of one that is loaded. `coordinate`, `mechanism` and `shards`
+    insert coordination first, as the options of `bloomish run` do.
+
+    - `evaluator`: "auto", "engine" or "reference".
+    - `data`: folder for durable tables. Without it they are kept in memory, and a node that dies
+      loses them.
+    - `trace`: file to write the trace to.
+    - `cluster_file`: where to write a cluster file for `connect`. It is there while the nodes run.
+    - `tls`: folder of certificates.
+    - `restart`: whether a node that dies is started again.
+    - `report`: takes each message for the user; by default a warning is logged.
+    - `check`: report outputs that need coordination, unless it is inserted.
+    - `limits`: values that replace those of `network.context.Limits`.
+    - `log_rows`: show rows in the log. They may hold secrets.
+    - `routes`: changes the addresses under which nodes reach each other, to put a proxy in between.
+    """
+
+    @former_launch
+    def __init__(
+        self,
+        target: str | Path | Roles,
+        *,
+        coordinate: bool = False,
+        mechanism: str = "",
+        shards: int = 1,
+        evaluator: str = "auto",
+        seed: int = 0,
+        data: str | Path | None = None,
+        trace: str | Path | None = None,
+        cluster_file: str | Path | None = None,
+        tls: str | Path | None = None,
+        restart: Restart = "never",
+        limits: Mapping[str, float] | None = None,
+        report: Callable[[str], None] = log.warning,
+        check: bool = True,
+        launcher: Launcher | None = None,
+        routes: Routes = lambda node, directory: directory,
+        log_rows: bool = False,
+    ) -> None:
+        if isinstance(target, (Cluster, ProgramMeta)):
+            raise BloomishError(
+                "launch() needs the name of a program, because each node is a process that "
+                'imports it\n  help: write `launch("path/to/file.py:Name")`'
+            )
+        if not isinstance(target, Roles):
+            target = roles(load_target(TargetSpec(str(target), coordinate, mechanism, shards)))
+        settings = LaunchSettings(
+            evaluator,
+            seed,
+            _absolute(data),
+            _absolute(trace),
+            cluster_file if isinstance(cluster_file, DirectoryFile) else _absolute(cluster_file),
+            _absolute(tls),
+            restart,
+            limits or {},
+            report,
+            check,
+            launcher or LocalProcesses(),
+            routes,
+            log_rows,
+        )
+        self._cluster = RunningCluster(target, settings)
+
+    async def __aenter__(self) -> RunningCluster:
+        await self._cluster.start()
+        return self._cluster
+
+    async def __aexit__(
+        self,
+        kind: type[BaseException] | None,
+        fault: BaseException | None,
+        trace: TracebackType | None,
+    ) -> None:
+        await self._cluster.stop()
+
+
+def _absolute(path: str | Path | None) -> Path | None:
+    return None if path is None else Path(path).absolute()

@@ -1,0 +1,129 @@
+"""Asks the nodes of a cluster file for their statuses, for `bloomish status` and the console."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from typing import Any
+
+from bloomish.runtime.client.client import CollectionInfo, RequestFailed, connect
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import host_port_text
+from bloomish.runtime.node.status.health import HELP, NoAnswer, Status, Statuses
+
+Notice = Callable[[Mapping[str, CollectionInfo]], None]
+
+PATIENCE = 3.0
+"""Seconds that a node may take to answer."""
+SLOW = (
+    "look at the load, the memory and the disk of its machine. A long call ends at its time "
+    "limit. If the node stays silent, restart it"
+)
+
+
+async def statuses_of(
+    file: ClusterFile, traffic: bool = False, notice: Notice = lambda _: None
+) -> dict[str, dict[str, Any] | str]:
+    """Return the status of each node, or a `NoAnswer`.
+
+    With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
+    `notice` gets the collections of each node that answers.
+    """
+
+    async def ask(name: str) -> dict[str, Any] | str:
+        why = ""
+        try:
+            async with asyncio.timeout(PATIENCE):
+                async with connect(name, cluster=file.directory, tls=file.tls, wait=False) as node:
+                    why, began = await node.why_not_ready(), time.monotonic()
+                    status = await node.status()
+                    notice(node.collections)
+                    if "clock" in status:
+                        status["clock"]["ahead_of_client"] = status["clock"]["time"] - time.time()
+                    if traffic:
+                        status["seconds"] = time.monotonic() - began
+                        with suppress(RequestFailed):  # an older release does not count
+                            status["traffic"] = await node.traffic()
+                    return status
+        except TimeoutError:
+            return _as_told(why, SLOW) if why else await _diagnosis(*file.nodes[name])
+        except (RequestFailed, OSError) as fault:
+            if isinstance(fault.__cause__, ConnectionRefusedError):
+                return NoAnswer(f"cannot reach {host_port_text(file.nodes[name])}: nothing listens")
+            return _as_told(str(fault))
+
+    return dict(zip(file.nodes, await asyncio.gather(*map(ask, file.nodes)), strict=True))
+
+
+async def answering(file: ClusterFile) -> dict[str, dict[str, Any]]:
+    """Return the status of each node that answers."""
+    statuses = await statuses_of(file)
+    return {name: one for name, one in statuses.items() if not isinstance(one, str)}
+
+
+def _as_told(message: str, cure: str = "") -> NoAnswer:
+    """Return the reason in a message of a node.  That is one text, which may end with a cure."""
+    why, _, own = message.partition(HELP)
+    return NoAnswer(why, own or cure)
+
+
+async def _diagnosis(host: str, port: int) -> NoAnswer:
+    """Tell a slow node from a dead one. The kernel accepts connections for a busy process."""
+    late = f"no answer within {PATIENCE:g} s"
+    try:
+        async with asyncio.timeout(1):
+            _, writer = await asyncio.open_connection(host, port)
+    except OSError:
+        cure = "look at its machine, and at the network to it"
+        return NoAnswer(f"{late}; its machine is down or cut off", cure)
+    writer.close()
+    why = "its port is open, so it is slow, inside a long call, starting, or stopped by a signal"
+    return NoAnswer(f"{late}; {why}", SLOW)
+
+
+def state_of(status: Status | str) -> str:
+    """Return `down`, `leads`, `no vote` or `up`."""
+    if isinstance(status, str):
+        return "down"
+    if any(log["leads"] for log in status["logs"]):
+        return "leads"
+    return "up" if all(log.get("votes", True) for log in status["logs"]) else "no vote"
+
+
+def led_services(statuses: Statuses) -> dict[str, Status]:
+    """Return what each leader says about its service.  Only leaders know which rows are due."""
+    return {
+        name: one.get("service") or {}
+        for name, one in statuses.items()
+        if not isinstance(one, str) and state_of(one) == "leads"
+    }
+
+
+def escrow_rights(statuses: Statuses) -> Iterator[dict[str, Any]]:
+    """Yield who holds which rights, as the leaders know it.  The amounts are texts.
+
+    JavaScript would round long numbers.
+    """
+    for service in led_services(statuses).values():
+        for held in service.get("rights", ()):
+            largest = [f"{amount:,} of {held['counter']}({key})" for key, amount in held["largest"]]
+            yield held | {"amount": f"{held['amount']:,}", "largest": largest}
+
+
+def upgrades(statuses: Statuses) -> Iterator[str]:
+    """Yield which replicas still lack a new version of the program."""
+    newest: dict[tuple[str, str], list[str]] = {}
+    members: dict[str, set[str]] = {}
+    for name, one in statuses.items():
+        for log in one["logs"] if not isinstance(one, str) else ():
+            members.setdefault(log["path"], set()).update(log["members"])
+            if log["newest"] != log["version"]:
+                newest.setdefault((log["path"], log["newest"]), []).append(name)
+    for (path, version), names in newest.items():
+        if missing := sorted(members[path].difference(names)):
+            yield (
+                f"upgrade: {', '.join(names)} will use version {version} of the program when "
+                f"{', '.join(missing)} {'has' if len(missing) == 1 else 'have'} it, too"
+            )

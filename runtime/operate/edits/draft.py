@@ -1,0 +1,164 @@
+"""The rows that `bloomish exec` is about to change."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from hashlib import blake2b
+
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.order import order_key
+from bloomish.ir.text import row_text
+from bloomish.lattices.values import Misfit
+from bloomish.programs.serving.records import TableChange
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.selection import Comparison, Selection
+from bloomish.runtime.network.framing import pack
+from bloomish.runtime.operate.edits.editor import Editor
+
+BY_KEY = 200
+"""Up to so many stored rows are read by their keys.  For more, the whole table is read."""
+Pair = tuple[Row | None, Row | None]
+"""The row of a key before the edit, and after it."""
+
+
+class Draft:
+    """The changes so far.  Whoever reads through it sees the tables after them."""
+
+    def __init__(self, editor: Editor, seconds: float) -> None:
+        self.editor, self.seconds, self._service = editor, seconds, editor.service
+        self.values = editor.source.values()
+        self._pairs: dict[str, dict[object, Pair]] = {}
+
+    def key(self, table: str, row: Sequence[object]) -> object:
+        """Return what is equal for the rows of one key."""
+        return order_key(tuple(row[: self._service.key_size(table)]))
+
+    def cell(self, table: str, place: int, value: object) -> object:
+        """Return a value in the form of its column, or raise BloomishError."""
+        column = self._service.collections[table].columns[place]
+        try:
+            return self.values.lift(value, column.type)
+        except Misfit as misfit:
+            raise BloomishError(f"{table}.{column.name}: {misfit}") from None
+
+    def whole_row(self, table: str, cells: Mapping[int, object]) -> Row:
+        """Return a row with these cells, and with defaults in its other columns."""
+        columns = self._service.collections[table].columns
+        if missing := [c.name for at, c in enumerate(columns) if at not in cells and not c.default]:
+            raise BloomishError(
+                f"a new row of {table} lacks {', '.join(missing)}\n"
+                "  help: give a value for each column that has no `Default`"
+            )
+        return tuple(
+            cells[at] if at in cells else self.cell(table, at, one.default[0])
+            for at, one in enumerate(columns)
+        )
+
+    def place(self, table: str, column: str) -> int:
+        """Return the place of a column, in whose name case may differ, or raise BloomishError."""
+        names = [one.name for one in self._service.collections[table].columns]
+        similar = [one for one in names if one.lower() == column.lower()]
+        name = similar[0] if len(similar) == 1 else column
+        return self.editor.source.column(table, name)[0]
+
+    # -- reading
+
+    async def rows(self, wanted: Sequence[Selection]) -> list[list[Row]]:
+        """Return the rows of some selections after the changes so far."""
+        for name, _, _ in wanted:
+            below = self._service.tables_below(name) - {name}
+            if changed := sorted(below & self._pairs.keys()):
+                raise BloomishError(
+                    f"{name} depends on {changed[0]}, which an earlier statement changes\n"
+                    "  help: read the tables instead, or change the order of the statements"
+                )
+        asked = [one._replace(limit=None) if one[0] in self._pairs else one for one in wanted]
+        found = await self.editor.source.rows(asked, self.seconds)
+        return [self._after(one, rows) for one, rows in zip(wanted, found, strict=True)]
+
+    def _after(self, wanted: Selection, stored: list[Row]) -> list[Row]:
+        table = wanted.collection
+        if table not in self._pairs:
+            return stored
+        pairs = self._pairs[table]
+        kept = (row for row in stored if self.key(table, row) not in pairs)
+        return wanted.of([*kept, *(new for _, new in pairs.values() if new is not None)])
+
+    async def under_keys(self, table: str, rows: Sequence[Sequence[object]]) -> dict[object, Row]:
+        """Return the present rows that have the keys of these rows, by key."""
+        places = range(self._service.key_size(table))
+        wanted = [
+            Selection(table, tuple(Comparison(at, "==", row[at]) for at in places)) for row in rows
+        ]
+        wanted = wanted if len(rows) <= BY_KEY else [Selection(table)]
+        found = await self.rows(wanted) if wanted else []
+        return {self.key(table, row): row for some in found for row in some}
+
+    # -- changing
+
+    def remove(self, table: str, rows: Iterable[Row]) -> None:
+        """Remove rows that were read."""
+        for row in rows:
+            pairs, key = self._pairs.setdefault(table, {}), self.key(table, row)
+            pairs[key] = pairs.get(key, (row, None))[0], None
+
+    def add(self, table: str, rows: Iterable[Row]) -> None:
+        """Add rows whose keys have none.  Raise BloomishError if two have the same key."""
+        for row in rows:
+            pairs, key = self._pairs.setdefault(table, {}), self.key(table, row)
+            old, other = pairs.get(key, (None, None))
+            if other is not None and order_key(other) != order_key(row):
+                raise same_key(table, row, other)
+            pairs[key] = old, row
+
+    async def insert(self, table: str, rows: Sequence[Row]) -> None:
+        """Add rows.  Raise BloomishError if the key of one has another row."""
+        present = await self.under_keys(table, rows)
+        for row in rows:
+            if order_key(other := present.get(self.key(table, row), row)) != order_key(row):
+                raise same_key(table, row, other)
+        self.add(table, (row for row in rows if self.key(table, row) not in present))
+
+    # -- the result
+
+    def pairs(self) -> dict[str, list[Pair]]:
+        """Return the keys that change in each table, in their order."""
+        found = {
+            table: [
+                (old, new)
+                for _, (old, new) in sorted(pairs.items())
+                if order_key(old) != order_key(new)
+            ]
+            for table, pairs in sorted(self._pairs.items())
+        }
+        return {table: pairs for table, pairs in found.items() if pairs}
+
+    def changes(self) -> list[TableChange]:
+        """Return the changes as the log takes them."""
+        return [
+            TableChange(table, *([*filter(None, side)] for side in zip(*pairs, strict=True)))
+            for table, pairs in self.pairs().items()
+        ]
+
+    def fingerprint(self) -> str:
+        """Return a short text that other changes do not have."""
+        return blake2b(pack(self.changes()), digest_size=6).hexdigest()
+
+
+def summary(table: str, pairs: Sequence[Pair]) -> str:
+    """Return how many rows of a table come, change and go."""
+    verbs = ["inserted" if not old else "updated" if new else "deleted" for old, new in pairs]
+    counts = (
+        f"{counted(verbs.count(verb), 'row')} {verb}"
+        for verb in ("inserted", "updated", "deleted")
+        if verb in verbs
+    )
+    return f"{table}: {', '.join(counts)}"
+
+
+def same_key(table: str, row: Row, other: Row) -> BloomishError:
+    """Return the error for two rows with one key."""
+    return BloomishError(
+        f"{row_text(table, row)} has the same key as {row_text(table, other)}\n"
+        "  help: a key has one row; `UPDATE` and `<+-` change it"
+    )

@@ -1,0 +1,151 @@
+"""Sends the edits of an operator to one log."""
+
+from __future__ import annotations
+
+import getpass
+import os
+import socket
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import accumulate
+from typing import Any
+
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.service import REPLY, VERSION, Written
+from bloomish.ir.text import row_text
+from bloomish.programs.serving.functions import LARGEST
+from bloomish.programs.serving.records import (
+    CHANGED,
+    EDIT,
+    PART,
+    TRIAL,
+    WRITE,
+    Edit,
+    Note,
+    TableChange,
+)
+from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.client.service.answers import Refused
+from bloomish.runtime.client.service.wire import packed
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.inspect.query.source import Source
+from bloomish.runtime.network.framing import packer
+
+SHOWN = 3
+"""How many rows a message names."""
+
+
+def note_of(summary: str, text: str = "") -> Note:
+    """Return what the nodes write into their logs about an edit of this process."""
+    try:
+        user = getpass.getuser()
+    except (KeyError, OSError):  # in a container, a user may have no name
+        user = str(os.getuid())
+    fields = (user, socket.gethostname(), summary, text)
+    return Note(*(one.encode(errors="replace").decode()[:1000] for one in fields))
+
+
+def pieces(rows: Iterable[Row], size: int = LARGEST) -> Iterator[tuple[slice, int]]:
+    """Split rows into pieces of at most `size` bytes.  Yield the slice and the size of each.
+
+    A larger row is a piece of its own.
+    """
+    before, start = [*accumulate(map(len, map(packer(), rows)), initial=0)], 0
+    while start < len(before) - 1:
+        end = max(bisect_right(before, before[start] + size) - 1, start + 1)
+        yield slice(start, end), before[end] - before[start]
+        start = end
+
+
+@dataclass(frozen=True)
+class Editor:
+    """A replica of a service, with the version for which the edits are made."""
+
+    node: RemoteNode
+    source: Source
+    service: Written
+    version: str
+    patience: float
+
+    @staticmethod
+    async def of(source: Source, patience: float) -> Editor:
+        """Return the editor of a running node.  Each edit may take `patience` seconds."""
+        node = source.remote
+        assert node is not None
+        if REPLY not in node.collections:
+            raise BloomishError(
+                f"{node.program} is a program, and only the tables of a service can be changed\n"
+                "  help: give it rows through an input, with `--feed` or a client"
+            )
+        if EDIT not in node.collections:
+            raise BloomishError(
+                f"{node.address} runs the rules of an older release\n"
+                "  help: update bloomish on all machines first"
+            )
+        ((version,),) = await node.contents(VERSION)
+        # The program must not be older than the version, or its rows would pass for newer ones.
+        source = await Source.of_node(node, source.given)
+        return Editor(node, source, Written(source.program), str(version), patience)
+
+    def table(self, name: str) -> str:
+        """Return the name of a table, in which case may differ, or raise BloomishError."""
+        tables = self.service.tables
+        found = [one for one in tables if one == name] or [
+            one for one in tables if one.lower() == name.lower()
+        ]
+        if len(found) != 1:
+            raise BloomishError(
+                f"{self.source.program.name} has no table {name!r}\n"
+                f"  help: choose one of: {', '.join(tables) or 'none'}"
+            )
+        return found[0]
+
+    async def write(self, changes: Sequence[TableChange], note: Note) -> None:
+        """Make all these changes, or none.  Raise what a call of the service raises."""
+        await self._send(WRITE, changes, note)
+
+    async def attempt(self, changes: Sequence[TableChange]) -> None:
+        """Raise Refused if the changes would be refused now."""
+        await self._send(TRIAL, changes, note_of(""))
+
+    async def catch_up(self) -> None:
+        """Return when the replica has all that the log has now."""
+        await self.node.calls.catch_up(self.patience)
+
+    async def _send(self, kind: str, changes: Sequence[TableChange], note: Note) -> None:
+        parts, sent = [], [*map(packed, changes)]
+        if sum(len(one.old) + len(one.new) for one in sent) > 2 * LARGEST:
+            for table, old, new in changes:
+                ahead = (
+                    *(TableChange(table, old[some], ()) for some, _ in pieces(old)),
+                    *(TableChange(table, (), new[some]) for some, _ in pieces(new)),
+                )
+                for change in map(packed, ahead):
+                    parts.append(await self._call(Edit(PART, self.version, note, [change], ())))
+            sent = [packed(TableChange(one.table, (), ())) for one in changes]
+        await self._call(Edit(kind, self.version, note, sent, parts))
+
+    async def _call(self, edit: Edit) -> str:
+        return await self.node.calls.edit(edit, self.patience)
+
+    def explained(self, refusal: Refused) -> str:
+        """Return why an edit was refused."""
+        reason, rows = refusal.reason, refusal.rows
+        name = reason.removeprefix(CHANGED)
+        if name not in self.service.collections:
+            return f"{reason}\n  help: run the command again"
+        shown = self._listed(name, rows)
+        if name != reason:
+            return (
+                f"these rows have changed since they were read: {shown}\n"
+                "  help: run the command again"
+            )
+        if name in self.service.tables:
+            return f"another row has the same key: {shown}"
+        return f"this would violate an invariant: {shown}"
+
+    def _listed(self, name: str, rows: Sequence[Any]) -> str:
+        return ", ".join(row_text(name, row) for row in rows[:SHOWN]) + ", and more" * (
+            len(rows) > SHOWN
+        )

@@ -1,0 +1,219 @@
+"""Loads files into the tables of a service.
+
+All files are read and checked first.  Then their rows go through the log in *steps*, each of which
+takes effect whole or not at all.  A row that is there already changes nothing, so a load may be
+repeated.  If an invariant refuses a step and later rows may satisfy it, the step grows by these.
+"""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from itertools import chain
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+from bloomish.checks.strata import components
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.order import order_key
+from bloomish.ir.service import Written
+from bloomish.ir.text import row_text
+from bloomish.programs.serving.records import TableChange
+from bloomish.readers.text import file_lines, suffix
+from bloomish.runtime.client.service.answers import Refused
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.input.row_text import SUFFIXES, RowReader
+from bloomish.runtime.network.framing import pack, unpack
+from bloomish.runtime.operate.edits.blame import curing_tables, suspects
+from bloomish.runtime.operate.edits.editor import SHOWN, Editor, note_of, pieces
+
+STEP = 1 << 19
+"""About how many bytes a step has.  The calls of the service wait while a step is applied."""
+PROGRESS = 10_000
+"""After how many rows the reader reports."""
+
+Progress = Callable[[str], None]
+
+
+class LoadRefused(BloomishError):
+    """A key or an invariant forbids some rows; the text names their lines."""
+
+
+@dataclass
+class File:
+    """The rows of a file, and the line of each."""
+
+    table: str
+    path: str
+    rows: list[Row] = field(default_factory=list)
+    lines: array[int] = field(default_factory=lambda: array("q"))
+
+    def place(self, number: int) -> str:
+        """Return where a row stands.  An array in JSON has all its rows in its first line."""
+        line = self.lines[number]
+        first, end = bisect_left(self.lines, line), bisect_right(self.lines, line)
+        return f"{self.path}:{line}" + f": item {number - first + 1}" * (end - first > 1)
+
+
+class _Piece(NamedTuple):
+    """Some rows of a file, by their numbers."""
+
+    file: File
+    numbers: Sequence[int]
+    size: int
+
+    @property
+    def change(self) -> TableChange:
+        return TableChange(self.file.table, (), [*map(self.file.rows.__getitem__, self.numbers)])
+
+
+def read_files(editor: Editor, paths: Sequence[tuple[str, str]], progress: Progress) -> list[File]:
+    """Read a file for each table.  Return them in an order in which they can be loaded."""
+    service, values = editor.service, editor.source.values()
+    files = [File(editor.table(table), path) for table, path in paths]
+    for file in files:
+        columns = service.collections[file.table].columns
+        reader = RowReader(file.path, file.table, columns, values, for_table=True)
+        form = SUFFIXES.get(suffix(file.path), "")
+        for lines, rows in reader.batches(file_lines(file.path), form):
+            file.rows += rows
+            file.lines.extend(lines)
+            if len(file.rows) % PROGRESS < len(rows):
+                progress(f"{file.path}: {len(file.rows):,} rows read")
+    for table in dict.fromkeys(one.table for one in files):
+        _check_keys(service, [one for one in files if one.table == table])
+    order = _tables_in_order(service)
+    return sorted(files, key=lambda one: order.index(one.table))
+
+
+def _check_keys(service: Written, files: Sequence[File]) -> None:
+    """Raise BloomishError if the files of a table have different rows with one key."""
+    table, size = files[0].table, service.key_size(files[0].table)
+    key = itemgetter(0 if size == 1 else slice(size))
+    keys = {*map(key, chain.from_iterable(file.rows for file in files))}
+    if len(keys) == sum(len(file.rows) for file in files):
+        return
+    first: dict[object, tuple[File, int]] = {}
+    for file in files:
+        for number, row in enumerate(file.rows):
+            other, at = first.setdefault(order_key(row[:size]), (file, number))
+            if other.rows[at] != row:
+                raise BloomishError(
+                    f"{file.place(number)}: {row_text(table, row)} has the same key as the row in "
+                    f"{other.place(at)}\n  help: keep one of the two"
+                )
+
+
+def _tables_in_order(service: Written) -> list[str]:
+    """Return the tables, each after those whose rows it may need."""
+    needs: dict[str, list[str]] = {table: [] for table in service.tables}
+    for invariant in service.invariants:
+        curing = curing_tables(service, invariant)
+        for table in service.tables_below(invariant) - curing:
+            needs[table] += sorted(curing)
+    return [table for some in components(service.tables, needs) for table in some]
+
+
+class Load:
+    """The files of one command, and how many of their rows the service has got."""
+
+    def __init__(self, files: Sequence[File], skips: bool, progress: Progress) -> None:
+        self._files, self._skips, self._progress = files, skips, progress
+        self.total = sum(len(one.rows) for one in files)
+        self.loaded = self.skipped = 0
+
+    async def into(self, editor: Editor, belongs: Callable[[str, Row], bool] | None = None) -> None:
+        """Load the rows into one log; with groups, those that belong there."""
+        left: list[_Piece] = []
+        for file in self._files:
+            numbers: Sequence[int] = range(len(file.rows))
+            if belongs is not None:
+                numbers = [one for one in numbers if belongs(file.table, file.rows[one])]
+            if self._skips:
+                numbers = await self._new_keys(editor, file, numbers)
+            rows = map(file.rows.__getitem__, numbers)
+            left += (_Piece(file, numbers[some], size) for some, size in pieces(rows, STEP))
+        while left:
+            del left[: await self._step(editor, left)]
+
+    async def _new_keys(self, editor: Editor, file: File, numbers: Sequence[int]) -> list[int]:
+        """Return the numbers of the rows whose keys the table lacks."""
+        size = editor.service.key_size(file.table)
+        await editor.catch_up()
+        taken = {pack(row[:size]) for row in await editor.node.contents(file.table)}
+        new = [one for one in numbers if pack(file.rows[one][:size]) not in taken]
+        self.skipped += len(numbers) - len(new)
+        return new
+
+    async def _step(self, editor: Editor, left: Sequence[_Piece]) -> int:
+        """Load the first pieces, and return how many."""
+        end, size = 1, left[0].size
+        while end < len(left) and (size := size + left[end].size) <= STEP:
+            end += 1
+        while True:
+            step = left[:end]
+            self._progress(f"{self.loaded:,} of {self.total:,} rows loaded")
+            try:
+                await editor.write([one.change for one in step], note_of(_summary(step)))
+            except Refused as refusal:
+                curing = curing_tables(editor.service, refusal.reason)
+                helping = [at for at, one in enumerate(left) if one.file.table in curing]
+                if max(helping, default=0) < end:
+                    raise LoadRefused(_blamed(editor, step, refusal)) from None
+                end = helping[-1] + 1
+            else:
+                self.loaded += sum(len(one.numbers) for one in step)
+                return end
+
+
+def _summary(step: Sequence[_Piece]) -> str:
+    counts: dict[tuple[str, str], int] = {}
+    for file, numbers, _ in step:
+        counts[file.table, file.path] = counts.get((file.table, file.path), 0) + len(numbers)
+    loaded = (
+        f"{counted(n, 'row')} from {path} into {table}" for (table, path), n in counts.items()
+    )
+    return f"loaded {', '.join(loaded)}"
+
+
+def _as_sent(value: object) -> Any:
+    """Return a value as a node would send it, with tuples for its sets."""
+    return unpack(pack([0, value]))[1]
+
+
+def _blamed(editor: Editor, step: Sequence[_Piece], refusal: Refused) -> str:
+    """Return why a step was refused, with the lines of the rows that the refusal is about."""
+    service, reason = editor.service, refusal.reason
+    wanted: dict[tuple[str, tuple[int, ...]], dict[object, Any]] = {}
+    for evidence in refusal.rows if reason in service.collections else ():
+        for table, pattern in suspects(service, reason, evidence):
+            if pattern:
+                cells = _as_sent(tuple(pattern.values()))
+                wanted.setdefault((table, tuple(pattern)), {}).setdefault(cells, evidence)
+    found = [
+        (order, number, evidence)
+        for order, (file, numbers, _) in enumerate(step)
+        for (table, places), patterns in wanted.items()
+        if table == file.table
+        for number, row in zip(numbers, _as_sent(step[order].change.new), strict=True)
+        if (evidence := patterns.get(tuple(row[place] for place in places))) is not None
+    ]
+    if not found:
+        (first, numbers, _), (last, others, _) = step[0], step[-1]
+        span = f"from {first.place(numbers[0])} to {last.place(others[-1])}"
+        return f"the rows {span} are refused: {editor.explained(refusal)}"
+    found.sort(key=itemgetter(0, 1))
+    *_, evidence = found[0]
+    places = [*dict.fromkeys(step[at].file.place(n) for at, n, one in found if one == evidence)]
+    lines = [f"{places[0]}: {editor.explained(Refused(reason, [evidence]))}"]
+    if others_ := places[1:]:
+        more = f" and {len(others_) - SHOWN:,} more" * (len(others_) > SHOWN)
+        lines.append(f"  it may also be about {', '.join(others_[:SHOWN])}{more}")
+    if len(refusal.rows) > 1:
+        lines.append("  later rows are refused for the same reason")
+    fix = "correct the row, or the stored one with `bloomish exec`; then run the command again"
+    if reason in service.tables:
+        fix = "correct the row, or keep the stored ones with `--skip-existing`"
+    return "\n".join([*lines, f"  help: {fix}"])

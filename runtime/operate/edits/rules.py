@@ -1,0 +1,162 @@
+"""Turns rules that write tables into changed rows.  Their bodies are those of `bloomish query`.
+
+As in a call, all rules read the state before the first write.
+"""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import NamedTuple
+
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.order import order_key
+from bloomish.ir.text import row_text
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.input.cells import typed_json
+from bloomish.runtime.inspect.query.rule_text import ANSWER, constant, unwrapped, with_rule
+from bloomish.runtime.operate.edits.draft import Draft, same_key
+
+_OPERATOR = re.compile(r"<\+-|<\+|<-")
+_HELP = (
+    "help: write `t(k, v) <+ body` to put rows, `t(k, v) <+- body` to replace them, "
+    "`t(k).set(v=x) <+ body` to change a column, or `t(k) <- body` to drop them"
+)
+Cells = dict[int, object]
+
+
+class _Write(NamedTuple):
+    """The rows that a rule derives for a table, each with the cells that its head names."""
+
+    table: str
+    operator: str
+    rows: Sequence[Cells]
+
+
+async def run_rules(draft: Draft, texts: Sequence[str]) -> None:
+    """Add the changes of some rules to a draft."""
+    writes = [await _derived(draft, text) for text in texts]
+    stored = [await _stored(draft, one) for one in writes]
+    cells_of_sets: dict[tuple[str, object], tuple[Row, Cells]] = {}
+    for (table, operator, rows), found in zip(writes, stored, strict=True):
+        for cells, row in zip(rows, found, strict=True):
+            if operator == "set":
+                if row is None:
+                    key = row_text(table, _key(draft, table, cells))
+                    raise BloomishError(f"no row has the key of {key}\n  help: put it with `<+`")
+                _, known = cells_of_sets.setdefault((table, draft.key(table, row)), (row, {}))
+                if not _has({**cells, **known}, cells):
+                    raise same_key(table, _with(row, cells), _with(row, known))
+                known |= cells
+            if row and operator != "<+" and (operator != "<-" or _has(row, cells)):
+                draft.remove(table, [row])
+    for (table, _), (row, cells) in cells_of_sets.items():  # a put beats a drop
+        draft.add(table, [_with(row, cells)])
+    for table, operator, rows in writes:
+        if operator in ("<+", "<+-"):
+            await draft.insert(table, [draft.whole_row(table, cells) for cells in rows])
+
+
+async def _stored(draft: Draft, write: _Write) -> list[Row | None]:
+    """Return the row that each key of a write has."""
+    keys = [_key(draft, write.table, cells) for cells in write.rows]
+    present = await draft.under_keys(write.table, keys)
+    return [present.get(draft.key(write.table, key)) for key in keys]
+
+
+def _key(draft: Draft, table: str, cells: Cells) -> Row:
+    return tuple(cells[at] for at in range(draft.editor.service.key_size(table)))
+
+
+def _with(row: Row, cells: Cells) -> Row:
+    return tuple(cells.get(at, one) for at, one in enumerate(row))
+
+
+def _has(row: Row | Cells, cells: Cells) -> bool:
+    return all(order_key(row[at]) == order_key(value) for at, value in cells.items())
+
+
+def _split(text: str) -> tuple[ast.expr, str, str]:
+    """Return the head, the operator and the body of a rule."""
+    for found in _OPERATOR.finditer(text):
+        with suppress(SyntaxError, ValueError, RecursionError, MemoryError):
+            head = ast.parse(text[: found.start()].strip(), mode="eval").body
+            return head, found[0], text[found.end() :]
+    raise BloomishError(f"`{text[:60]}` is no INSERT, UPDATE or DELETE, and no rule\n  {_HELP}")
+
+
+async def _derived(draft: Draft, text: str) -> _Write:
+    head, operator, body = _split(text)
+    match head:
+        case ast.Call(ast.Name(name), args, keywords):
+            pass
+        case ast.Call(ast.Attribute(ast.Call(ast.Name(name), args, keys), "set"), [], values) if (
+            operator == "<+"
+        ):
+            keywords, operator = [*keys, *values], "set"
+        case ast.Name(name):
+            return _Write(table := draft.editor.table(name), operator, _listed(draft, table, body))
+        case _:
+            raise BloomishError(f"`{ast.unparse(head)}` is no head of a rule\n  {_HELP}")
+    table, source = draft.editor.table(name), draft.editor.source
+    given = dict(_arguments(draft, table, args, keywords))
+    named = ", ".join(f"c{at}={ast.unparse(value)}" for at, value in given.items())
+    rule = f"row__({named or 'holds=True'}) <= ({body}\n)"
+    source = replace(source, program=with_rule(source.program, rule))
+    (found,) = await source.rows([Selection(ANSWER)], draft.seconds)
+    _, rows = unwrapped(source.collection(ANSWER), found)
+    cells = [_cells(draft, table, dict(zip(given, row, strict=False))) for row in rows]
+    return _Write(table, operator, cells)
+
+
+def _arguments(
+    draft: Draft, table: str, args: Sequence[ast.expr], keywords: Sequence[ast.keyword]
+) -> Iterator[tuple[int, ast.expr]]:
+    """Yield the arguments of a head with their places, without `_`."""
+    service = draft.editor.service
+    given = [
+        *enumerate(args),
+        *((draft.place(table, one.arg or ""), one.value) for one in keywords),
+    ]
+    given = [(at, one) for at, one in given if not (isinstance(one, ast.Name) and one.id == "_")]
+    _check_places(draft, table, [at for at, _ in given], len(service.collections[table].columns))
+    yield from given
+
+
+def _check_places(draft: Draft, table: str, places: Sequence[int], width: int) -> None:
+    key = range(draft.editor.service.key_size(table))
+    if len({*places}) < len(places) or not {*key} <= {*places} <= {*range(width)}:
+        names = ", ".join(one.name for one in draft.editor.service.collections[table].columns)
+        raise BloomishError(
+            f"a head must give the key of {table}({names}), and each column at most once\n  {_HELP}"
+        )
+
+
+def _listed(draft: Draft, table: str, body: str) -> list[Cells]:
+    """Return the rows of `t <+ [(1, "a"), (2, "b")]`."""
+    try:
+        rows = constant(ast.parse(body.strip(), mode="eval").body, draft.editor.source.program)
+    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        rows = None
+    if not isinstance(rows, tuple) or not all(isinstance(row, tuple) for row in rows):
+        raise BloomishError(f"a head without columns takes a list of tuples\n  {_HELP}")
+    width = len(draft.editor.service.collections[table].columns)
+    for row in rows:
+        _check_places(draft, table, range(len(row)), width)
+    return [_cells(draft, table, dict(enumerate(row))) for row in rows]
+
+
+def _cells(draft: Draft, table: str, values: Cells) -> Cells:
+    """Return values in the types of their columns.  A date or a Decimal may be written as text."""
+    columns, cells = draft.editor.service.collections[table].columns, {}
+    for at, value in values.items():
+        try:
+            typed = typed_json(value, columns[at].type) if isinstance(value, str) else value
+        except ValueError as fault:
+            raise BloomishError(f"{table}.{columns[at].name}: {fault}") from None
+        cells[at] = draft.cell(table, at, typed)
+    return cells

@@ -1,0 +1,215 @@
+"""Turns `INSERT`, `UPDATE` and `DELETE` into changed rows.
+
+Each statement becomes a SELECT, which `runtime/inspect/query/sql.py` answers.  It gives the
+number of each old row, and the new cells.  So a cell that a statement does not name never passes
+through SQLite.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from decimal import Decimal
+from typing import Any
+
+from sqlglot import exp
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.order import bare
+from bloomish.ir.text import value_text
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.input.cells import Numbers, cell_parser, holds_json, typed_json
+from bloomish.runtime.input.json_values import shape
+from bloomish.runtime.inspect.query.sql import Select, statements_in
+from bloomish.runtime.operate.edits.draft import Draft
+
+_NUMBER = ir.Column("bloomish_row", ir.Plain("int"))
+_IN_SQL = (type(None), int, float, str, bytes)
+_CLAUSES: dict[type, set[str]] = {
+    exp.Insert: {"this", "expression", "with_"},
+    exp.Update: {"this", "expressions", "from_", "where", "with_"},
+    exp.Delete: {"this", "where", "with_"},
+}
+_HELP = (
+    "help: write `INSERT INTO t (a, b) VALUES ...` or `... SELECT ...`, `UPDATE t SET a = ... "
+    "WHERE ...`, or `DELETE FROM t WHERE ...`"
+)
+
+
+async def run_statements(draft: Draft, text: str) -> None:
+    """Add the changes of some statements to a draft, one after the other."""
+    for tree in statements_in(text, "statement", _HELP):
+        if type(tree) not in _CLAUSES:
+            raise BloomishError(
+                f"`{tree.sql('sqlite')[:60]}` is no INSERT, UPDATE or DELETE\n"
+                "  help: `bloomish query` reads rows, and a new version changes the tables"
+            )
+        if other := sorted({*filter(tree.args.get, tree.args)} - _CLAUSES[type(tree)]):
+            raise BloomishError(
+                f"this {tree.key.upper()} has a clause that is not supported: "
+                f"{other[0].strip('_')}\n  {_HELP}"
+            )
+        await (_insert if isinstance(tree, exp.Insert) else _change)(draft, tree)
+
+
+def _table(draft: Draft, target: exp.Expr) -> str:
+    if not isinstance(target, exp.Table) or target.db or target.args.get("joins"):
+        raise BloomishError(f"`{target.sql('sqlite')}` is not the name of a table\n  {_HELP}")
+    return draft.editor.table(target.name)
+
+
+def _places(draft: Draft, table: str, names: Sequence[exp.Expr]) -> list[int]:
+    places = [draft.place(table, one.name) for one in names]
+    if len(set(places)) < len(places):
+        raise BloomishError(f"a column of {table} is named twice\n  {_HELP}")
+    return places
+
+
+async def _insert(draft: Draft, tree: exp.Expr) -> None:
+    target, given = tree.this, tree.expression
+    names = target.expressions if isinstance(target, exp.Schema) else []
+    table = _table(draft, target.this if isinstance(target, exp.Schema) else target)
+    columns = draft.editor.service.collections[table].columns
+    names = names or target.alias_column_names and target.args["alias"].columns
+    places = _places(draft, table, names) if names else [*range(len(columns))]
+    queries: list[exp.Expr]
+    if isinstance(given, exp.Values):
+        queries = [exp.Select(expressions=row.expressions) for row in given.expressions]
+    elif isinstance(given, exp.Query):
+        queries = [given]
+    else:
+        raise BloomishError(f"this INSERT has no rows\n  {_HELP}")
+    rows: list[Row] = []
+    for query in queries:
+        for cells in (await _answer(draft, tree, query, [columns[at] for at in places]))[0]:
+            if len(cells) != len(places):
+                raise BloomishError(
+                    f"{counted(len(cells), 'value')} for {counted(len(places), 'column')} of "
+                    f"{table}\n  {_HELP}"
+                )
+            rows.append(draft.whole_row(table, _cells(draft, table, places, cells)))
+    await draft.insert(table, rows)
+
+
+async def _change(draft: Draft, tree: exp.Expr) -> None:
+    """Run an UPDATE or a DELETE."""
+    table, settings = _table(draft, tree.this), tree.expressions
+    if not all(isinstance(one, exp.EQ) and isinstance(one.this, exp.Column) for one in settings):
+        raise BloomishError(f"SET takes one column at a time\n  {_HELP}")
+    if isinstance(tree, exp.Update) and not settings:
+        raise BloomishError(f"this UPDATE sets no column\n  {_HELP}")
+    places = _places(draft, table, [one.this for one in settings])
+    number = exp.column(_NUMBER.name, exp.to_identifier(tree.this.alias_or_name, quoted=True))
+    query = exp.Select(
+        expressions=[*(one.expression for one in settings), number],
+        from_=exp.From(this=tree.this),
+        where=tree.args.get("where"),
+    )
+    if joined := tree.args.get("from_"):
+        more = joined.this.args.pop("joins", None) or ()
+        query.set("joins", [exp.Join(this=joined.this), *more])
+    columns = draft.editor.service.collections[table].columns
+    answer, read = await _answer(draft, tree, query, [columns[at] for at in places], table)
+    new = []
+    for *cells, at in answer if settings else ():
+        changed = _cells(draft, table, places, cells)
+        new.append(tuple(changed.get(place, one) for place, one in enumerate(read[at])))
+    draft.remove(table, (read[at] for at in dict.fromkeys(row[-1] for row in answer)))
+    if all(place >= draft.editor.service.key_size(table) for place in places):
+        draft.add(table, new)
+    else:
+        await draft.insert(table, new)
+
+
+async def _answer(
+    draft: Draft, tree: exp.Expr, query: exp.Expr, columns: Sequence[ir.Column], numbered: str = ""
+) -> tuple[list[Sequence[Any]], list[Row]]:
+    """Return the rows of a query, and those of the table that it sees with a number in each."""
+    for column, value in zip(columns, query.expressions, strict=False):
+        if _plain_name(column.type) == "Decimal" and value.is_number:  # SQLite would round it
+            value.replace(exp.Literal.string(value.sql()))
+    if common := tree.args.get("with_"):
+        query.set("with_", common.copy())
+    collections = dict(draft.editor.source.collections)
+    if numbered:
+        declared = collections[numbered]
+        collections[numbered] = replace(declared, columns=(*declared.columns, _NUMBER))
+    select = Select(query.transform(_in_backticks).sql("sqlite"), collections, draft.values)
+    for name in select.unknown:
+        draft.editor.source.collection(name)
+    for name in select.tables:
+        if collections[name].kind == "input":
+            raise BloomishError(f"{name} is no table and no view\n  {_HELP}")
+    if numbered and select.answer([[] for _ in select.needed], draft.seconds)[1]:
+        raise BloomishError("SET has an aggregate\n  help: put it into a subquery: `(SELECT ...)`")
+    found = await draft.rows(select.needed) if select.needed else []
+    if untyped := [at for at, one in enumerate(columns) if _plain_name(one.type) == "Any"]:
+        # In an UPDATE, the settings decide the values.  In an INSERT, any part of the query may.
+        parts = [query.expressions[at] for at in untyped] if numbered else [query]
+        _check_copies(
+            [*parts, *filter(None, [common, *query.args.get("joins", ())])], select, found
+        )
+    numbers: dict[str, tuple[int, Row]] = {}
+    for wanted, rows in zip(select.needed, found, strict=True):
+        if wanted.collection == numbered:
+            rows[:] = [(*r, numbers.setdefault(repr(r), (len(numbers), r))[0]) for r in rows]
+    return select.answer(found, draft.seconds)[1], [row for _, row in numbers.values()]
+
+
+def _check_copies(parts: Sequence[exp.Expr], select: Select, found: Sequence[list[Row]]) -> None:
+    """Raise BloomishError if these parts read a value whose type an `Any` column would not get."""
+    names = {one.name.lower() for part in parts for one in part.find_all(exp.Column, exp.Star)}
+    for wanted, rows in zip(select.needed, found, strict=True):
+        for at, column in enumerate(select.tables[wanted.collection].columns):
+            if column is _NUMBER or names.isdisjoint((column.name.lower(), "*")):
+                continue
+            kept = (*_IN_SQL, Decimal) if _plain_name(column.type) == "Decimal" else _IN_SQL
+            for value in (row[at] for row in rows if type(bare(row[at])) not in kept):
+                raise BloomishError(
+                    f"{wanted.collection}.{column.name} has {value_text(value)}, which SQL would "
+                    "write into a column of type Any as a text or a number\n"
+                    "  help: use a rule, which keeps the types of values"
+                )
+
+
+def _in_backticks(node: exp.Expr) -> exp.Expr:
+    """Keep SQLite from taking a misspelt name in double quotes for a text."""
+    if isinstance(node, exp.Identifier) and node.quoted:
+        return exp.Var(this=f"`{node.name.replace('`', '``')}`")
+    return node
+
+
+def _plain_name(type_: ir.Type) -> str:
+    kind, parts = shape(type_)
+    return getattr(parts[0] if kind == "optional" else type_, "name", "")
+
+
+def _cells(
+    draft: Draft, table: str, places: Sequence[int], values: Sequence[Any]
+) -> dict[int, object]:
+    """Return values of SQL in the types of their columns, by place."""
+    columns, cells = draft.editor.service.collections[table].columns, {}
+    for place, value in zip(places, values, strict=True):
+        column, name = columns[place], _plain_name(columns[place].type)
+        try:
+            if name == "Decimal" and isinstance(value, float):
+                raise ValueError(
+                    f"{value} is a float, which may be rounded; use CAST(... AS DECIMAL)"
+                )
+            if name == "bool" and type(value) is int and value in (0, 1):
+                value = bool(value)
+            elif isinstance(value, Decimal) and name in ("int", "float"):
+                value = typed_json(float(value), column.type) if name == "float" else _whole(value)
+            elif isinstance(value, str) and holds_json(column) and name != "Any":
+                value = cell_parser(column, Numbers())(value)
+            elif not isinstance(value, (bytes, Decimal)):
+                value = typed_json(value, column.type)
+        except ValueError as fault:
+            raise BloomishError(f"{table}.{column.name}: {fault}") from None
+        cells[place] = draft.cell(table, place, value)
+    return cells
+
+
+def _whole(number: Decimal) -> object:
+    return int(number) if number == number.to_integral_value() else number

@@ -1,0 +1,73 @@
+"""Gives the nodes of a cluster their machines, and finds what one machine's failure would stop.
+
+The first replica of a log, by name, leads it while it is up.  So it has most of the work.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from ipaddress import ip_address
+from math import ceil
+
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.runtime.network.directory import HostPort
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.targets.roles import Roles
+
+FIRST_PORT = 7000
+HOST = re.compile(r"\w[\w.-]*|[0-9a-fA-F:]*:[0-9a-fA-F]*:[0-9a-fA-F]+", re.ASCII)
+
+
+def _replicas(declared: Roles) -> list[list[str]]:
+    """Return the replicas of each role that keeps a log, the leader first."""
+    return [sorted(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
+
+
+def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
+    """Return an address for each node.  Replicas are apart, and leaders and nodes are spread."""
+    for machine in machines:
+        if not HOST.fullmatch(machine) or machines.count(machine) > 1:
+            raise BloomishError(
+                f"{machine!r} is no host name or address, or is named twice\n"
+                "  help: write `--machines db1.example,db2.example,db3.example`"
+            )
+    logs = _replicas(declared)
+    for replicas in logs:
+        if len(replicas) > len(machines):
+            raise BloomishError(
+                f"{', '.join(replicas)} must fail independently, on {len(replicas)} machines\n"
+                f"  help: name {counted(len(replicas) - len(machines), 'more machine')}"
+            )
+    leaders = [replicas[0] for replicas in logs]
+    found: dict[str, HostPort] = {}
+    load: Counter[str] = Counter()
+    for node in (*leaders, *(one for one in declared.nodes if one not in leaders)):
+        taken = Counter(found[one][0] for one in declared.of(node).nodes if one in found)
+        machine = min(machines, key=lambda one: (taken[one], load[one]))
+        found[node] = machine, FIRST_PORT + load[machine]
+        load[machine] += 1
+    return {node: found[node] for node in declared.nodes}
+
+
+def crowded(declared: Roles, nodes: Mapping[str, HostPort]) -> Iterator[str]:
+    """Yield which replicas and leaders share a machine.  A trial on loopback is left alone."""
+    machines = {host for host, _ in nodes.values()}
+    if all(map(_is_loopback, machines)):
+        return
+    logs = _replicas(declared)
+    for machine in sorted(machines):
+        for replicas in logs:
+            if len(there := [one for one in replicas if nodes[one][0] == machine]) > 1:
+                yield f"{', '.join(there)} are replicas of one log, and all fail with {machine}"
+        leaders = [first for first, *_ in logs if nodes[first][0] == machine]
+        if len(leaders) > ceil(len(logs) / len(machines)):
+            yield f"{', '.join(leaders)} will lead their logs, all on {machine}"
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"

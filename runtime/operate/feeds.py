@@ -1,0 +1,268 @@
+"""Implements `--feed [WHO:]COLLECTION=FILE`, which inserts the rows of a file into an input.
+
+WHO says which nodes get the rows:
+
+- a node (`client-1`) gets all rows,
+- the nodes of a role (`client`) get one row each, in turn,
+- `client-*` means that every node of the role gets every row.
+
+WHO can be left out if only one role has the input.  `--watch` names outputs the same way.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+import threading
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from select import select as readable
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.lattices.values import Values
+from bloomish.readers.text import STANDARD_INPUT, file_lines, lines, suffix
+from bloomish.runtime.client.client import RemoteNode, RowsRejected
+from bloomish.runtime.evaluate.evaluator import MIB, Row
+from bloomish.runtime.input.end_of_input import EndOfInput
+from bloomish.runtime.input.row_text import SUFFIXES, RowReader
+from bloomish.targets.roles import Role, Roles
+
+BATCH = 256
+"""Rows per insert.  The rows of an insert share a tick."""
+KEPT = 4 * MIB
+"""A larger file is not kept in memory.  It is read once to check it, and once to insert it."""
+PAUSE = 0.2
+"""Seconds for which the first lines of the standard input wait for more, to find the header."""
+
+
+class BadOption(BloomishError):
+    """A --feed or --watch does not fit the program."""
+
+
+@dataclass(frozen=True)
+class Selection:
+    """The collection and the nodes that a --feed or --watch names."""
+
+    collection: str
+    nodes: tuple[str, ...]
+    every_node: bool = False
+    """Whether every node gets every row."""
+
+
+@dataclass(frozen=True)
+class Feed:
+    """One --feed option."""
+
+    source: str
+    selection: Selection
+    reader: RowReader
+    rows: Iterable[Row] | None
+    """The rows of a file, already checked; None for standard input."""
+
+
+@dataclass(frozen=True)
+class _File:
+    """The rows of a file, which is read anew each time."""
+
+    path: str
+    reader: RowReader
+
+    def __iter__(self) -> Iterator[Row]:
+        return self.reader.rows(file_lines(self.path), SUFFIXES.get(suffix(self.path), ""))
+
+
+def select(text: str, declared: Roles, kinds: Sequence[str], what: str) -> Selection:
+    """Parse `[WHO:]COLLECTION`.  Raise BadOption, with the possible choices, if it is wrong.
+
+    The collection must be of one of `kinds`, which messages call `what`.
+    """
+    who, _, collection = text.rpartition(":")
+    having = [role for role in declared.roles if _find(role, collection, kinds) is not None]
+    if not having:
+        choices = sorted(
+            {
+                f"{role.name}:{c.name}"
+                for role in declared.roles
+                for c in role.program.collections
+                if c.kind in kinds
+            }
+        )
+        listed = ", ".join(choices) or "none"
+        raise BadOption(f"{text!r}: no {what} {collection!r}\n  help: choose one of: {listed}")
+    if not who:
+        if len(having) > 1 and what == "input":
+            choices = [f"{role.name}:{collection}" for role in having]
+            raise BadOption(
+                f"{text!r}: several roles have this input\n  help: write {' or '.join(choices)}"
+            )
+        return Selection(collection, tuple(node for role in having for node in role.nodes))
+    name, star, rest = who.partition("-*")
+    if star and not rest:
+        role = _role(text, name, declared, having)
+        return Selection(collection, role.nodes, every_node=True)
+    for role in declared.roles:
+        if who in role.nodes and role in having:
+            return Selection(collection, (who,))
+    return Selection(collection, _role(text, who, declared, having).nodes)
+
+
+def _role(text: str, name: str, declared: Roles, having: Sequence[Role]) -> Role:
+    for role in having:
+        if role.name == name:
+            return role
+    choices = ", ".join([role.name for role in having] + [n for r in having for n in r.nodes])
+    known = any(role.name == name or name in role.nodes for role in declared.roles)
+    wrong = "has no such collection" if known else "is not a role or node of this cluster"
+    raise BadOption(f"{text!r}: {name} {wrong}\n  help: choose one of: {choices}")
+
+
+def _find(role: Role, collection: str, kinds: Sequence[str]) -> ir.Collection | None:
+    for candidate in role.program.collections:
+        if candidate.name == collection and candidate.kind in kinds:
+            return candidate
+    return None
+
+
+def parse_feed(
+    text: str, declared: Roles, progress: Callable[[str], None] = lambda text: None
+) -> Feed:
+    """Parse a --feed option, and read and check its file before anything is started."""
+    left, equals, source = text.partition("=")
+    if not equals or not left or not source:
+        raise BadOption(f"{text!r} is not [NODE or ROLE:]COLLECTION=FILE")
+    selection = select(left, declared, ("input",), "input")
+    role = declared.of(selection.nodes[0])
+    collection = _find(role, selection.collection, ("input",))
+    assert collection is not None
+    values = Values(role.program.lattices, role.externals.lattices)
+    name = STANDARD_INPUT if source == "-" else source
+    reader = RowReader(name, collection.name, collection.columns, values)
+    if source == "-":
+        return Feed(source, selection, reader, None)
+    rows = _File(source, reader)
+    if not os.path.isfile(source) or os.path.getsize(source) <= KEPT:  # a pipe is read only once
+        return Feed(source, selection, reader, list(rows))
+    for number, _ in enumerate(rows):
+        if number % BATCH == 0:
+            progress(f"{source}: {number:,} rows checked")
+    return Feed(source, selection, reader, rows)
+
+
+async def feed(
+    option: Feed, nodes: dict[str, RemoteNode], report: Callable[[str], None], ends: EndOfInput
+) -> AsyncIterator[int]:
+    """Insert the rows of a feed.  Yield the number of rows of each batch.
+
+    Invalid lines of the standard input, and rows that a node rejects, are reported and skipped.
+    """
+    selection = option.selection
+    turn = 0
+    async for batch in _batches(option, report):
+        shares: dict[str, list[Row]] = {}
+        for row in batch:
+            if selection.every_node:
+                for name in selection.nodes:
+                    shares.setdefault(name, []).append(row)
+            else:
+                name = selection.nodes[turn % len(selection.nodes)]
+                shares.setdefault(name, []).append(row)
+                turn += 1
+        for name, rows in shares.items():
+            ends.record(name, selection.collection, rows)
+        inserts = [nodes[name].insert(selection.collection, rows) for name, rows in shares.items()]
+        for outcome in await asyncio.gather(*inserts, return_exceptions=True):
+            if isinstance(outcome, RowsRejected):
+                report(str(outcome))
+            elif isinstance(outcome, BaseException):
+                raise outcome
+        yield len(batch)
+
+
+async def _batches(option: Feed, report: Callable[[str], None]) -> AsyncIterator[Sequence[Row]]:
+    if option.rows is None:
+        async for batch in _StandardInput(option.reader, report):
+            for part in _in_frames(batch):
+                yield part
+        return
+    rows = iter(option.rows)
+    while batch := list(islice(rows, BATCH)):
+        for part in _in_frames(batch):
+            yield part
+
+
+def _in_frames(rows: Sequence[Row]) -> Iterator[Sequence[Row]]:
+    """Split a batch of long rows, so that each part fits into a frame."""
+    start = size = 0
+    for end, row in enumerate(rows):
+        length = len(repr(row))
+        if size and size + length > MIB:
+            yield rows[start:end]
+            start, size = end, 0
+        size += length
+    yield rows[start:]
+
+
+class _StandardInput:
+    """Rows from the standard input, in batches.
+
+    A thread reads the lines, because reading blocks.  So a line that somebody types is
+    inserted at once, while a long pipe is inserted in full batches.
+    """
+
+    AHEAD = 16 * BATCH
+    """Rows that the thread may read before they are inserted."""
+
+    def __init__(self, reader: RowReader, report: Callable[[str], None]) -> None:
+        self._reader = reader
+        self._report = report
+        self._loop = asyncio.get_running_loop()
+        self._rows: deque[Row] = deque()
+        self._room = threading.Semaphore(self.AHEAD)
+        self._changed = asyncio.Event()
+        self._ended = False
+        threading.Thread(target=self._read, daemon=True, name="standard input").start()
+
+    def _read(self) -> None:
+        # Python cannot exit while a thread waits in the buffer of `sys.stdin`.
+        try:
+            with open(sys.stdin.fileno(), "rb", buffering=0, closefd=False) as stream:
+
+                def idle() -> bool:
+                    return not readable([stream], [], [], PAUSE)[0]
+
+                text = lines(stream, STANDARD_INPUT, self._bad_line, idle, is_table=True)
+                for row in self._reader.rows(text, "", self._bad_line):
+                    self._room.acquire()
+                    self._rows.append(row)
+                    if not self._changed.is_set():
+                        self._in_loop(self._changed.set)
+        except (BloomishError, OSError) as fault:
+            self._bad_line(fault)
+        finally:
+            self._ended = True
+            self._in_loop(self._changed.set)
+
+    def _bad_line(self, fault: Exception) -> None:
+        self._in_loop(self._report, str(fault))
+
+    def _in_loop(self, function: Callable[..., object], *args: object) -> None:
+        """Call a function in the thread of the event loop."""
+        if not self._loop.is_closed():
+            self._loop.call_soon_threadsafe(function, *args)
+
+    async def __aiter__(self) -> AsyncIterator[Sequence[Row]]:
+        while True:
+            self._changed.clear()
+            ended = self._ended
+            batch = [self._rows.popleft() for _ in range(min(len(self._rows), BATCH))]
+            if batch:
+                self._room.release(len(batch))
+                yield batch
+            elif ended:
+                return
+            else:
+                await self._changed.wait()

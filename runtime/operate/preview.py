@@ -1,0 +1,253 @@
+"""Says what an upgrade would do, before any replica has the new version.
+
+The old version comes from its source, from a backup or from a running cluster.  The last two have
+rows, so the migration is tried on a copy of them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import closing, suppress
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from zipfile import BadZipFile, ZipFile
+
+from bloomish import ir
+from bloomish.analysis.load import load_target
+from bloomish.ir.differences import broken_clients, changed_calls, changed_classes, changed_tables
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.migrations import new_migrations
+from bloomish.ir.service import SERVING, Written, services_of
+from bloomish.ir.signatures import changed_signatures, forgotten_keys
+from bloomish.ir.walk import atoms_of
+from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.replica.versions import OURS, Version, version_of, with_digest
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.operate.backup import ANSWER, SQLITE, ZIP, copied_store, without_warnings
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.migrations import migrated
+from bloomish.runtime.store.shapes import UpgradeRefused
+from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import (
+    check_upgrade,
+    saved_note,
+    saved_program,
+    unfit_rows,
+    upgraded,
+)
+from bloomish.targets.externals import find_external
+from bloomish.targets.roles import roles
+from bloomish.targets.spec import TargetSpec
+
+OWN = (f"{SERVING}.", *(table.name for table in TABLES))
+"""How the names of bloomish's own tables begin."""
+
+
+@dataclass
+class Preview:
+    """What an upgrade would do.  With groups, it sums up all of them."""
+
+    tables: list[str] = field(default_factory=list)
+    calls: list[str] = field(default_factory=list)
+    classes: list[str] = field(default_factory=list)
+    migrations: list[str] = field(default_factory=list)
+    refused: list[str] = field(default_factory=list)
+    functions: list[str] = field(default_factory=list)
+    """Those that were changed in place."""
+    clients: list[str] = field(default_factory=list)
+    """Why old clients would break."""
+    notes: list[str] = field(default_factory=list)
+    rows: Counter[str] = field(default_factory=Counter)
+    """How many rows each table that changes has afterwards."""
+    violations: Counter[str] = field(default_factory=Counter)
+    has_tried: bool = False
+    """Whether there were rows to try the upgrade on."""
+
+    @property
+    def is_safe(self) -> bool:
+        """Whether the upgrade would succeed, and harm nobody."""
+        return not (self.refused or self.functions or self.clients or self.violations)
+
+
+def preview(target: TargetSpec, old: str) -> Preview:
+    """Compare a target with an old source, a backup or the cluster in a cluster file."""
+    found, new, path = Preview(), _versions(target), Path(old)
+    with TemporaryDirectory() as folder, without_warnings():
+        stores = _stores(path, Path(folder))
+        if stores is None:
+            for role, version in _versions(replace(target, text=old)).items():
+                _compare(found, version.program, _successor(role, new, old), is_source=True)
+        for store in stores or ():
+            program = saved_program(store)
+            if program is None:
+                raise BloomishError(f"{old} is damaged, or too old to name its program")
+            node = saved_note(store, "node")
+            version = _successor(role_name(node), new, old)
+            if _compare(found, program, version, is_source=False):
+                try:
+                    with closing(Store(store, node, program, version.values, TABLES)) as opened:
+                        _try(found, program, version, opened.tables() or {})
+                except StoreError as fault:
+                    raise BloomishError(str(fault).replace(str(store), old)) from fault
+    return found
+
+
+def _versions(spec: TargetSpec) -> dict[str, Version]:
+    declared = roles(load_target(spec)).roles
+    return {role.name: version_of(role.program, role.externals) for role in declared}
+
+
+def _successor(role: str, new: Mapping[str, Version], old: str) -> Version:
+    if role not in new and len(new) > 1:
+        raise BloomishError(
+            f"{old} has the role {role}, and the new version has {', '.join(new)}\n"
+            "  help: keep the names of roles, and the number of groups"
+        )
+    return new.get(role) or next(iter(new.values()))
+
+
+def _stores(path: Path, folder: Path) -> list[Path] | None:
+    """Return copies of the stores in a backup or of a cluster; None for a source."""
+    if not path.is_file():
+        return None
+    if path.suffix == ".toml":
+        return asyncio.run(_copies(ClusterFile.read(path), folder))
+    with path.open("rb") as content:
+        start = content.read(len(SQLITE))
+    if start.startswith(ZIP):
+        try:
+            with ZipFile(path) as archive:
+                return [Path(archive.extract(name, folder)) for name in archive.namelist()]
+        except (BadZipFile, EOFError) as fault:
+            raise BloomishError(f"{path} is damaged: {fault}") from fault
+    return [copied_store(path, folder)] if start == SQLITE else None
+
+
+async def _copies(file: ClusterFile, folder: Path) -> list[Path]:
+    """Copy the store of one node of each role: a follower if possible, because it pauses."""
+    copies, opened = [], partial(connect, cluster=file.directory, tls=file.tls, wait=False)
+    for role in dict.fromkeys(map(role_name, file.nodes)):
+        statuses = {}
+        for name in (name for name in file.nodes if role_name(name) == role):
+            with suppress(RequestFailed, TimeoutError):
+                async with asyncio.timeout(ANSWER), opened(name) as node:
+                    statuses[name] = await node.status()
+        ready = [name for name, one in statuses.items() if not one["why_not_ready"]]
+        if not ready:
+            raise BloomishError(f"no node of {role} is ready\n  help: see `bloomish status`")
+        name = min(ready, key=lambda one: any(log["leads"] for log in statuses[one]["logs"]))
+        if statuses[name]["store_bytes"]:
+            copies.append(folder / f"{name}.sqlite")
+            async with opened(name) as node:
+                copies[-1].write_bytes(await node.copy_of_store())
+    return copies
+
+
+def _extend(lines: list[str], more: Iterable[str]) -> None:
+    lines[:] = dict.fromkeys((*lines, *more))
+
+
+def _compare(found: Preview, old: ir.Program, version: Version, is_source: bool) -> bool:
+    """Note what the programs alone tell.  Return whether a node would start."""
+    new = version.program
+    _extend(found.tables, changed_tables(old, new))
+    _extend(found.calls, changed_calls(old, new))
+    _extend(found.classes, changed_classes(old, new))
+    _extend(found.migrations, (one.name for one in new_migrations(old, new)))
+    _extend(found.clients, broken_clients(old, new))
+    _extend(found.functions, _changed_functions(old, version, is_source))
+    for name, change in changed_signatures(old, new):
+        note = f"for a while, {name} fails for clients of release 0.5.0 that give it a key"
+        _extend(found.notes, [note] * change.is_recalled)
+    if is_source:  # nobody knows whether callers give keys
+        _extend(found.refused, forgotten_keys(old, new))
+    try:
+        check_upgrade(old, new, Path())
+    except UpgradeRefused as refusal:
+        _extend(found.refused, refusal.problems)
+        return False
+    return True
+
+
+def _changed_functions(old: ir.Program, new: Version, is_source: bool) -> Iterator[str]:
+    """Yield the functions of the old rules that the new version does not have as they were."""
+    present = [*new.externals.functions.values(), *new.externals.lattices.values()]
+    # The old source is loaded, too. So a function that no new rule calls is looked for by its name.
+    files = {one.span.file for one in new.program.collections if "." not in one.name}
+    modules = [name for name, one in sys.modules.items() if getattr(one, "__file__", "") in files]
+    declared: list[ir.FunctionDecl | ir.LatticeDecl] = [*old.functions, *old.lattices]
+    for one in (one for one in declared if one.digest and not one.path.startswith(OURS)):
+        module, _, name = one.path.partition(":")
+        is_shared = (
+            not is_source or getattr(sys.modules.get(module), "__file__", "") != old.span.file
+        )
+        candidates = list(present)
+        for home in [*modules, *[module] * is_shared]:
+            with suppress(AttributeError, ImportError):
+                candidates.append(find_external(replace(one, path=f"{home}:{name}")))
+        if with_digest(one, one.digest, candidates) is None:
+            yield name
+
+
+def _try(found: Preview, old: ir.Program, new: Version, tables: Mapping[str, list[Row]]) -> None:
+    """Upgrade the rows of one store in memory."""
+    found.has_tried = True
+    _extend(found.refused, unfit_rows(old, new.program, tables))
+    try:
+        between, moved = migrated(old, new.program, tables, new.externals)
+        rows = upgraded(between, new.program, moved, new.values, Path())
+        after = {name: list(some) for name, some in rows.items() if not name.startswith(OWN)}
+        violations = _violations(old, new, after)
+    except UpgradeRefused as refusal:
+        _extend(found.refused, refusal.problems)
+    except TickFailed as failure:
+        _extend(found.refused, [f"an invariant fails on the rows: {failure}"])
+    else:
+        changed = (name for name in after if rows[name] is not tables.get(name))
+        found.rows.update({name: len(after[name]) for name in changed})
+        found.violations.update({name: count for name, count in violations.items() if count})
+
+
+def _violations(old: ir.Program, new: Version, tables: Mapping[str, list[Row]]) -> dict[str, int]:
+    """Count the rows of each invariant that follows a migration, or means something new."""
+    if (services := services_of(old, new.program)) is None:
+        return {}
+    before, after = services
+
+    def meaning(service: Written, name: str) -> set[object]:
+        rules = [*service.rules_below([name])]
+        read = [service.collections[atom.collection] for one in rules for atom in atoms_of(one)]
+        consts = {one.name for one in read if one.kind == "const"}
+        facts = (one for one in service.program.facts if one.collection in consts)
+        return {
+            *((one.head, one.args, one.body) for one in rules),
+            *((one.name, one.columns, *(column.was for column in one.columns)) for one in read),
+            *((one.collection, row) for one in facts for row in one.rows),
+        }
+
+    has_migrated = bool(new_migrations(old, new.program))
+    names = [n for n in after.invariants if has_migrated or meaning(before, n) != meaning(after, n)]
+    rules = tuple(after.rules_below(names))
+    used = {*names, *(atom.collection for rule in rules for atom in atoms_of(rule))}
+    collections = (
+        replace(one, durable=one.kind == "table", kind="scratch" if one.name in names else one.kind)
+        for one in after.program.collections
+        if one.name in used
+    )
+    facts = (one for one in after.program.facts if one.collection in used - tables.keys())
+    views = replace(
+        after.program, collections=tuple(collections), rules=rules, facts=tuple(facts), service=None
+    )
+    evaluator = make_evaluator(views, new.externals)
+    evaluator.load({name: rows for name, rows in tables.items() if name in used})
+    evaluator.tick()
+    return {name: evaluator.count(name) for name in names}

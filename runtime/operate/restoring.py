@@ -1,0 +1,97 @@
+"""Makes the disks of a new cluster from the durable tables of one replica of a lost one.
+
+Each new replica gets the same state, but nothing that belonged to the old disk:
+
+- The log begins a new epoch after the last applied command.  Its members are the new disks.
+- The cluster gets a new identity, so that the old replicas and their clients are refused.
+- Each sender gets a new session, so that the log takes none of its commands for a repetition.
+- Messages of durable channels that were on their way are dropped.
+- Fencing tokens and the numbers of commands jump ahead: see `raised`.
+- The agreed time of an inserted log goes back to the clock, if it is ahead.
+- An attempt at a migration is forgotten.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import partial
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.migrations import CLOSING, OUTCOME, VOID
+from bloomish.programs.log.interface import session_of
+from bloomish.programs.log.restoring import (
+    Tables,
+    has_state,
+    new_disk,
+    new_epoch,
+    new_identity,
+    new_sender,
+    undecided,
+)
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.sessions import senders
+from bloomish.runtime.node.status.clocks import inserted_clocks
+from bloomish.runtime.node.step.durable_delivery import TABLES
+
+FENCE = (ir.Column("token", ir.Lattice("Max", (ir.Plain("int"),))),)
+"""The columns of a table that has the last fencing token."""
+LEAP = 10**12
+"""How far a number jumps if it is ahead of the clock."""
+
+
+def raised(number: int, now: float) -> int:
+    """Return a number above all that the lost cluster can have reached from this one.
+
+    That is the time in microseconds, because no cluster counts faster.  A fixed jump would give the
+    same numbers again when a backup is restored twice.
+    """
+    clock = int(now * 1e6)
+    return clock if clock > number else number + LEAP
+
+
+def restored(
+    program: ir.Program,
+    version: str,
+    source: str,
+    tables: Tables,
+    disks: Mapping[str, str],
+    identity: str,
+    now: float,
+    salt: str | None = None,
+) -> Iterator[tuple[str, Tables]]:
+    """Yield each new replica with its tables.
+
+    `tables` are those of the replica `source`, if that is known.  `disks` names each new disk.
+    Without a `salt`, the keys of tasks stay as they were.
+    """
+    if tables.get(VOID):
+        raise BloomishError(
+            "this is the disk of a replica that has missed a migration, and has no tables yet\n"
+            "  help: use a backup, or the disk of another replica"
+        )
+    shared = {**tables, **{table.name: [] for table in TABLES}}
+    shared |= {name: [] for name in (CLOSING, OUTCOME) if name in tables}
+    for table in program.collections:
+        if table.kind == "table" and table.durable and table.columns == FENCE:
+            shared[table.name] = [(raised(row[0], now),) for row in tables.get(table.name, ())]
+    for name in inserted_clocks(program):
+        shared[name] = [(min(row[0], now),) for row in tables.get(name, ())]
+    logs, jump = log_prefixes(program), partial(raised, now=now)
+    for log in logs:
+        if not has_state(log, tables):
+            raise BloomishError(
+                "this is the disk of a replica that never had the state of its log\n"
+                "  help: use a backup, or the disk of another replica"
+            )
+        shared |= new_epoch(log, tables, disks, version, jump)
+        shared |= new_identity(log, tables, identity, salt)
+    for place, (node, disk) in enumerate(disks.items()):
+        own = dict(shared)
+        for log in logs:
+            own |= new_disk(log, disk)
+        for sender in senders(program):
+            # One replica sends what the state lacks.  Nobody may send the rest again.
+            to_send = undecided(sender, logs, tables, source) if place == 0 else set()
+            own |= new_sender(sender, tables, session_of(node, disk, now), to_send)
+        yield node, own

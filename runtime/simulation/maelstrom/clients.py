@@ -1,0 +1,126 @@
+"""Passes the requests of Maelstrom's clients to a node, and its answers back.
+
+For the node, all of them together are one client: it inserts requests, and watches the outputs that
+answer them.
+
+A client of Maelstrom that has waited too long leaves, and comes back under another name.  Maelstrom
+reads nothing more from a node that answers somebody who has left.  So late answers are dropped.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence
+from itertools import count
+from typing import Any
+
+from bloomish.runtime.network.framing import Kind, unpack
+from bloomish.runtime.node.node import Node
+from bloomish.runtime.simulation.maelstrom.bodies import ABORTED, MALFORMED, BadRequest, Bodies
+from bloomish.runtime.simulation.maelstrom.transport import Send
+
+PATIENCE = 4.5
+"""Seconds in which a request can be answered.  Clients wait for 5."""
+STORE_PATIENCE = 0.7
+"""The same for a store.  Clients of the workload lin-kv wait for 1."""
+STORE = frozenset({"write", "cas"})
+"""A program with one of these requests is a store."""
+
+Request = tuple[str, int]
+"""A client, and the number that it gave its request."""
+
+
+class MaelstromClients:
+    """All clients of one node, as one connection."""
+
+    open = True
+    initial_bytes = 0
+    reads_batches = False
+
+    def __init__(self, node: Node, bodies: Bodies, send: Send) -> None:
+        self._node = node
+        self._bodies = bodies
+        self._send = send
+        self._patience = PATIENCE if STORE.isdisjoint(bodies.inputs) else STORE_PATIENCE
+        self._waiting: dict[Request, float] = {}
+        """Until when each request can be answered, the oldest first."""
+        self._inserts: dict[int, Request] = {}
+        """Requests that are not in a committed tick yet, by the number of their insert."""
+        self._numbers = count(1)
+        self._watched: dict[int, str] = {}
+        """Outputs by the number of the request to watch them."""
+        node.clients.connected(self)
+        for output in bodies.outputs:
+            self._watched[self._ask("watch", output)] = output
+
+    @property
+    def waiting(self) -> bool:
+        """Whether a request can still be answered."""
+        self._forget_late()
+        return bool(self._waiting)
+
+    def request(self, client: str, body: Mapping[str, Any], arrived: float) -> None:
+        """Insert the row of a request that arrived at this time."""
+        self._forget_late()
+        request = (client, body.get("msg_id", 0))
+        self._waiting[request] = arrived + self._patience
+        try:
+            collection, row = self._bodies.row(client, body)
+        except BadRequest as fault:
+            self._refuse(request, fault.code, str(fault))
+            return
+        number = next(self._numbers)
+        self._inserts[number] = request
+        self._node.clients.request(self, (Kind.REQUEST, number, "insert", (collection, [row])))
+
+    def _ask(self, verb: str, *arguments: object) -> int:
+        number = next(self._numbers)
+        self._node.clients.request(self, (Kind.REQUEST, number, verb, arguments))
+        return number
+
+    def _forget_late(self) -> None:
+        now = asyncio.get_running_loop().time()
+        while self._waiting and (oldest := next(iter(self._waiting.items())))[1] < now:
+            del self._waiting[oldest[0]]
+
+    def _answer(self, request: Request, body: dict[str, Any]) -> None:
+        """Answer a request, once, and only while its client waits."""
+        self._forget_late()
+        if self._waiting.pop(request, None) is not None:
+            self._send(request[0], body)
+
+    def _refuse(self, request: Request, code: int, text: str) -> None:
+        body = {"type": "error", "in_reply_to": request[1], "code": code, "text": text}
+        self._answer(request, body)
+
+    # -- called by the node
+
+    def send(self, body: bytes) -> None:
+        """Handle the outcome of an insert, or rows of an output."""
+        message = unpack(body)
+        if message[0] == Kind.UPDATE:
+            output = self._watched[message[1]]
+            for row in message[3]:
+                client, answer = self._bodies.answer(output, row)
+                self._answer((client, answer["in_reply_to"]), answer)
+        elif message[0] == Kind.REPLY and (request := self._inserts.pop(message[1], None)):
+            _, _, error, outcome = message
+            if error is not None:
+                self._refuse(request, MALFORMED, error)
+            elif outcome[0]:
+                self._refuse(request, ABORTED, outcome[1][0][1])
+
+    def send_all(self, bodies: Sequence[bytes]) -> None:
+        """Handle several messages."""
+        for body in bodies:
+            self.send(body)
+
+    def hold(self, reason: str) -> None:
+        """Do nothing: a client of Maelstrom waits for its answer before it asks again."""
+
+    def release(self, reason: str) -> None:
+        """Do nothing."""
+
+    def protocol_error(self, reason: str) -> None:
+        """Raise an error, because the node and this class do not understand each other."""
+        raise AssertionError(reason)

@@ -1,0 +1,1 @@
+"""Serves HTTP: `api/` to the users of a service, and `console/` to its operators."""

@@ -1,0 +1,235 @@
+"""The routes of a service.
+
+    POST /NAME          calls an operation or a query, with the arguments as a JSON object
+    GET  /NAME          calls a query, with the arguments in the URL
+    GET  /NAME/watch    sends the answer of a query whenever it has changed
+    POST /watch.events  does the same for a list of queries, on one stream
+    GET  /openapi.json  describes the routes of each operation and query
+
+The routes come from the node, so they follow an upgrade of the service.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager, suppress
+from typing import Any
+
+from starlette.middleware.cors import CORSMiddleware
+from starlette.responses import Response
+from starlette.routing import Router
+from starlette.types import ASGIApp, Receive, Scope, Send
+
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.json import from_json
+from bloomish.lattices.values import shortened
+from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.service.caller import LONGEST
+from bloomish.runtime.client.service.wire import CALLER, SORTED, has_callers
+from bloomish.runtime.web.api.application import Application, Reply, allow, path_below_root
+from bloomish.runtime.web.api.calls import Call, calls_of, in_order
+from bloomish.runtime.web.api.discretion import Discretion, unavailable
+from bloomish.runtime.web.api.events import Emit, Stream, problem_event, until_one_ends
+from bloomish.runtime.web.api.guard import Guard, check_tls
+from bloomish.runtime.web.api.link import Link
+from bloomish.runtime.web.api.openapi import openapi
+from bloomish.runtime.web.api.problems import SESSION, Problem, json_response
+from bloomish.runtime.web.api.request import StrictRequest
+from bloomish.runtime.web.api.watches import Outlet, Watch, parts_of
+
+SHARED = "watch.events"
+"""The route of a stream with several watches.  No query can have this name."""
+
+
+class Api(Application):
+    """An ASGI application that serves one service.  `bloomish.asgi` explains the arguments."""
+
+    def __init__(
+        self,
+        link: Link,
+        guard: Guard,
+        timeout: float = 10.0,
+        max_body: int = 1_000_000,
+        reads_only: bool = False,
+        error_details: bool = False,
+    ) -> None:
+        if not 0 < timeout <= LONGEST:
+            raise BloomishError(f"`timeout` is {timeout}; it must be above 0, and at most 60")
+        super().__init__()
+        self._link, self._guard, self._reads_only = link, guard, reads_only
+        self._timeout, self._max_body = timeout, max_body
+        self._collections: Mapping[str, CollectionInfo] = {}
+        self._calls: dict[str, Call] = {}
+        self._error_details = error_details
+        self._discretion: Discretion | None = None
+        self._serve: ASGIApp = super().__call__
+        if guard.origins:
+            self._serve = CORSMiddleware(
+                self._serve,
+                allow_origins=guard.origins,
+                allow_methods=("GET", "HEAD", "POST"),
+                allow_headers=("*",),
+                allow_credentials=True,
+                expose_headers=(SESSION, "Retry-After", "WWW-Authenticate"),
+            )
+
+    @asynccontextmanager
+    async def lifespan(self, app: object = None) -> AsyncIterator[None]:
+        """Connect at the start of a web server, and disconnect at its end."""
+        try:
+            await self._link.node()
+            yield
+        finally:
+            self.end_streams()
+            await self._link.close()
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http":  # a router runs the lifespan, and refuses a WebSocket
+            return await Router(lifespan=self.lifespan)(scope, receive, send)
+        await self._serve(scope, receive, send)
+
+    async def _reply(self, scope: Scope, receive: Receive) -> Reply:
+        root, path = scope.get("root_path", ""), path_below_root(scope)
+        name, _, rest = path.partition("/")
+        request = StrictRequest({**scope, "path_params": {"name": name}}, receive, self._max_body)
+        if path == SHARED and request.method == "POST":
+            return await self._shared_stream(request)
+        caller = await self._guard.admit(request)
+        node = await self._node(request)
+        call = self._calls.get(name)
+        if call is not None and not rest:
+            allow(request, *(("GET", "POST") if call.is_query else ("POST",)))
+            if self._reads_only and not call.is_query:
+                raise Problem(
+                    "forbidden",
+                    f"{name} is an operation, and this console only reads\n"
+                    "  help: start `bloomish status` with `--web-writes`",
+                )
+            return await self._call(request, node, call, caller)
+        if call is not None and call.is_query and rest == "watch":
+            allow(request, "GET")
+            return lambda emit: self._watch(request, node, caller, Outlet(emit), {})
+        if path == SHARED:
+            allow(request, "POST")
+        if path == "openapi.json":
+            allow(request, "GET")
+            async with self._discreetly(path, caller):
+                program = from_json(await node.program_text())
+            return json_response(openapi(program, self._calls, root))
+        routes = ", ".join(f"{root}/{one}" for one in (*self._calls, "openapi.json"))
+        raise Problem("not_found", f"there is no {shortened(f'/{path}')}\n  help: try {routes}")
+
+    async def _node(self, request: StrictRequest) -> RemoteNode:
+        """Return the connection for an admitted request, and learn what its node runs now."""
+        try:
+            node = await self._link.node()
+        except BloomishError as fault:
+            if self._guard.names_callers and not self._error_details:
+                raise unavailable(fault) from None
+            raise
+        if node.collections is not self._collections:
+            self._collections, self._calls = node.collections, calls_of(node.collections)
+            self._guard.notice(node.collections)
+            serves_users = self._guard.names_callers or has_callers(node.collections)
+            is_discreet = serves_users and not self._error_details
+            self._discretion = Discretion(node) if is_discreet else None
+        self._guard.confirm(request)
+        return node
+
+    @asynccontextmanager
+    async def _discreetly(self, name: str, caller: str | None) -> AsyncIterator[None]:
+        """Turn the error of a block into what the caller may learn of it."""
+        try:
+            yield
+        except BloomishError as fault:
+            if self._discretion is None:
+                raise Problem.of(fault) from None
+            raise await self._discretion.problem(fault, name, caller) from None
+
+    async def _call(
+        self, request: StrictRequest, node: RemoteNode, call: Call, caller: str | None
+    ) -> Response:
+        async with self._discreetly(call.name, caller):
+            arguments, options = await _read(request, call, caller)
+            ok = await node.calls.ask(call.name, arguments, options, self._timeout)
+        return json_response(call.answer(ok), headers={SESSION: ok.token})
+
+    async def _watch(
+        self,
+        request: StrictRequest,
+        node: RemoteNode,
+        caller: str | None,
+        outlet: Outlet,
+        label: dict[str, int],
+    ) -> None:
+        """Send the answers of a query while its caller may have them."""
+        call = self._calls.get(name := request.path_params["name"])
+        if call is None or not call.is_query:
+            raise Problem("not_found", f"there is no query {shortened(name)}")
+        async with self._discreetly(name, caller):
+            watch = Watch(node, call, *await _read(request, call, caller), self._timeout, label)
+            await until_one_ends(watch.run(outlet), self._guard.keep_checking(request, caller))
+
+    async def _shared_stream(self, request: StrictRequest) -> Stream:
+        """Return the stream of several watches.  The guard decides about each one."""
+        check_tls(request)
+        parts = await parts_of(request)
+        verdicts: list[str | Problem | None] = []
+        for part in parts:
+            try:
+                verdicts.append(await self._guard.admit(part))
+            except Problem as problem:
+                verdicts.append(problem)
+        if len(refusals := [one for one in verdicts if isinstance(one, Problem)]) == len(parts):
+            raise refusals[0]
+        node = await self._node(request)
+
+        async def watch(number: int, outlet: Outlet) -> None:
+            """Run one watch.  Its error becomes an event, and the other watches go on."""
+            try:
+                if isinstance(caller := verdicts[number], Problem):
+                    raise caller
+                await self._watch(parts[number], node, caller, outlet, {"watch": number})
+            except Problem as problem:
+                await outlet.emit(problem_event(problem, watch=number, status=problem.status))
+
+        async def stream(emit: Emit) -> None:
+            outlet = Outlet(emit)
+            async with asyncio.TaskGroup() as group:
+                for number in range(len(parts)):
+                    group.create_task(watch(number, outlet))
+
+        return stream
+
+
+async def _read(
+    request: StrictRequest, call: Call, caller: str | None
+) -> tuple[list[object], dict[str, Any]]:
+    """Return the arguments and the options of a call."""
+    texts = request.texts()
+    options: dict[str, Any] = {"session": request.token(texts.pop("session", None))}
+    if caller is not None:
+        options[CALLER] = caller
+    if call.cursor_option:
+        options[call.cursor_option] = texts.pop(call.cursor_option, None)
+    if not call.is_query:
+        options["idempotency_key"] = request.idempotency_key()
+    elif (latest := texts.pop("latest", "false")) in ("true", "false"):
+        options["latest"] = latest == "true"
+    else:
+        raise Problem("bad_argument", f"`latest` is {shortened(latest)}, not true or false")
+    if request.method == "GET":
+        return call.arguments(call.from_texts(texts)), options
+    given = await request.json()
+    if texts:
+        raise Problem(
+            "bad_argument",
+            f"the URL has {shortened(min(texts))}\n  help: a POST has its arguments in the body",
+        )
+    arguments = call.arguments(given)
+    if options.get("idempotency_key") is not None:
+        with suppress(RecursionError):  # the call itself then says what is wrong
+            options[SORTED] = call.arguments(in_order(given))
+    return arguments, options

@@ -1,0 +1,155 @@
+"""The operations and queries of a service, with their arguments and answers as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any
+
+from bloomish import ir
+from bloomish.lattices.structure import is_optional
+from bloomish.lattices.values import shortened
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.service.answers import Ok
+from bloomish.runtime.client.service.wire import Signature, callable_inputs
+from bloomish.runtime.input.cells import parse_json, typed_json
+from bloomish.runtime.input.json_values import json_schema, json_value
+from bloomish.runtime.web.api.problems import Problem
+
+
+@dataclass(frozen=True)
+class Parameter:
+    """A parameter of an operation or a query."""
+
+    name: str
+    type: ir.Type
+    default: tuple[object, ...] = ()
+
+    @cached_property
+    def schema(self) -> dict[str, Any]:
+        """The JSON Schema of its values."""
+        return json_schema(self.type)
+
+    @cached_property
+    def optional(self) -> bool:
+        """Whether it may be None.  Without a default, a call that leaves it out means that."""
+        return is_optional(self.type)
+
+    @cached_property
+    def required(self) -> bool:
+        """Whether a call must name it."""
+        return not (self.optional or self.default)
+
+    @cached_property
+    def kinds(self) -> set[str]:
+        """The JSON types of its values; none if it takes any."""
+        return _kinds(self.schema)
+
+    @cached_property
+    def is_text(self) -> bool:
+        """Whether a URL or a form has its value as it is.  All others are written as JSON."""
+        return "string" in self.kinds
+
+    def from_text(self, text: str) -> object:
+        """Return the JSON value for a text in a URL."""
+        try:
+            return text if self.is_text else parse_json(text)
+        except ValueError:
+            return text  # which fits no type but Any
+
+
+def _kinds(schema: Mapping[str, Any]) -> set[str]:
+    """Return the JSON types that a schema names."""
+    own = schema.get("type", [])
+    inner = (kind for one in schema.get("anyOf", ()) for kind in _kinds(one))
+    return {*([own] if isinstance(own, str) else own), *inner}
+
+
+def _by_schema(value: object, schema: Mapping[str, Any]) -> object:
+    """Follow JSON Schema where a feed does not: 2.0 is an integer, and a record is no array."""
+    kinds = _kinds(schema)
+    if isinstance(value, float) and "integer" in kinds and abs(value) < 2**53:
+        return int(value) if value.is_integer() else value
+    if not kinds or not isinstance(value, (list, dict)):
+        return value
+    if (kind := "array" if isinstance(value, list) else "object") not in kinds:
+        raise ValueError(f"there is an {kind} instead of: {', '.join(sorted(kinds))}")
+    if "anyOf" in schema:
+        return _by_schema(value, schema["anyOf"][0])  # the other one is null
+    named = schema.get("properties") or dict(enumerate(schema.get("prefixItems", ())))
+    others = schema.get("items") or schema.get("additionalProperties") or {}
+    if isinstance(value, list):
+        return [_by_schema(item, named.get(place, others)) for place, item in enumerate(value)]
+    return {key: _by_schema(item, named.get(key, others)) for key, item in value.items()}
+
+
+def in_order(value: object) -> object:
+    """Return JSON in which the members of each object are sorted, because they have no order."""
+    if isinstance(value, dict):
+        return {name: in_order(value[name]) for name in sorted(value)}
+    return [*map(in_order, value)] if isinstance(value, list) else value
+
+
+class Call:
+    """An operation or a query, as the node that runs the service describes it."""
+
+    def __init__(self, name: str, collections: Mapping[str, CollectionInfo]) -> None:
+        signature = Signature(name, collections)
+        self.name, self.is_query = name, signature.is_query
+        self.parameters = {
+            one.name: Parameter(one.name, one.type, one.default) for one in signature.parameters
+        }
+        self._present_name = signature.present_name
+        self.returns, self.cursor_option = signature.returns, signature.cursor_option
+
+    def arguments(self, given: object) -> list[object]:
+        """Return the arguments that a JSON object names, or raise Problem."""
+        if not isinstance(given, dict):
+            raise self._bad("the body is not a JSON object")
+        count, given = len(given), {self._present_name(name): one for name, one in given.items()}
+        if len(given) < count:
+            raise self._bad("an argument is given under its name and under its former one")
+        if unknown := sorted(given.keys() - self.parameters.keys()):
+            raise self._bad(f"there is no argument {shortened(unknown[0])}")
+        arguments: list[object] = []
+        for name, parameter in self.parameters.items():
+            if name not in given and parameter.required:
+                raise self._bad(f"the argument `{name}` is missing")
+            if name not in given and parameter.default:
+                arguments += parameter.default
+                continue
+            try:
+                value = _by_schema(given.get(name), parameter.schema)
+                arguments.append(typed_json(value, parameter.type))
+            except ValueError as fault:
+                raise Problem(
+                    "bad_argument", f"{self.name}: the argument `{name}`: {fault}"
+                ) from None
+            except RecursionError:
+                raise self._bad(f"the argument `{name}` is nested too deeply") from None
+        return arguments
+
+    def from_texts(self, texts: Mapping[str, str]) -> dict[str, object]:
+        """Return the parameters of a URL as a JSON object."""
+        known = {name: self.parameters.get(self._present_name(name)) for name in texts}
+        return {
+            name: one.from_text(texts[name]) if one else texts[name] for name, one in known.items()
+        }
+
+    def _bad(self, what: str) -> Problem:
+        names = ", ".join(self.parameters) or "no arguments"
+        return Problem("bad_argument", f"{what}\n  help: {self.name} takes {names}")
+
+    def answer(self, ok: Ok[Any]) -> dict[str, object]:
+        """Return an answer as JSON."""
+        names, types = self.returns.keys(), self.returns.values()
+        rows = [dict(zip(names, map(json_value, row, types), strict=True)) for row in ok.rows]
+        if self.cursor_option:
+            return {"rows": rows, "cursor": ok.cursor}
+        return {"rows": rows} if self.is_query else {"id": ok.id, "rows": rows}
+
+
+def calls_of(collections: Mapping[str, CollectionInfo]) -> dict[str, Call]:
+    """Return all that clients can call, by name."""
+    return {name: Call(name, collections) for name in callable_inputs(collections)}

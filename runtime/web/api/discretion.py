@@ -1,0 +1,62 @@
+"""Keeps stored values out of the errors that end users get.
+
+A caller may read only what queries answer.  But an error may quote any row: that of an invariant,
+the key of a conflict, or the argument of a function that has failed.  So each kind of error gets a
+fixed text, unless its own text can come only from the request.
+"""
+
+from __future__ import annotations
+
+import logging
+from contextlib import suppress
+
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.json import from_json
+from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
+from bloomish.runtime.client.service.answers import BadCall, Failed, Refused, SessionLost
+from bloomish.runtime.web.api.problems import ERRORS, Problem
+
+log = logging.getLogger("bloomish.api")
+
+_IN_THE_LOG = "the operator finds the details in the log of a node that runs with `--log-rows`"
+
+
+class Discretion:
+    """Rewrites the errors of one version of a service, which a `node` runs."""
+
+    def __init__(self, node: RemoteNode) -> None:
+        self._node = node
+        self._public: tuple[str, ...] | None = None
+
+    async def problem(self, fault: BloomishError, call: str, caller: str | None) -> Problem:
+        """Return what a caller may learn of an error.  A log gets the rest."""
+        problem = Problem.of(fault)
+        if isinstance(fault, (BadCall, SessionLost)):
+            return problem
+        if isinstance(fault, Refused):
+            if not fault.rows or await self._is_public(fault.reason):
+                return problem
+            problem.body["rows"] = []
+        elif problem.body["error"] == "unavailable":
+            return unavailable(fault)
+        else:
+            is_answered = isinstance(fault, (Failed, OutcomeUnknown))
+            error = problem.body["error"]
+            reason = ERRORS[error][1] if is_answered else "The node has not accepted the call."
+            problem.body = {"error": error, "reason": reason, "help": _IN_THE_LOG}
+        self._node.calls.note_withheld(call, caller or "", str(fault))
+        return problem
+
+    async def _is_public(self, invariant: str) -> bool:
+        if self._public is None:
+            with suppress(RequestFailed):
+                service = from_json(await self._node.program_text()).service
+                self._public = service.public if service else ()
+        return invariant in (self._public or ())
+
+
+def unavailable(fault: BloomishError) -> Problem:
+    """Return that the service is away, but not why: that names addresses and files."""
+    log.warning("%s", fault)
+    return Problem("unavailable", ERRORS["unavailable"][1])

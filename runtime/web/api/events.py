@@ -1,0 +1,121 @@
+"""Server-sent events."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+
+from starlette.responses import Response
+from starlette.types import Receive, Send
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.web.api.problems import HEADERS, SESSION, Problem, json_line
+
+Emit = Callable[[bytes], Awaitable[None]]
+"""Sends an event.  It returns when the connection can take another one."""
+Stream = Callable[[Emit], Awaitable[None]]
+"""Sends the events of one response."""
+
+HEARTBEAT = 15
+"""Seconds between two comments, without which a proxy would close a quiet stream."""
+STREAMS = 1_000
+"""How many streams an application serves at once."""
+_HEADERS = {**HEADERS, "Content-Type": "text/event-stream", "X-Accel-Buffering": "no"}
+
+
+def event(data: object, **fields: str) -> bytes:
+    """Return an event with JSON data."""
+    head = "".join(f"{name}: {value}\n" for name, value in fields.items())
+    return b"%sdata: %s\n" % (head.encode(), json_line(data))
+
+
+def problem_event(problem: Problem, **more: object) -> bytes:
+    """Return the event that ends a watch."""
+    fields = {"id": problem.headers[SESSION]} if SESSION in problem.headers else {}
+    return event(more | problem.body, event="error", **fields)
+
+
+def as_stream(problem: Problem) -> Response:
+    """Return a problem as a stream that ends.  After any other status, an EventSource gives up."""
+    return Response(problem_event(problem), headers=_HEADERS)
+
+
+async def until_one_ends(*works: Awaitable[object]) -> None:
+    """Run some things until the first one returns or raises, and then cancel the others."""
+    tasks = [asyncio.ensure_future(one) for one in works]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+    if faults := [fault for task in done if (fault := task.exception())]:
+        raise faults[0]
+
+
+class _Body:
+    """The body of a stream.  Its first event sends the status."""
+
+    def __init__(self, send: Send) -> None:
+        self._send, self._turn = send, asyncio.Lock()
+        self.begun = False
+
+    async def write(self, body: bytes, more: bool = True) -> None:
+        async with self._turn:
+            if not self.begun:
+                headers = [(k.lower().encode(), v.encode()) for k, v in _HEADERS.items()]
+                await self._send({"type": "http.response.start", "status": 200, "headers": headers})
+                self.begun = True
+            await self._send({"type": "http.response.body", "body": body, "more_body": more})
+
+    async def keep_alive(self) -> None:
+        while True:
+            await asyncio.sleep(HEARTBEAT)
+            if self.begun:
+                await self.write(b":\n\n")
+
+
+class Streams:
+    """The open streams of an application."""
+
+    def __init__(self) -> None:
+        self._open: set[asyncio.Event] = set()
+
+    def end(self) -> None:
+        """End all streams.  A web server that stops would wait for them forever."""
+        for ending in self._open:
+            ending.set()
+
+    async def serve(self, stream: Stream, receive: Receive, send: Send, is_head: bool) -> None:
+        """Send events until the caller leaves.  An error before the first one is raised.
+
+        For a HEAD request, the stream ends with its first event, which decides the status.
+        """
+        if len(self._open) >= STREAMS:
+            raise Problem("unavailable", f"{STREAMS:,} streams are open already")
+        body, ending, has_left = _Body(send), asyncio.Event(), False
+
+        async def emit(one: bytes) -> None:
+            await body.write(one)
+            if is_head:
+                ending.set()
+
+        async def left() -> None:
+            nonlocal has_left
+            while (await receive())["type"] != "http.disconnect":
+                pass
+            has_left = True
+
+        self._open.add(ending)
+        try:
+            await until_one_ends(stream(emit), body.keep_alive(), left(), ending.wait())
+        except (Problem, BloomishError) as fault:
+            if not body.begun:
+                raise
+            await body.write(event(Problem.of(fault).body, event="error"))
+        finally:
+            self._open.discard(ending)
+        if has_left:
+            return
+        if not body.begun:
+            raise Problem("unavailable", "the web server stops")
+        await body.write(b"", more=False)

@@ -1,0 +1,189 @@
+"""Decides who may call.
+
+A request from outside loopback needs TLS, and the user's `authorize` or a caller.  On loopback,
+both may be missing.  Without `authorize`, a page of another site must not reach the API through the
+user's browser, unless the operator has listed its origin:
+
+- After DNS rebinding, its requests have a foreign `Host`, so they count as from outside.
+- Its scripts and forms send a foreign `Origin`, and its images a foreign `Sec-Fetch-Site`.
+- Without the server's consent it cannot send `application/json`, which every POST needs.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import re
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from ipaddress import IPv4Address, IPv6Address, ip_address
+
+from starlette.concurrency import run_in_threadpool
+from starlette.exceptions import HTTPException
+from starlette.requests import Request
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.web.api.problems import Problem
+
+Authorize = Callable[[Request], bool | Awaitable[bool]]
+Identify = Callable[[Request], str | Awaitable[str | None] | None]
+
+RECHECK = 30.0
+"""Seconds between two checks of a request whose stream is open."""
+_ORIGIN = re.compile(r"([a-z][a-z0-9+.-]*)://([a-z0-9_.-]+|\[[0-9a-f:.]+\])(:[0-9]{1,5})?/?")
+_USUAL_PORTS = {"http": ":80", "https": ":443"}
+_HOST = re.compile(r"(?:\[([0-9a-f:.]+)\]|([^:\[\]]+))(?::\d+)?")
+_AUTHORIZE = "`authorize=` (`--api-authorize` in `bloomish run`, `--web-authorize` in `status`)"
+_PROXIED = ("forwarded", "x-forwarded-for", "x-forwarded-host", "x-real-ip", "via")
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether a host can only be this machine.  No name is looked up."""
+    address = _address(host)
+    return host == "localhost" if address is None else address.is_loopback
+
+
+def _address(host: str) -> IPv4Address | IPv6Address | None:
+    try:
+        address = ip_address(host)
+    except ValueError:
+        return None
+    return getattr(address, "ipv4_mapped", None) or address
+
+
+class Guard:
+    """Checks the requests of an API.  `bloomish.asgi` explains the arguments."""
+
+    def __init__(
+        self,
+        authorize: Authorize | None = None,
+        caller: Identify | None = None,
+        origins: Iterable[str] = (),
+    ) -> None:
+        if caller is not None and not callable(caller):
+            raise BloomishError(
+                "`caller` is not a function\n"
+                "  help: pass one that takes a request, and returns the user's name or None"
+            )
+        if authorize is not None and not callable(authorize):
+            raise BloomishError(
+                "`authorize` is not a function\n"
+                "  help: pass one that takes a request, and returns True or False"
+            )
+        self._authorize, self._identify = authorize, caller
+        self.origins = checked_origins(origins)
+        self.names_callers = caller is not None
+
+    async def admit(self, request: Request) -> str | None:
+        """Return the caller of a request, if it has one.  Raise Problem unless it may pass."""
+        authorize, identify = self._authorize, self._identify
+        if authorize is None and identify is None and (outside := _why_outside(request)):
+            raise Problem(
+                "forbidden",
+                f"{outside}, and the API does not check its callers\n  help: call it on loopback, "
+                f"or give it TLS and {_AUTHORIZE}",
+            )
+        check_tls(request)
+        if authorize is None:
+            check_site(request, self.origins)
+        elif await _asked(authorize, request) is not True:
+            raise Problem("forbidden", "`authorize` has not returned True for this request")
+        caller = None if identify is None else await _asked(identify, request)
+        if isinstance(caller, str) and caller:
+            return caller
+        if caller is not None or (identify is not None and authorize is None):
+            raise Problem("forbidden", "`caller` has not returned a user's name for this request")
+        return None
+
+    async def keep_checking(self, request: Request, caller: str | None) -> None:
+        """Raise Problem as soon as an admitted request would not pass again, as the same caller."""
+        while True:
+            await asyncio.sleep(RECHECK)
+            try:
+                async with asyncio.timeout(RECHECK):
+                    if await self.admit(request) != caller:
+                        raise Problem("forbidden", "`caller` now returns another user's name")
+            except TimeoutError:
+                raise Problem("unavailable", "the check of the caller has no result") from None
+
+    def notice(self, collections: Mapping[str, CollectionInfo]) -> None:
+        """Learn what a node runs.  The guard of an API does not depend on that."""
+
+    def confirm(self, request: Request) -> None:
+        """Raise Problem if an admitted request may not pass after what `notice` has learned."""
+
+
+def checked_origins(given: Iterable[str]) -> tuple[str, ...]:
+    """Return origins as browsers write them, or raise BloomishError."""
+    if isinstance(given, str):
+        raise BloomishError(f"`origins` is a text\n  help: write a list: [{given!r}]")
+    origins = []
+    for text in given:
+        if (found := _ORIGIN.fullmatch(str(text).lower())) is None:
+            raise BloomishError(
+                f"{text!r} is not an origin\n  help: list each origin with its scheme and host, "
+                "without a path or a wildcard: https://app.example or http://localhost:5173"
+            )
+        scheme, host, port = found.groups("")
+        origins.append(f"{scheme}://{host}{'' if port == _USUAL_PORTS.get(scheme) else port}")
+    return tuple(origins)
+
+
+def check_tls(request: Request) -> None:
+    """Raise Problem if a request may come from another machine, and is not encrypted."""
+    if request.scope.get("scheme") != "https" and (outside := _why_outside(request)):
+        raise Problem(
+            "forbidden",
+            f"{outside}, and the request has not come over TLS\n  help: use https. A proxy "
+            "that ends TLS must send X-Forwarded-Proto, and the web server must trust it",
+        )
+
+
+def check_site(request: Request, origins: Collection[str] = ()) -> None:
+    """Raise Problem if a page of another site has made a request, unless it is among `origins`."""
+    if _from_another_site(request) and request.headers.get("origin") not in origins:
+        raise Problem(
+            "forbidden",
+            "the request comes from a page of another site, whose origin is not listed\n"
+            "  help: to let it call the API, list it in `origins=`, or with `run --api-origin`",
+        )
+
+
+def _why_outside(request: Request) -> str:
+    """Return why a request may come from another machine, or ""."""
+    client, server = ((request.scope.get(end) or ("",))[0] for end in ("client", "server"))
+    # A Unix socket has no client.  Test clients call the application without a socket.
+    if client not in ("", "testclient") and not is_loopback(client):
+        return "the caller is outside loopback"
+    if _address(server) and not is_loopback(server):
+        return "the request has arrived outside loopback"
+    if any(header in request.headers for header in _PROXIED):
+        return "the request has passed a proxy"
+    found = _HOST.fullmatch(request.headers.get("host", "").lower())
+    if found is None or not (is_loopback(host := found[1] or found[2]) or host == server):
+        return "the header Host does not name loopback"
+    return ""
+
+
+def _from_another_site(request: Request) -> bool:
+    headers = request.headers
+    own = f"{request.scope.get('scheme', 'http')}://{headers.get('host')}".lower()
+    if headers.get("origin", own).lower() != own:
+        return True
+    followed_link = request.method == "GET" and headers.get("sec-fetch-dest") == "document"
+    return headers.get("sec-fetch-site") in ("cross-site", "same-site") and not followed_link
+
+
+async def _asked(function: Authorize | Identify, request: Request) -> object:
+    """Return what a function of the user says about a request."""
+    try:
+        said: object
+        if inspect.iscoroutinefunction(function):
+            said = function(request)
+        else:
+            said = await run_in_threadpool(function, request)
+        return await said if inspect.isawaitable(said) else said
+    except HTTPException as own:
+        problem = Problem("forbidden", str(own.detail), own.headers)
+        problem.status = own.status_code
+        raise problem from None

@@ -1,0 +1,126 @@
+"""The connection of a web application to its service."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from dataclasses import replace
+from pathlib import Path
+
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.service import REPLY
+from bloomish.notation.program import Service
+from bloomish.runtime.client.client import RemoteNode, connect
+from bloomish.runtime.client.opening import Opening
+from bloomish.runtime.operate.cluster.cluster import launch
+from bloomish.targets.roles import Role, Roles
+
+log = logging.getLogger("bloomish.api")
+
+
+class Link:
+    """Opens a connection when it is first needed, and keeps it until `close`."""
+
+    def __init__(self, opening: Callable[[], AbstractAsyncContextManager[RemoteNode]]) -> None:
+        self._opening = opening
+        self._holding: asyncio.Task[None] | None = None
+        self._opened: asyncio.Future[RemoteNode]
+
+    async def node(self) -> RemoteNode:
+        """Return the connection.  If it cannot be opened, raise why; the next call tries again."""
+        loop = asyncio.get_running_loop()
+        if self._holding is None or self._holding.done() or self._holding.get_loop() is not loop:
+            self._opened = loop.create_future()
+            self._holding = loop.create_task(self._hold(self._opened))
+        holding, node = self._holding, await asyncio.shield(self._opened)
+        if node.closed and not holding.cancelling():
+            holding.cancel()  # after a restore of the cluster, only a new connection works
+        return node
+
+    async def _hold(self, opened: asyncio.Future[RemoteNode]) -> None:
+        """Keep the connection in a task of its own, so that it ends with the event loop."""
+        try:
+            async with self._opening() as node:
+                if REPLY not in node.collections:
+                    raise _no_service(node.program)
+                opened.set_result(node)
+                await asyncio.Future()
+        except Exception as fault:
+            if opened.done():
+                raise
+            opened.set_exception(fault)
+        finally:
+            opened.cancel()
+
+    async def close(self) -> None:
+        """Close the connection, and stop the nodes that were started for it."""
+        if self._holding is not None:
+            self._holding.cancel()
+            await asyncio.wait({self._holding})
+
+
+def link_to(service: object, data: str | Path | None) -> Link:
+    """Return the link for the first argument of `asgi`."""
+    if isinstance(service, (str, Path)) and str(service).endswith(".toml"):
+        service = connect(service)
+    if isinstance(service, (Opening, RemoteNode)):
+        if data is not None:
+            raise BloomishError(
+                "asgi: `data` is for nodes that the application launches\n"
+                "  help: leave it out; `join` has a `data` of its own"
+            )
+        opening = service if isinstance(service, Opening) else nullcontext(service)
+        return Link(lambda: opening)
+    if isinstance(service, type) and issubclass(service, Service):
+        service = f"{inspect.getfile(service)}:{service.__qualname__}"
+    if not isinstance(service, (str, Path)):
+        raise BloomishError(
+            f"asgi cannot serve a {type(service).__name__}\n"
+            '  help: write `asgi("shop.py")`, `asgi("cluster.toml")` or `asgi(connect(...))`'
+        )
+    target = service
+
+    @asynccontextmanager
+    async def launched() -> AsyncIterator[RemoteNode]:
+        async with launch(target, data=data, restart="on-failure") as cluster:
+            if not (services := service_roles(cluster.roles)):
+                raise _no_service(cluster.roles.name)
+            role, *others = services
+            if others:
+                raise BloomishError(
+                    f"{target} has several services\n  help: run the cluster, and write "
+                    f"`asgi(connect({role.name!r}, cluster=...))` for each"
+                )
+            if data is None:
+                log.warning("%s keeps its tables in memory only; `data=` keeps them", target)
+            async with cluster.connect(role.name) as node:
+                yield node
+
+    return Link(launched)
+
+
+def service_roles(declared: Roles) -> list[Role]:
+    """Return the roles that run a service.
+
+    The groups of a partitioned service count as one role, as in its declaration.
+    """
+    found = []
+    for role in declared.roles:
+        if (service := role.program.service) is None:
+            continue
+        if service.partition is None:
+            found.append(role)
+        elif service.partition.group == 0:
+            nodes = (node for one in service.partition.roles for node in declared.role(one).nodes)
+            found.append(replace(role, name=role.name.removesuffix("0"), nodes=tuple(nodes)))
+    return found
+
+
+def _no_service(name: str) -> BloomishError:
+    return BloomishError(
+        f"{name} is no service, so it has no HTTP API\n"
+        "  help: derive the class from `Service`, and declare operations and queries"
+    )

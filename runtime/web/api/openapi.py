@@ -1,0 +1,137 @@
+"""Describes the routes of a service in OpenAPI 3.1."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from bloomish import ir
+from bloomish.runtime.input.json_values import json_schema
+from bloomish.runtime.web.api.calls import Call, Parameter
+from bloomish.runtime.web.api.problems import ERRORS, KEY, SESSION
+from bloomish.runtime.web.api.request import KEY_LENGTH
+from bloomish.version import __version__
+
+Json = dict[str, Any]
+
+_TEXT = {"type": "string"}
+_TOKEN = {"description": "The token of the session. Send it with the next call.", "schema": _TEXT}
+_PARAMETERS = {
+    "session": {
+        "name": SESSION,
+        "in": "header",
+        "description": "The token of an earlier response. The call sees all that it has seen.",
+        "schema": _TEXT,
+    },
+    "key": {
+        "name": KEY,
+        "in": "header",
+        "description": "A call with the same key and the same arguments takes effect once.",
+        "schema": _TEXT | {"pattern": r"\S", "maxLength": KEY_LENGTH},
+    },
+    "latest": {
+        "name": "latest",
+        "in": "query",
+        "description": "See all calls that were answered before this one began.",
+        "schema": {"type": "boolean", "default": False},
+    },
+}
+_CURSOR = {
+    "in": "query",
+    "description": "The `cursor` of an earlier answer. This answer then has the rows that follow.",
+    "schema": _TEXT,
+}
+_PROBLEM = {
+    "type": "object",
+    "required": ["error", "reason"],
+    "properties": {
+        "error": {"type": "string", "enum": list(ERRORS)},
+        "reason": _TEXT,
+        "help": _TEXT,
+        "rows": {
+            "description": "The rows of the invariant, or the keys of the conflict.",
+            "type": "array",
+            "items": {"type": "array", "items": {}},
+        },
+    },
+}
+_EVENTS = {
+    "description": "The whole answer as the JSON `data` of an event, and again after each change.",
+    "content": {"text/event-stream": {}},
+}
+
+
+def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
+    """Return the document.  `root` is the path at which the application is mounted."""
+    docs = {one.name: one.doc for one in program.collections}
+    paths: Json = {}
+    for name, call in calls.items():
+        answer = {"description": "The answer.", "headers": {SESSION: _TOKEN}} | _body(_answer(call))
+        route = {"tags": ["queries" if call.is_query else "operations"], "summary": name}
+        route |= {"description": docs[name]} if docs.get(name) else {}
+        options = [_shared("parameters", "latest" if call.is_query else "key")]
+        options.append(_shared("parameters", "session"))
+        options += [_CURSOR | {"name": call.cursor_option}] * bool(call.cursor_option)
+        schemas = {one.name: one.schema for one in call.parameters.values()}
+        needed = [one.name for one in call.parameters.values() if one.required]
+        post = route | {
+            "operationId": f"{name}.post" if call.is_query else name,
+            "parameters": options,
+            "requestBody": {"required": True} | _body(_object(schemas, needed)),
+            "responses": _responses(answer),
+        }
+        paths[f"/{name}"] = {"post": post}
+        if call.is_query:
+            get = route | {"parameters": [*map(_in_url, call.parameters.values()), *options]}
+            paths[f"/{name}"]["get"] = get | {"operationId": name, "responses": _responses(answer)}
+            watch = {"operationId": f"{name}.watch", "responses": _responses(_EVENTS)}
+            paths[f"/{name}/watch"] = {"get": get | watch}
+    meanings: dict[str, list[str]] = {}
+    for error, (status, meaning) in ERRORS.items():
+        meanings.setdefault(str(status), []).append(f"`{error}`: {meaning}")
+    problem = _body(_shared("schemas", "Problem"))
+    return {
+        "openapi": "3.1.0",
+        "info": {"title": program.name, "version": __version__},
+        "servers": [{"url": root or "/"}],
+        "paths": paths,
+        "components": {
+            "parameters": _PARAMETERS,
+            "schemas": {"Problem": _PROBLEM},
+            "responses": {s: {"description": " ".join(m)} | problem for s, m in meanings.items()},
+        },
+    }
+
+
+def _shared(kind: str, name: object) -> Json:
+    return {"$ref": f"#/components/{kind}/{name}"}
+
+
+def _body(schema: Json) -> Json:
+    return {"content": {"application/json": {"schema": schema}}}
+
+
+def _object(properties: Json, required: Iterable[str]) -> Json:
+    closed = {"required": list(required), "additionalProperties": False}
+    return {"type": "object", "properties": properties} | closed
+
+
+def _answer(call: Call) -> Json:
+    row = _object({name: json_schema(type_) for name, type_ in call.returns.items()}, call.returns)
+    parts: Json = ({} if call.is_query else {"id": _TEXT}) | {
+        "rows": {"type": "array", "items": row}
+    }
+    parts |= {"cursor": {"type": ["string", "null"]}} if call.cursor_option else {}
+    return {"type": "object", "properties": parts, "required": list(parts)}
+
+
+def _in_url(parameter: Parameter) -> Json:
+    schema = parameter.schema["anyOf"][0] if parameter.optional else parameter.schema
+    is_plain = parameter.kinds and parameter.kinds.isdisjoint(("array", "object"))
+    value = {"schema": schema} if is_plain else _body(parameter.schema)
+    return {"name": parameter.name, "in": "query", "required": parameter.required} | value
+
+
+def _responses(success: Json) -> Json:
+    problems = {str(status): _shared("responses", status) for status, _ in ERRORS.values()}
+    return {"200": success} | problems

@@ -1,0 +1,90 @@
+"""Serves watches: one on a stream of its own, or all of a page on one stream."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import aclosing
+from hashlib import blake2b
+from typing import Any
+
+from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.web.api.calls import Call
+from bloomish.runtime.web.api.events import Emit, event
+from bloomish.runtime.web.api.problems import Problem, json_line
+from bloomish.runtime.web.api.request import StrictRequest
+
+WATCHES = 1_000
+"""How many watches share one stream."""
+UNSENT = 8
+"""How many watches of one stream may run their query, or wait to send its answer, at once."""
+
+
+class Outlet:
+    """Where the events of a stream's watches go.
+
+    A watch runs its query only when it has a turn, and keeps only a digest of the answer.  So a
+    stream that nobody reads holds a few answers, however many watches it has.
+    """
+
+    def __init__(self, emit: Emit) -> None:
+        self.emit, self.turns = emit, asyncio.Semaphore(UNSENT)
+
+
+class Watch:
+    """A query whose answer is sent whenever it has changed.  `label` goes into each event."""
+
+    def __init__(
+        self,
+        node: RemoteNode,
+        call: Call,
+        arguments: list[object],
+        options: dict[str, Any],
+        timeout: float,
+        label: dict[str, int],
+    ) -> None:
+        self._calls, self._call, self._arguments = node.calls, call, arguments
+        self._options, self._timeout, self._label = options, timeout, label
+        self._digest = b""
+
+    async def run(self, outlet: Outlet) -> None:
+        """Send answers until the query fails."""
+        moments = self._calls.moments(self._call.name, self._arguments, self._options)
+        async with aclosing(moments):
+            async for _ in moments:
+                async with outlet.turns:
+                    await self._send_if_changed(outlet.emit)
+
+    async def _send_if_changed(self, emit: Emit) -> None:
+        options = self._options
+        ok = await self._calls.ask(self._call.name, self._arguments, dict(options), self._timeout)
+        options["session"], answer = ok.token, self._call.answer(ok)
+        if (digest := blake2b(json_line(answer)).digest()) != self._digest:
+            self._digest = digest
+            await emit(event(self._label | answer, id=ok.token))
+
+
+async def parts_of(request: StrictRequest) -> list[StrictRequest]:
+    """Return a request for each watch that a body lists, as if it had come alone."""
+    match await request.json():
+        case {"watches": [_, *_] as listed, **others} if not others:
+            if len(listed) > WATCHES:
+                raise Problem("too_large", f"more than {WATCHES:,} watches share one stream")
+            return [_part(request, one) for one in listed]
+    raise _malformed()
+
+
+def _part(request: StrictRequest, watch: object) -> StrictRequest:
+    match watch:
+        case {"query": str(name), **rest} if name.isidentifier():
+            arguments, latest = rest.pop("arguments", {}), rest.pop("latest", False)
+            if isinstance(arguments, dict) and isinstance(latest, bool) and not rest:
+                return request.part(name, "watch", "latest=true" * latest, arguments)
+    raise _malformed()
+
+
+def _malformed() -> Problem:
+    return Problem(
+        "bad_request",
+        "the body is no list of watches\n"
+        '  help: write {"watches": [{"query": "history", "arguments": {"user": "ada"}}]}',
+    )

@@ -1,0 +1,188 @@
+"""The routes of the console.  All of them take only GET.
+
+    /            the page; its scripts and its style are below /-/
+    /-/state     the findings, the nodes, the tasks, and the traffic `after` a time
+    /-/roles     the tables, the channels and the operations of each role
+    /-/reasons   what `bloomish check` says about each operation
+    /-/picture   the picture that `bloomish check` draws; with `wait`, only whether it can
+    /-/rows      rows of a `table` at a `node`, from `start` on; `where.COLUMN` filters them
+    /-/why       what `bloomish why` says about a `row` at a `node`
+    /-/tables    a stream with the first rows of all tables
+
+The forms of the page call the API of their service, so the console itself never writes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable
+from functools import partial
+from html import escape
+from importlib.resources import files
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any
+
+from starlette.responses import FileResponse, Response
+from starlette.types import Receive, Scope
+
+from bloomish.ir.errors import BloomishError
+from bloomish.lattices.values import shortened
+from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.web.api.application import Application, Reply, allow, path_below_root
+from bloomish.runtime.web.api.events import Emit, Stream, until_one_ends
+from bloomish.runtime.web.api.problems import HEADERS, Problem, json_response
+from bloomish.runtime.web.api.request import StrictRequest
+from bloomish.runtime.web.console import replicas
+from bloomish.runtime.web.console.checked import Checker
+from bloomish.runtime.web.console.guard import ConsoleGuard
+from bloomish.runtime.web.console.history import traffic_in, versions_in
+from bloomish.runtime.web.console.monitor import Monitor
+from bloomish.runtime.web.console.reader import Reader
+from bloomish.runtime.web.console.roles import described
+from bloomish.targets.spec import TargetSpec
+
+MAX_BODY = 1_000_000
+_STATIC = {one.name: one for one in (files("bloomish.runtime.web.console") / "static").iterdir()}
+_TYPES = {".css": "text/css", ".js": "text/javascript"}
+_POLICY = "Content-Security-Policy"
+_PAGE = HEADERS | {
+    # plotly writes its own styles.
+    _POLICY: "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src data:; "
+    "frame-ancestors 'none'"
+}
+_PICTURE = HEADERS | {
+    # The picture has its scripts inside.  In a sandbox, they cannot reach the other routes.
+    _POLICY: "sandbox allow-scripts; default-src 'none'; script-src 'unsafe-inline'; "
+    "style-src 'unsafe-inline'; frame-ancestors 'self'"
+}
+
+
+class Console(Application):
+    """Shows the nodes of a cluster file.
+
+    `api_of` returns the path of the API of a role.  Without `writes`, that takes only queries.
+    """
+
+    def __init__(
+        self,
+        file: Callable[[], ClusterFile],
+        api_of: Callable[[str], str],
+        writes: bool,
+        guard: ConsoleGuard,
+    ) -> None:
+        super().__init__()
+        self._api_of, self._writes, self._guard = api_of, writes, guard
+        self.monitor, self._reader = Monitor(file, guard.notice), Reader(file, guard.notice)
+        self._checker = Checker()
+
+    async def close(self) -> None:
+        """Close all connections, and end all checks."""
+        await self._checker.close()
+        await self._reader.close()
+
+    async def _reply(self, scope: Scope, receive: Receive) -> Reply:
+        path = path_below_root(scope)
+        name, _, route = path.partition("/")
+        request = StrictRequest({**scope, "path_params": {"name": name}}, receive, MAX_BODY)
+        await self._guard.admit(request)
+        allow(request, "GET")
+        if not path:
+            page = _STATIC["page.html"].read_text(encoding="utf-8")
+            root = escape(scope.get("root_path", ""))
+            response = Response(page.replace("{root}", root), 200, _PAGE, "text/html")
+            self._guard.remember(request, response)
+            return response
+        try:
+            reply = await self._part(route, request.texts()) if name == "-" else None
+        except NodeUnavailable:
+            raise
+        except BloomishError as fault:
+            raise Problem("failed", str(fault)) from None
+        finally:
+            self._guard.confirm(request)  # this request may be the first that has met callers
+        if reply is None:
+            raise Problem("not_found", f"there is no {shortened(f'/{path}')}\n  help: try /")
+        return reply if isinstance(reply, Response) else partial(self._guarded, request, reply)
+
+    async def _guarded(self, request: StrictRequest, stream: Stream, emit: Emit) -> None:
+        async def confirmed(one: bytes) -> None:
+            self._guard.confirm(request)
+            await emit(one)
+
+        await until_one_ends(stream(confirmed), self._guard.keep_checking(request, None))
+
+    async def _part(self, route: str, given: dict[str, str]) -> Reply | None:
+        node = given.get("node", "")
+        match route:
+            case "state":
+                return json_response(await self.monitor.state(_number(given, "after")))
+            case "roles":
+                return json_response({"roles": await self._roles(), "writes": self._writes})
+            case "reasons":
+                return json_response(await self._checker.reasons(*await self._version()))
+            case "picture":
+                picture = await self._checker.report(*await self._version(), "html")
+                if "wait" in given:  # a frame could not show an error
+                    return json_response({})
+                return Response(picture, 200, _PICTURE, "text/html")
+            case "rows":
+                filters = {k[6:]: text for k, text in given.items() if k.startswith("where.")}
+                table, start = given.get("table", ""), int(_number(given, "start"))
+                return json_response(await self._reader.page(node, table, filters, start))
+            case "why":
+                return json_response(await self._reader.why(node, given.get("row", "")))
+            case "tables":
+                return partial(replicas.send_changes, self._reader, [*self.monitor.file().nodes])
+            case "plotly.js":
+                return _plotly()
+        if route in _STATIC and (kind := _TYPES.get(Path(route).suffix)):
+            return Response(_STATIC[route].read_bytes(), 200, HEADERS, kind)
+        return None
+
+    async def _version(self) -> tuple[TargetSpec, object]:
+        """Return the program of the cluster file, and the versions that the nodes run."""
+        file, statuses = await self.monitor.last()
+        up = (one for one in statuses.values() if not isinstance(one, str))
+        return file.spec, {version for one in up for version in versions_in(one)}
+
+    async def _roles(self) -> list[dict[str, Any]]:
+        """Describe each role of which some node answers.  The groups of a service are one role."""
+        _, statuses = await self.monitor.last()
+
+        async def role(name: str, groups: list[str]) -> dict[str, Any] | None:
+            nodes = [node for node in statuses if role_name(node) in groups]
+            for node in (one for one in nodes if not isinstance(statuses[one], str)):
+                try:
+                    async with self._reader.source(node) as source:
+                        program = described(source, traffic_in(statuses[node]))
+                except NodeUnavailable:
+                    continue
+                return {"name": name, "nodes": nodes, "api": self._api_of(name), **program}
+            return None
+
+        found = await asyncio.gather(*(role(*one) for one in declared_roles(statuses).items()))
+        return [one for one in found if one is not None]
+
+
+def _number(given: dict[str, str], name: str) -> float:
+    try:
+        if math.isfinite(number := float(given.get(name, 0))) and number >= 0:
+            return number
+    except ValueError:
+        pass
+    raise Problem("bad_argument", f"`{name}` is {shortened(given[name])}, not a number from 0 on")
+
+
+def _plotly() -> Response:
+    """Return the browser library in the package plotly.  Importing that package is not needed."""
+    spec = find_spec("plotly")
+    if spec is None or spec.origin is None:
+        raise Problem("not_found", "the charts need plotly\n  help: run `pip install plotly`")
+    headers = HEADERS | {"Cache-Control": "private, max-age=86400"}
+    file = Path(spec.origin).parent / "package_data" / "plotly.min.js"
+    return FileResponse(file, 200, headers, "text/javascript")

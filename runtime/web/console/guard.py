@@ -1,0 +1,88 @@
+"""Decides who may use the console, which shows all rows.
+
+Once a service or its API has callers, the users of that API are not the operators.  The console
+then takes only a credential of its own: the function of `--web-authorize`, or else a secret that
+the command prints.  The first response puts the secret into a cookie, for the page's requests.
+"""
+
+from __future__ import annotations
+
+import hmac
+import secrets
+from collections.abc import Callable, Mapping
+
+from starlette.requests import Request
+from starlette.responses import Response
+
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.service.wire import has_callers
+from bloomish.runtime.web.api.guard import Authorize, Guard, check_site, check_tls
+from bloomish.runtime.web.api.problems import Problem
+
+TOKEN = "token"
+"""The parameter of a URL that has the secret."""
+
+
+class ConsoleGuard(Guard):
+    """Admits those for whom `own` returns True.
+
+    Without `own`, it admits those who know the secret.  As long as there are no callers, it admits
+    all whom `of_api` admits.
+    """
+
+    def __init__(self, own: Authorize | None, of_api: Authorize | None, port: int) -> None:
+        super().__init__(own or of_api)
+        self._has_own = own is not None
+        self._secret = secrets.token_hex(24)
+        self._cookie = f"bloomish-console-{port}"  # all ports of a host share their cookies
+        self.is_locked = False
+        """Whether a request needs the secret."""
+        self.when_locked: Callable[[], None] = lambda: None
+
+    def link(self, url: str) -> str:
+        """Return the address at which an operator opens the console of a server."""
+        return f"{url}/?{TOKEN}={self._secret}" if self.is_locked else f"{url}/"
+
+    def expect_callers(self) -> None:
+        """Ask for the console's own credential from now on."""
+        if not (self.is_locked or self._has_own):
+            self.is_locked = True
+            self.when_locked()
+
+    def notice(self, collections: Mapping[str, CollectionInfo]) -> None:
+        """Learn what a node runs.  An upgrade, or a node that was down, may bring callers."""
+        if has_callers(collections):
+            self.expect_callers()
+
+    async def admit(self, request: Request) -> None:
+        """Raise Problem unless a request may pass."""
+        if self.is_locked:
+            self.confirm(request)
+        else:
+            await super().admit(request)
+
+    def confirm(self, request: Request) -> None:
+        """Raise Problem if a request lacks the secret, and the console needs that by now."""
+        if not self.is_locked:
+            return
+        check_tls(request)
+        check_site(request)
+        scheme, _, in_header = request.headers.get("authorization", "").partition(" ")
+        given = (
+            request.query_params.get(TOKEN, ""),
+            request.cookies.get(self._cookie, ""),
+            in_header if scheme.lower() == "bearer" else "",
+        )
+        if not any(hmac.compare_digest(one.encode(), self._secret.encode()) for one in given):
+            raise Problem(
+                "forbidden",
+                "the console shows all rows, so it needs a secret of its own\n"
+                "  help: open the address that the command has printed, or start the command "
+                "with `--web-authorize FILE.py:FUNCTION`",
+            )
+
+    def remember(self, request: Request, response: Response) -> None:
+        """Let the browser of an admitted request send the secret from now on."""
+        if self.is_locked:
+            is_secure = request.scope.get("scheme") == "https"
+            response.set_cookie(self._cookie, self._secret, secure=is_secure, httponly=True)

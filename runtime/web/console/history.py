@@ -1,0 +1,160 @@
+"""What has happened in a cluster between two looks at it: traffic, and changes of nodes."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict, deque
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.status.health import Status, Statuses
+from bloomish.runtime.node.status.latencies import BOUNDS
+from bloomish.runtime.node.status.traffic import LEASE
+from bloomish.runtime.operate.cluster.statuses import state_of
+
+KEPT, RECENT = 600.0, 60.0
+"""Charts show the last `KEPT` seconds, and tables sum up the last `RECENT` ones."""
+CHANGES = 20
+"""How many changes of nodes are kept."""
+ALL = ""
+"""The key of all calls together.  That of an operation is `ROLE NAME`."""
+OUTCOMES = ("ok", "refused", "failed")
+_BECAME = {
+    "down": "does not answer",
+    "leads": "leads",
+    "no vote": "has no vote",
+    "up": "is up",
+}
+
+
+@dataclass
+class Interval:
+    """The traffic of all nodes during some seconds."""
+
+    end: float
+    seconds: float
+    outcomes: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
+    durations: dict[str, Counter[int]] = field(default_factory=lambda: defaultdict(Counter))
+    """How many calls fell into each bucket of `BOUNDS`."""
+    failures: dict[str, str] = field(default_factory=dict)
+    """By operation: why its last call has failed, if its node says so."""
+    channels: Counter[str] = field(default_factory=Counter)
+    work: dict[tuple[str, str], tuple[int, float]] = field(default_factory=dict)
+    """By node and `tick` or `commit`: their number, and their seconds."""
+
+    def add(self, node: str, role: str, before: Status, now: Status) -> None:
+        """Add what a node has counted between two reports."""
+        for name, counts in now["calls"].items():
+            earlier = before["calls"].get(name, {"outcomes": {}, "durations": ()})
+            if counts["outcomes"].get("failed", 0) > earlier["outcomes"].get("failed", 0):
+                self.failures[f"{role} {name}"] = counts.get("last_failure", "")
+            for key in (ALL, f"{role} {name}"):
+                self.outcomes[key] += Counter(counts["outcomes"]) - Counter(earlier["outcomes"])
+                self.durations[key] += _buckets(counts) - _buckets(earlier)
+        self.channels += Counter(now["channels"]) - Counter(before["channels"])
+        for kind in ("tick", "commit"):
+            old, new = before["latencies"][kind], now["latencies"][kind]
+            times = sum(new["counts"]) - sum(old["counts"])
+            self.work[node, kind] = times, new["seconds"] - old["seconds"]
+
+    def data(self) -> dict[str, Any]:
+        """Return the counts for JSON, with the median and the 99th percentile of each operation."""
+        calls = {
+            key: {outcome: counts[outcome] for outcome in OUTCOMES}
+            | {"median": quantile(self.durations[key], 0.5)}
+            | {"p99": quantile(self.durations[key], 0.99)}
+            for key, counts in self.outcomes.items()
+            if counts
+        }
+        return {"end": self.end, "seconds": self.seconds, "calls": calls, "channels": self.channels}
+
+
+class History:
+    """The last minutes of a cluster."""
+
+    def __init__(self) -> None:
+        self._intervals: deque[Interval] = deque()
+        self.changes: deque[dict[str, Any]] = deque(maxlen=CHANGES)
+        """The newest first."""
+        self._time = 0.0
+        self._statuses: Statuses = {}
+        self._counts: dict[str, Status] = {}
+        """The last counts of each node.  A node inside a long call misses some looks."""
+
+    def add(self, time: float, statuses: Statuses) -> None:
+        """Take the statuses of the next look."""
+        interval = Interval(time, time - self._time)
+        roles = {group: role for role, all_ in declared_roles(statuses).items() for group in all_}
+        for name, status in statuses.items():
+            before = self._statuses.get(name, status)
+            for text in _changes(before, status):
+                self.changes.appendleft({"time": time, "node": name, "text": text})
+            if new := traffic_in(status):
+                old, self._counts[name] = self._counts.get(name), new
+                if old and old["id"] == new["id"]:
+                    interval.add(name, roles[role_name(name)], old, new)
+        if 0 < interval.seconds < LEASE:  # after a longer pause, the nodes have stopped counting
+            self._intervals.append(interval)
+        while self._intervals and self._intervals[0].end < time - KEPT:
+            self._intervals.popleft()
+        self._time, self._statuses = time, statuses
+
+    def after(self, time: float) -> list[Interval]:
+        """Return the intervals that have ended after a time."""
+        return [one for one in self._intervals if one.end > time]
+
+    def recent(self) -> Interval:
+        """Return the last minute as one interval."""
+        return _together(self._time, self.after(self._time - RECENT))
+
+
+def traffic_in(status: Status | str) -> Status:
+    """Return the counts in a status.  A node that is down has none, nor has an older release."""
+    return {} if isinstance(status, str) else status.get("traffic", {})
+
+
+def quantile(buckets: Counter[int], share: float) -> float | None:
+    """Estimate the seconds within which a share of the calls has ended.  None without calls."""
+    left = share * buckets.total()
+    for place, count in sorted(buckets.items()):
+        if left <= count:
+            low, high = (0.0, *BOUNDS)[place], (*BOUNDS, BOUNDS[-1])[place]
+            return low + (high - low) * left / count
+        left -= count
+    return None
+
+
+def _buckets(counts: Status) -> Counter[int]:
+    return Counter(dict(enumerate(counts["durations"])))
+
+
+def _together(end: float, intervals: Sequence[Interval]) -> Interval:
+    total = Interval(end, sum(one.seconds for one in intervals))
+    for one in intervals:
+        for key in one.outcomes:
+            total.outcomes[key] += one.outcomes[key]
+            total.durations[key] += one.durations[key]
+        total.failures |= one.failures
+        total.channels += one.channels
+        for work, (times, seconds) in one.work.items():
+            times_before, seconds_before = total.work.get(work, (0, 0.0))
+            total.work[work] = times_before + times, seconds_before + seconds
+    return total
+
+
+def _changes(before: Status | str, now: Status | str) -> Iterator[str]:
+    if not isinstance(before, str) and not isinstance(now, str):
+        if versions_in(before) != versions_in(now):
+            yield f"runs version {', '.join(versions_in(now))}"
+        elif before["incarnation"] != now["incarnation"]:
+            yield "has restarted"
+    if (was := state_of(before)) != (state := state_of(now)):
+        yield "leads no more" if (was, state) == ("leads", "up") else _BECAME[state]
+
+
+def versions_in(status: Status, key: str = "version") -> list[str]:
+    """Return the versions of the program that the logs of a node name."""
+    logs: Iterable[Status] = status["logs"]
+    return sorted({log[key] for log in logs} - {""})

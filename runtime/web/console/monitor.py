@@ -1,0 +1,53 @@
+"""Looks at the nodes of a cluster, no more often than needed however many pages are open."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import Any
+
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.status.health import Statuses
+from bloomish.runtime.operate.cluster.statuses import Notice, statuses_of
+from bloomish.runtime.web.console.history import History
+from bloomish.runtime.web.console.overview import overview
+
+PAUSE = 1.5
+"""For how many seconds all pages share the last statuses."""
+
+
+class Monitor:
+    """The statuses of a cluster, and their history."""
+
+    def __init__(self, file: Callable[[], ClusterFile], notice: Notice = lambda _: None) -> None:
+        self.file, self._notice = file, notice
+        self._history = History()
+        self._turn = asyncio.Lock()
+        self._looked: tuple[ClusterFile, Statuses] | None = None
+        self._ended = 0.0
+
+    async def look(self) -> tuple[ClusterFile, Statuses]:
+        """Return the cluster file and the statuses.  Raise BloomishError if that file is bad."""
+        async with self._turn:
+            if self._looked is None or time.monotonic() - self._ended > PAUSE:
+                file, began = self.file(), time.time()
+                statuses = await statuses_of(file, traffic=True, notice=self._notice)
+                self._history.add(began, statuses)
+                self._looked, self._ended = (file, statuses), time.monotonic()
+            return self._looked
+
+    async def last(self) -> tuple[ClusterFile, Statuses]:
+        """Return the last look, and do not wait for a node that hangs now."""
+        return self._looked or await self.look()
+
+    async def state(self, after: float) -> dict[str, Any]:
+        """Return the overview, with the traffic after a time."""
+        file, statuses = await self.look()
+        recent = self._history.recent()
+        return overview(file, statuses, recent) | {
+            "time": recent.end,
+            "recent": recent.data(),
+            "intervals": [one.data() for one in self._history.after(after)],
+            "changes": list(self._history.changes),
+        }

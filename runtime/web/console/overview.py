@@ -1,0 +1,127 @@
+"""What the page shows of the statuses of a cluster.  `health` decides what is wrong."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from bloomish.ir.errors import counted
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import host_port_text, role_name
+from bloomish.runtime.node.status.clocks import NOTICED
+from bloomish.runtime.node.status.health import (
+    BEHIND,
+    DISK_FREE,
+    Finding,
+    Status,
+    Statuses,
+    health,
+    logs_in,
+    lost_groups,
+    members_in,
+)
+from bloomish.runtime.operate.cluster.statuses import (
+    escrow_rights,
+    led_services,
+    state_of,
+    upgrades,
+)
+from bloomish.runtime.web.console.history import Interval, traffic_in, versions_in
+
+Json = dict[str, Any]
+SLOW = 0.5
+"""The page marks a status, an average tick or an average commit that takes more seconds."""
+
+
+def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
+    """Return the findings, the nodes, the groups, the escrow rights, and the tasks and timers."""
+    found = [*health(statuses).findings, *_failed_calls(recent)]
+    found.sort(key=lambda one: bool(one.node))  # what concerns a whole group comes first
+    services = led_services(statuses)
+    return {
+        "problems": [_finding(one) for one in found if not one.is_warning],
+        "warnings": [_finding(one) for one in found if one.is_warning],
+        "upgrades": list(upgrades(statuses)),
+        "nodes": [
+            {"name": name, "role": role_name(name), "address": host_port_text(file.nodes[name])}
+            | {"state": state_of(status)}
+            | ({} if isinstance(status, str) else _node(name, status, recent))
+            for name, status in statuses.items()
+        ],
+        "groups": list(_groups(statuses)),
+        "rights": list(escrow_rights(statuses)),
+        "scheduled": [
+            {"name": name, "node": node, **state}
+            for node, service in services.items()
+            for name, state in service.get("scheduled", {}).items()
+        ],
+    }
+
+
+def _failed_calls(recent: Interval) -> Iterator[Finding]:
+    """Yield each operation whose calls fail.  No status shows this: the nodes are healthy."""
+    for key, reason in sorted(recent.failures.items()):
+        outcomes = recent.outcomes[key]
+        yield Finding(
+            f"{key.replace(' ', '.')}: {outcomes['failed']:,} of "
+            f"{counted(outcomes.total(), 'attempt')} failed in the last minute"
+            + (f"; the last error: {reason}" if reason else ""),
+            "if the cluster has problems, cure them first. Else correct the rule or the arguments",
+            is_warning=True,
+        )
+
+
+def _finding(finding: Finding) -> Json:
+    return {"node": finding.node or None, "text": finding.text, "cure": finding.cure}
+
+
+def _node(name: str, status: Status, recent: Interval) -> Json:
+    logs, free = status["logs"], status["disk_free_bytes"]
+    behind = max((log["behind"] for log in logs), default=None)
+    clock = status.get("clock", {}).get("ahead_of_client")
+    seconds = {"answer": status["seconds"]}
+    for kind in ("tick", "commit"):
+        times, total = recent.work.get((name, kind), (0, 0.0))
+        seconds[kind] = total / times if times else None
+    unusual = {
+        "behind": (behind or 0) > BEHIND,
+        "clock": abs(clock or 0) > NOTICED,
+        "disk": free is not None and free < DISK_FREE,
+        "version": any(log["demanded"] for log in logs),
+        **{kind: (took or 0) > SLOW for kind, took in seconds.items()},
+    }
+    return {
+        "program": status["program"],
+        "votes": all(log.get("votes", True) for log in logs) if logs else None,
+        "slots": [log["slot"] for log in logs],
+        "behind": behind,
+        "version": ", ".join(versions_in(status)),
+        "newest": ", ".join(versions_in(status, "newest")),
+        "release": traffic_in(status).get("release"),
+        "differs": sorted({one for all_ in status.get("differences", {}).values() for one in all_}),
+        "clock": clock,
+        **seconds,
+        "rejected": status["rejected_rows"],
+        "queued": sum(size for _, size in status["queues"].values()),
+        "store": None if free is None else status["store_bytes"],
+        "disk": free,
+        "memory": status["memory_bytes"],
+        "unusual": [key for key, holds in unusual.items() if holds],
+    }
+
+
+def _groups(statuses: Statuses) -> Iterator[Json]:
+    """Yield each log with its members, and with its locks as its leader knows them."""
+    logs, services = logs_in(statuses), led_services(statuses)
+    for (role, path), states in logs.items():
+        members = members_in(states)
+        leader = next((name for name, log in states.items() if log["leads"]), None)
+        yield {
+            "name": role if sum(other == role for other, _ in logs) == 1 else f"{role} {path}",
+            "leader": leader,
+            "members": len(members),
+            "voters": sum(name in states and states[name].get("votes", True) for name in members),
+            "commits": services.get(leader or "", {}).get("commits"),
+        }
+    for group, nodes in lost_groups(statuses).items():
+        yield {"name": group, "leader": None, "members": len(nodes), "voters": 0, "commits": None}

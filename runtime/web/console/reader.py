@@ -1,0 +1,154 @@
+"""Reads the program and the rows of single nodes, and explains rows."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections import defaultdict
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.ir.text import value_text
+from bloomish.runtime.client.client import NodeUnavailable, connect
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.selection import LIMIT, Selection
+from bloomish.runtime.input.json_values import json_value
+from bloomish.runtime.inspect.query.questions import comparison
+from bloomish.runtime.inspect.query.source import Source, externals_in
+from bloomish.runtime.inspect.why.explain import Explainer
+from bloomish.runtime.inspect.why.live import state_of
+from bloomish.runtime.inspect.why.question import answer, question
+from bloomish.runtime.inspect.why.steps import lines
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.cluster.statuses import Notice
+from bloomish.targets.load import load
+
+ROWS, CHARACTERS = 50, 200
+"""How much of a table and of a cell is shown at once."""
+PATIENCE = 5.0
+"""Seconds that a node may take to answer, and that a view may take to be computed."""
+EXPLAINING = 30.0
+"""Seconds that an explanation may take."""
+
+
+class Reader:
+    """Keeps a connection to each node that somebody has read."""
+
+    def __init__(self, file: Callable[[], ClusterFile], notice: Notice) -> None:
+        self._file, self._notice = file, notice
+        self._sources: dict[str, Source] = {}
+        self._turns: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
+        self._loaded_for: dict[str, tuple[object, ...]] = {}
+        """By program: the functions that it declared when its Python code was first needed."""
+
+    @asynccontextmanager
+    async def source(self, node: str, seconds: float = PATIENCE) -> AsyncIterator[Source]:
+        """Read a node during a block.  Raise NodeUnavailable if that takes too long."""
+        if node not in self._file().nodes:
+            raise BloomishError(f"the cluster has no node {node!r}")
+        try:
+            async with asyncio.timeout(seconds):
+                async with self._turns[node]:
+                    source = await self._opened(node)
+                yield source
+        except TimeoutError:
+            await self._drop(node)
+            raise NodeUnavailable(f"{node} has not answered within {seconds:g} s") from None
+        except NodeUnavailable:
+            await self._drop(node)
+            raise
+
+    async def _opened(self, name: str) -> Source:
+        if (source := self._sources.get(name)) and source.remote and not source.remote.closed:
+            await source.remote.why_not_ready()
+            if source.held is source.remote.collections:  # a new connection may be a new version
+                return source
+        await self._drop(name)
+        file = self._file()
+        node = await connect(name, cluster=file.directory, tls=file.tls, wait=False, timeout=1)
+        try:
+            opened: Source = await Source.of_node(node, lambda: self._externals(opened.program))
+        except BaseException:
+            await node.close()
+            raise
+        self._notice(node.collections)
+        self._sources[name] = opened
+        return opened
+
+    def _externals(self, program: ir.Program) -> Externals:
+        declared = (*program.functions, *program.lattices)
+        if self._loaded_for.setdefault(program.name, declared) != declared:
+            raise BloomishError(
+                "the functions of the program have changed since the console has loaded them\n"
+                "  help: start the console again"
+            )
+        return externals_in(load(self._file().spec.text), program.name)
+
+    async def _drop(self, name: str) -> None:
+        if (source := self._sources.pop(name, None)) and source.remote:
+            await source.remote.close()
+
+    async def close(self) -> None:
+        """Close all connections."""
+        for name in tuple(self._sources):
+            await self._drop(name)
+
+    async def page(
+        self, node: str, table: str, filters: Mapping[str, str], start: int
+    ) -> dict[str, Any]:
+        """Return some rows of a table.  A filter is a value, or a comparison such as `>= 10`."""
+        if start + ROWS >= LIMIT:
+            raise BloomishError(f"only the first {LIMIT:,} rows are shown\n  help: filter them")
+        async with self.source(node) as source:
+            columns = source.collection(table).columns
+            tests = tuple(
+                comparison(source, table, f"{name}{'=' * (text[0] not in '=!<>')}{text}", "")
+                for name, given in filters.items()
+                if (text := given.strip())
+            )
+            (rows,) = await source.rows([Selection(table, tests, start + ROWS + 1)], PATIENCE)
+        shown = [
+            {"cells": cells_of(row, columns), "question": _question(table, row, columns)}
+            for row in rows[start : start + ROWS]
+        ]
+        return {"rows": shown, "more": len(rows) > start + ROWS, "size": ROWS}
+
+    async def why(self, node: str, text: str) -> dict[str, Any]:
+        """Return what `bloomish why` says about a row or a call."""
+        loop = asyncio.get_running_loop()
+        async with self.source(node, EXPLAINING) as source:
+
+            def explain() -> dict[str, Any]:
+                state = state_of(
+                    source, lambda work: asyncio.run_coroutine_threadsafe(work, loop).result()
+                )
+                found = answer(question(text, state.rules), [state], Explainer())
+                return {"holds": found.holds, "lines": [*map(str, lines(found.steps))]}
+
+            return await asyncio.to_thread(explain)
+
+
+def cells_of(row: Row, columns: Sequence[ir.Column]) -> list[str | None]:
+    """Return the cells of a row as text, because JavaScript rounds long numbers."""
+    return [_cell(json_value(value, one.type)) for value, one in zip(row, columns, strict=True)]
+
+
+def _cell(value: object) -> str | None:
+    if value is None:
+        return None
+    text = value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+    return text if len(text) <= CHARACTERS else f"{text[:CHARACTERS]}…"
+
+
+def _question(table: str, row: Row, columns: Sequence[ir.Column]) -> str:
+    """Return how `why` asks about a row: by its key, because the other cells may change."""
+    has_key = any(one.key for one in columns)
+    texts = (
+        value_text(value) if one.key or not (has_key or isinstance(one.type, ir.Lattice)) else "_"
+        for value, one in zip(row, columns, strict=True)
+    )
+    return f"{table}({', '.join(text if len(text) <= CHARACTERS else '_' for text in texts)})"

@@ -1,0 +1,42 @@
+"""The route `-/tables`: the first rows of all tables at each replica, after each change."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.evaluate.selection import Selection
+from bloomish.runtime.web.api.events import Emit, event
+from bloomish.runtime.web.console.reader import Reader, cells_of
+
+ROWS, PAUSE = 100, 0.3
+
+
+async def send_changes(reader: Reader, replicas: Sequence[str], emit: Emit) -> None:
+    """Send an event for each replica, and another one after each change."""
+    last: list[bytes] = []
+    while True:
+        events = await asyncio.gather(*(_event(reader, name) for name in replicas))
+        for one in events:
+            if one not in last:
+                await emit(one)
+        last = events
+        await asyncio.sleep(PAUSE)
+
+
+async def _event(reader: Reader, replica: str) -> bytes:
+    try:
+        async with reader.source(replica) as source:
+            tables = [one for one in source.listed() if one.kind == "table"]
+            found = await source.rows([Selection(one.name, (), ROWS + 1) for one in tables])
+    except BloomishError as fault:
+        return event({"replica": replica, "problem": str(fault).partition("\n")[0]})
+    shown = {
+        one.name: {
+            "rows": [cells_of(row, one.columns) for row in rows[:ROWS]],
+            "more": len(rows) > ROWS,
+        }
+        for one, rows in zip(tables, found, strict=True)
+    }
+    return event({"replica": replica, "tables": shown})

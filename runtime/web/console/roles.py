@@ -1,0 +1,79 @@
+"""Describes the program that a node runs: its tables, its channels, and what clients can call."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+from bloomish import ir
+from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.ir.text import type_text, value_text
+from bloomish.runtime.inspect.query.source import Source
+from bloomish.runtime.node.status.health import Status
+from bloomish.runtime.web.api.calls import Call, Parameter, calls_of
+
+Json = dict[str, Any]
+
+
+def described(source: Source, traffic: Status) -> Json:
+    """Return the program of a running node.  Its `traffic` has the classes of its operations."""
+    assert source.remote is not None
+    program, service = source.program, source.program.service
+    hidden = () if service else ephemeral_collections(program)
+    calls = calls_of(source.remote.collections) if service else {}
+    tables = [one for one in source.listed() if one.name not in hidden and one.kind != "roster"]
+    return {
+        "program": program.name,
+        "is_service": service is not None,
+        "tables": [*map(_table, sorted(tables, key=lambda one: one.kind != "table"))],
+        "channels": [one.name for one in program.collections if one.kind == "channel"],
+        "operations": [
+            {"name": one.name, "kind": one.kind, "doc": source.collections[one.name].doc}
+            | {"class": _class_of(one, traffic), "parameters": _parameters(calls.get(one.name))}
+            for one in (service.operations if service else ())
+        ],
+    }
+
+
+def _table(collection: ir.Collection) -> Json:
+    columns = [
+        {"name": one.name, "type": type_text(one.type), "key": one.key}
+        for one in collection.columns
+    ]
+    return {
+        "name": collection.name,
+        "kind": collection.kind,
+        "doc": collection.doc,
+        "columns": columns,
+    }
+
+
+def _class_of(operation: ir.Operation, traffic: Status) -> str | None:
+    """Return the class with which the node runs an operation; None if its release does not say."""
+    if operation.kind == "query":
+        return "query"
+    if not traffic:
+        return None
+    return next((word for word in ("escrow", "free") if operation.name in traffic[word]), "ordered")
+
+
+def _parameters(call: Call | None) -> list[Json] | None:
+    """Return the fields of a form; None if only the service itself makes such a call."""
+    return None if call is None else [*map(_field, call.parameters.values())]
+
+
+def _field(parameter: Parameter) -> Json:
+    schemas = (parameter.schema, *parameter.schema.get("anyOf", ()))
+    values = [value for one in schemas for value in one.get("enum", ()) if value is not None]
+    values += [True, False] * any(one.get("type") == "boolean" for one in schemas)
+    hints = [f"like {example}" for one in schemas for example in one.get("examples", ())]
+    hints += [f"a JSON {kind}" for kind in ("array", "object") if kind in parameter.kinds]
+    defaults = [f"by default {value_text(value)}" for value in parameter.default]
+    return {
+        "name": parameter.name,
+        "type": type_text(parameter.type),
+        "is_text": parameter.is_text,
+        "required": parameter.required,
+        "choices": [one if isinstance(one, str) else json.dumps(one) for one in values],
+        "hint": ", ".join(hints + (defaults or ["optional"] * parameter.optional)),
+    }

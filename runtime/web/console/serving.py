@@ -1,0 +1,157 @@
+"""Puts consoles and the APIs of services together on one web server."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Collection
+from contextlib import asynccontextmanager, suppress
+from dataclasses import replace
+from functools import partial
+
+from starlette.types import Receive, Scope, Send
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.client.client import connect
+from bloomish.runtime.client.dialing import declared_roles
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
+from bloomish.runtime.web.api.app import Api
+from bloomish.runtime.web.api.application import Application
+from bloomish.runtime.web.api.guard import Guard
+from bloomish.runtime.web.api.link import Link, service_roles
+from bloomish.runtime.web.api.server import WebServer
+from bloomish.runtime.web.console.app import Console
+from bloomish.runtime.web.console.guard import ConsoleGuard
+from bloomish.targets.roles import Role
+
+PAUSE = 2.0
+"""Seconds between two looks of `status --web` at the nodes, also while no page is open."""
+
+
+class _Site:
+    """Consoles and APIs by path.  If they share one, the console serves `/` and `/-/...`."""
+
+    def __init__(self, server: WebServer, guard: ConsoleGuard) -> None:
+        self._server, self._guard = server, guard
+        self.consoles: dict[str, Console] = {}
+        self.apis: dict[str, Api] = {}
+        self._links: list[Link] = []
+
+    def add_console(
+        self, path: str, file: Callable[[], ClusterFile], api_of: Callable[[str], str], writes: bool
+    ) -> Console:
+        self.consoles[path] = Console(file, api_of, writes, self._guard)
+        return self.consoles[path]
+
+    def add_api(self, path: str, link: Link, guard: Guard, writes: bool, details: bool) -> None:
+        self.apis[path] = Api(link, guard, reads_only=not writes, error_details=details)
+        self._links.append(link)
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        path = f"{scope['path']}/"
+        roots = (one for one in (*self.consoles, *self.apis) if path.startswith(f"{one}/"))
+        root = max(roots, key=len, default="")
+        is_console = path.removeprefix(root).strip("/").partition("/")[0] in ("", "-")
+        console, api = self.consoles.get(root), self.apis.get(root)
+        app: Application | None = (console or api) if is_console else (api or console)
+        assert app is not None
+        await app({**scope, "root_path": root}, receive, send)
+
+    def _end_streams(self) -> None:
+        for app in (*self.consoles.values(), *self.apis.values()):
+            app.end_streams()
+
+    @asynccontextmanager
+    async def serving(self) -> AsyncIterator[None]:
+        try:
+            async with self._server.serving(self, self._end_streams):
+                yield
+        finally:
+            await asyncio.gather(*(one.close() for one in self.consoles.values()))
+            await asyncio.gather(*(one.close() for one in self._links))
+
+
+@asynccontextmanager
+async def console_and_apis(
+    server: WebServer, cluster: RunningCluster, report: Callable[[str], None]
+) -> AsyncIterator[None]:
+    """Serve a cluster that this process has launched.
+
+    Each of several services is below the name of its role, with a console of its own nodes.
+    """
+    guard = ConsoleGuard(server.console, server.authorize, server.port)
+    site, services = _Site(server, guard), service_roles(cluster.roles)
+    if server.caller is not None or any(map(_reads_caller, services)):
+        guard.expect_callers()
+
+    def api_of(role: str) -> str:
+        return f"/{role}" if services[1:] else ""
+
+    def file_of(nodes: Collection[str]) -> ClusterFile:
+        file = cluster.file
+        return replace(file, nodes={name: file.nodes[name] for name in nodes})
+
+    site.add_console("", lambda: cluster.file, api_of, writes=True)
+    of_api = Guard(server.authorize, server.caller, server.origins)
+    for role in services:
+        link = Link(partial(cluster.connect, role.name))
+        site.add_api(api_of(role.name), link, of_api, writes=True, details=server.error_details)
+        if services[1:]:
+            site.add_console(api_of(role.name), partial(file_of, role.nodes), api_of, writes=True)
+    async with site.serving():
+        for path in site.apis:
+            report(f"the API{'' if guard.is_locked else ' and its page'}: {server.url}{path}/")
+        if guard.is_locked or "" not in site.apis:
+            report(f"the console: {guard.link(server.url)}")
+        _report_a_later_secret(guard, server, report)
+        yield
+
+
+def _reads_caller(role: Role) -> bool:
+    service = role.program.service
+    return service is not None and any(one.has_caller for one in service.operations)
+
+
+def _report_a_later_secret(
+    guard: ConsoleGuard, server: WebServer, report: Callable[[str], None]
+) -> None:
+    guard.when_locked = lambda: report(
+        f"a service has callers, so a secret now protects the console: {guard.link(server.url)}"
+    )
+
+
+@asynccontextmanager
+async def console_of_file(
+    server: WebServer, path: str, writes: bool, report: Callable[[str], None]
+) -> AsyncIterator[None]:
+    """Serve the console of a cluster file, and follow the changes of that file."""
+    guard = ConsoleGuard(server.authorize, None, server.port)
+    site, read = _Site(server, guard), partial(ClusterFile.read, path)
+
+    def connection(role: str) -> connect:
+        file = read()
+        return connect(role, cluster=file.directory, tls=file.tls)
+
+    def api_of(role: str) -> str:
+        if (place := f"/-/api/{role}") not in site.apis:
+            site.add_api(place, Link(partial(connection, role)), guard, writes, details=True)
+        return place
+
+    async def keep_looking() -> None:
+        while True:
+            with suppress(BloomishError):  # the page shows it
+                await console.monitor.look()
+            await asyncio.sleep(PAUSE)
+
+    for role in declared_roles(read().nodes):
+        api_of(role)
+    console = site.add_console("", read, api_of, writes)
+    await console.monitor.look()
+    looking = asyncio.create_task(keep_looking())
+    try:
+        async with site.serving():
+            report(f"the console: {guard.link(server.url)}")
+            _report_a_later_secret(guard, server, report)
+            yield
+    finally:
+        looking.cancel()
