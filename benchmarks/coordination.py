@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from benchmarks import fifo
+from benchmarks import orders
 from benchmarks.row import Row, at_least, at_most
 from benchmarks.shopping import (
     OPERATIONS,
@@ -78,7 +78,8 @@ def run(quick: bool) -> Iterable[Row]:
         yield from asyncio.run(_under_load(variant, seconds))
     for variant in VARIANTS:
         yield from asyncio.run(_cut_in_two(variant))
-    yield from asyncio.run(fifo.beside_durable(3 if quick else 9, seconds / 8))
+    for compared in (orders.fifo_beside_durable, orders.shards_beside_uncoordinated):
+        yield from asyncio.run(compared(3 if quick else 9, seconds / 8))
 
 
 async def _under_load(variant: Variant, seconds: float) -> list[Row]:

@@ -321,10 +321,11 @@ class _Ordering:
             return QUEUES
         if layout.sender and forced == "local order":
             return FOLLOWERS
-        if layout.kind == "one node" and any(
-            system.nodes[one].collection.fifo or senders_behind(system, self.local, one)
-            for one in entries
-        ):
+        senders = (unit for one in entries for unit in senders_behind(system, self.local, one))
+        follows = any(unit.role != self.role for unit in senders) or any(
+            map(self._is_fifo, entries)
+        )
+        if layout.kind == "one node" and follows:
             return QUEUES  # a channel keeps an order more cheaply than an outbox
         return log_for(system.sizes[self.role], self.options.kind)
 
