@@ -26,4 +26,7 @@ these arguments:
 - Logs.  A shipped log delivers only what was submitted, waits while `busy` has a row, and skips a
   command whose tick fails.  A snapshot brings the tables of another replica, but not the events of
   the commands that it replaces.  If a rule fills `touched`, any commands may share a tick.
+- FIFO logs.  A tick takes at most one message of a sender, and takes it whole.  So the ticks of a
+  channel's only sender are the slots of a log.  Nothing is promised about which rows of a slot a
+  conflict rejects, so such a log needs each KEY.
 """

@@ -33,7 +33,7 @@ def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
         keyed = [
             place
             for place in role.places.values()
-            if place.rules or (place.senders and not place.given)
+            if place.rules or (place.senders and not place.given) or place.is_fifo_log
             if not (place.is_cursor or place.is_copy or place.constant)
             if not {*place.plain} <= {*place.key}
         ]

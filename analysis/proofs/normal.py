@@ -1,7 +1,8 @@
 """The normal form of a deployment: what fills each collection of each role.
 
 What a role sends on a channel is a collection of its own, `channel~`.  Logs, and what a module
-promises to seal, are sources: they are *given*.  `forms` finds more sources.
+promises to seal, are sources: they are *given*.  `forms` finds more sources.  On request, a FIFO
+channel on which only one node sends is a log, too: each tick of that node is a slot.
 """
 
 from __future__ import annotations
@@ -59,6 +60,8 @@ class Place:
     """Whether it has the snapshots of a log.  The log promises that they are settled."""
     opaque: str = ""
     """Why nothing is proved about its end."""
+    is_fifo_log: bool = False
+    """Whether it is a FIFO channel that counts as a log.  A slot may have any number of rows."""
     is_cursor: bool = False
     is_copy: bool = False
     """Whether it is made up, to have all rows that a buffer or queue ever gets."""
@@ -119,8 +122,8 @@ class Place:
 
     @property
     def is_log(self) -> bool:
-        """Whether a protocol promises the order of its rows."""
-        return self.promise is not None and self.name in self.promise.ordered
+        """Whether a protocol or a FIFO channel keeps the order of its rows."""
+        return self.is_fifo_log or (self.promise is not None and self.name in self.promise.ordered)
 
     @cached_property
     def volatile(self) -> bool:
@@ -299,8 +302,9 @@ class Normal(ABC):
         target: ir.Program | ir.Deployment,
         sizes: Mapping[str, int],
         given: Mapping[str, Collection[str]] = {},
+        fifo_logs: bool = False,
     ) -> None:
-        self.target, self.sizes, self.given = target, sizes, given
+        self.target, self.sizes, self.given, self.fifo_logs = target, sizes, given, fifo_logs
         self.nodes: dict[str, list[str]] = {}
         if isinstance(target, ir.Program):
             own = (replace(c, role=target.name) if c.role else c for c in target.collections)
@@ -317,6 +321,8 @@ class Normal(ABC):
             self.sent.setdefault(place.collection.wire, []).append(place)
         for place in (place for place in places if place.kind == "channel"):
             place.senders = self.sent.get(place.collection.wire or place.name, [])
+            if fifo_logs and (sender := only_fifo_sender(place)):
+                place.given, place.is_fifo_log, place.sequence = True, True, f"FIFO from {sender}"
         for place in (place for place in places if place.promise is not None):
             place.opaque = interference(place, promises.SUBMISSION) or place.opaque
             place.needs = place.needs if place.is_log else [*_entries(place)]
@@ -337,8 +343,19 @@ class Normal(ABC):
                 name: {*self.given.get(name, ()), *(p.name for p in sources if p.role is role)}
                 for name, role in self.roles.items()
             }
-            self._cuts[sources] = type(self)(self.target, self.sizes, given)
+            self._cuts[sources] = type(self)(self.target, self.sizes, given, self.fifo_logs)
         return self._cuts[sources]
+
+
+def only_fifo_sender(channel: Place) -> str:
+    """Return the node that fills a FIFO channel, if it is the only one and no rule does; or ""."""
+    if len(channel.senders) != 1 or channel.given or channel.makers or channel.facts:
+        return ""
+    (sent,) = channel.senders
+    nodes = sent.role.normal.nodes.get(sent.role.name, ())
+    is_plain = not (channel.table or channel.timed or channel.opaque or sent.guard)
+    is_fifo = channel.collection.fifo and sent.collection.fifo
+    return nodes[0] if len(nodes) == 1 and is_fifo and is_plain else ""
 
 
 def _mixes(type_: ir.Type, is_key: bool = False) -> bool:

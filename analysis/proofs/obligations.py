@@ -332,11 +332,26 @@ def key_by_tick(place: Place) -> Premises:
     alone passes one row at a time.
     Reason: by induction over the ticks.
     """
-    node, steps = Node(place.role), [p for p in slice_of(place) if p.sequence and not p.promise]
+    node, steps = Node(place.role), [p for p in slice_of(place) if p.sequence and not p.is_log]
     batch, step = node.batch(), node.one_row(steps)
     tick = Tick(node, node.state, lambda one: step(one) or batch(one))
     yield from map(node.question.never, conflicts_in(place, tick))
     yield from (Fact.KEY(rows) for one in steps for rows in one.needs if rows.is_copy)
+
+
+@proves(Fact.KEY)
+def key_by_sender(place: Place) -> Premises:
+    """Conclude that no tick has a conflict in a place, from what one tick of a sender can send.
+
+    Premises: the solver shows that for any state without one, and any batch.  Its rows of FIFO logs
+    are among those that their sender derives in one tick, from any state.
+    Reason: by induction over the ticks.  A tick takes at most one message of each sender.
+    """
+    logs = [one for one in slice_of(place) if one.is_fifo_log]
+    require(logs)
+    node = Node(place.role)
+    tick = Tick(node, node.state, node.messages(logs))
+    yield from map(node.question.never, conflicts_in(place, tick))
 
 
 @proves(Fact.GOES_ON)

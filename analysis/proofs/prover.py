@@ -56,8 +56,9 @@ class Prover:
         target: ir.Program | ir.Deployment,
         sizes: Mapping[str, int],
         given: Mapping[str, Collection[str]] = {},
+        fifo_logs: bool = False,
     ) -> None:
-        self.normal = WithForms(target, sizes, given)
+        self.normal = WithForms(target, sizes, given, fifo_logs)
         self.effort = search.Effort()
         self._known: dict[Claim, Proof] = {}
         self._is_refuted = cache(is_refuted)
@@ -333,6 +334,8 @@ class Prover:
         if not search.is_overwritten(place):
             yield self._by(claim, obligations.key_by_origin)
         yield self._by_ticks(claim, obligations.key_by_tick, steps=search.SOME)
+        if self.normal.fifo_logs:
+            yield self._by_ticks(claim, obligations.key_by_sender)
         if not place.table or all(rule.op in ("<-", "<+-") for rule in place.rules):
             if search.is_unwieldy(place) or place.is_view:
                 yield self._by(claim, obligations.key_by_rules, self._reads)

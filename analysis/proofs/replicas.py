@@ -26,8 +26,9 @@ def same(place: Place, shared: Sources) -> Premises:
     """Conclude that all nodes of a role end with the same rows in a place.
 
     Premises: it is a FUNCTION, or ends empty.  Each source is SHARED, or is a log that all replicas
-    agree on, and that each follows as far as the others.  No rule lets the node's address decide
-    anything.  No conflict loses an arrival.  No snapshot takes the place of its events.
+    agree on, and that each follows as far as the others.  They agree on a FIFO log if each rule
+    sends to the whole roster.  No rule lets the node's address decide anything.  No conflict loses
+    an arrival.  No snapshot takes the place of its events.
     Reason: all nodes compute one function of the same rows.
     """
     if ends_empty(place):
@@ -44,6 +45,10 @@ def same(place: Place, shared: Sources) -> Premises:
             require(_snapshots_fit(one, places))
             yield from _stalls_alike(normal.own(one))
             yield one.promise
+        elif one.is_fifo_log:
+            (sent,) = one.senders
+            require(not sent.given)
+            require(all(to_all(sent.role, rule) == one.role.name for rule in sent.rules))
         elif one.arrives and one.kind != "periodic" and (one.promise or not one.needs):
             yield Fact.SHARED(normal.own(one))
         yield one.collection if one.mixes else None

@@ -31,8 +31,10 @@ def is_ordered(place: Place) -> bool:
 
 def follows_a_log(place: Place) -> bool:
     """Return whether a place is ordered, and a protocol promises the sequence."""
-    sources = (one for one in slice_of(place) if one.arrives)
-    return is_ordered(place) and all(one.promise or one.needs[0].promise for one in sources)
+    sources = [one for one in slice_of(place) if one.arrives]
+    if not is_ordered(place) or any(one.is_fifo_log for one in sources):
+        return False
+    return all(one.promise or one.needs[0].promise for one in sources)
 
 
 class _Route(NamedTuple):

@@ -88,8 +88,42 @@ class Node:
     def slot(self, logs: Sequence[Place]) -> Batch:
         """Return what some logs deliver in one tick: one command, or any if they share ticks."""
         one, many = self.one_row(logs), self.batch()
-        sharing = [log for log in logs if entry_of(log, TOUCHED)]
+        sharing = [log for log in logs if log.is_fifo_log or entry_of(log, TOUCHED)]
         return lambda place: many(place) if place in sharing else one(place)
+
+    def messages(self, channels: Sequence[Place]) -> Batch:
+        """Return what some FIFO logs deliver in one tick: rows that one tick of their sender has.
+
+        In that tick, each log of the sender that passes on one slot per tick has at most one.
+        """
+        question, anything = self.question, self.batch()
+
+        @cache
+        def sending(role: Role) -> Tick:
+            """Return any tick of the one node of a role."""
+            sender = Node(role, question)
+            logs = [one for one in role.places.values() if one.sequence and one.promise]
+            slot, others = sender.slot(logs), sender.batch()
+
+            def arrivals(place: Place) -> Sequence[Relation]:
+                """Return the arrivals of the sender, and note the promise of each log."""
+                if place not in logs:
+                    return others(place)
+                question.promises.update(filter(None, [place.promise]))
+                return slot(place)
+
+            return Tick(sender, sender.state, arrivals)
+
+        @cache
+        def delivered(place: Place) -> Sequence[Relation]:
+            """Return any of the sent rows, because a standing send sends only its new ones."""
+            if place not in channels or place.cells or place.flattens:
+                return anything(place)
+            (sent,), (some,) = place.senders, anything(place)
+            there = sending(sent.role).content(sent)
+            return [some._replace(has=lambda *row: and_(some.has(*row), there.has(*row)))]
+
+        return delivered
 
 
 def bases(role: Role, rule: ir.Rule) -> tuple[Place, ...]:

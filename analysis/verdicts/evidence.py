@@ -16,11 +16,12 @@ from bloomish.analysis.convergence.rest import Rest
 from bloomish.analysis.graph import System
 from bloomish.analysis.modes import EVENT, FLUX, GROW, NONDET
 from bloomish.analysis.proofs import core, seals, words
-from bloomish.analysis.proofs.normal import Place, slice_of, upstream
+from bloomish.analysis.proofs.normal import Place, only_fifo_sender, slice_of, upstream
 from bloomish.analysis.proofs.promises import Promise, is_within
 from bloomish.analysis.proofs.proof import Gap, Proof, every, missing
 from bloomish.analysis.proofs.prover import Prover
 from bloomish.analysis.proofs.refutations import LATE_CONFLICT
+from bloomish.analysis.proofs.sequences import is_ordered
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Assumption, Word, assumption_text
 from bloomish.analysis.rules.case import Proved
@@ -35,17 +36,21 @@ class Evidence:
     """Finds the best word that can be proved for each collection of a system."""
 
     def __init__(
-        self, system: System, replicas: Mapping[str, int], sources: frozenset[str] = frozenset()
+        self,
+        system: System,
+        replicas: Mapping[str, int],
+        sources: frozenset[str] = frozenset(),
+        fifo_logs: bool = False,
     ) -> None:
         """Take the collections `sources` for inputs: nobody asks what fills them."""
-        self.system, self.replicas = system, replicas
+        self.system, self.replicas, self._sources = system, replicas, sources
         given = {
             name: frozenset(
                 c.name for c in role.program.collections if system.id(name, c.name) in sources
             )
             for name, role in system.roles.items()
         }
-        self.prover = Prover(system.target, replicas, given)
+        self.prover = Prover(system.target, replicas, given, fifo_logs)
         self._rest = Rest(system)
 
     def own(self, place: Place) -> Place:
@@ -75,8 +80,35 @@ class Evidence:
             place.role.name, re.sub(r"@(?!async\b).*", "", place.name.rstrip("~"))
         )
 
+    @cached_property
+    def _with_fifo_logs(self) -> Evidence:
+        return Evidence(self.system, self.replicas, self._sources, fifo_logs=True)
+
+    def fifo_senders(self, id: str) -> list[str]:
+        """Return the nodes whose FIFO channels feed a collection, and can count as logs."""
+        if not any(node.collection.fifo for node in self.system.nodes.values()):
+            return []
+        feeding = (one for place in self.places(id) for one in upstream(place))
+        return sorted(set(filter(None, map(only_fifo_sender, feeding))))
+
+    def follows_fifo_logs(self, id: str) -> bool:
+        """Return whether only the rows within one message can race for a collection."""
+        if not self.fifo_senders(id):
+            return False
+        ordered = self._with_fifo_logs
+        return all(is_ordered(one) and ordered.prover.function(one) for one in ordered.places(id))
+
     def judge(self, id: str, proposed: Word) -> Judgement:
-        """Return the word for a collection."""
+        """Return the word for a collection.  FIFO channels count as logs only if it needs that."""
+        found = self._judge(id, proposed)
+        if found.proof or not self.fifo_senders(id):
+            return found
+        found = self._with_fifo_logs.judge(id, proposed)
+        if (gap := found.proof.gap) is None:
+            return found
+        return Judgement(FLAGGED, (), missing(gap.fact, self.own(gap.place), gap.why))
+
+    def _judge(self, id: str, proposed: Word) -> Judgement:
         places, gaps = self.places(id), []
         for place in places if proposed == FLAGGED else ():
             if any(one.guard and not one.given for one in upstream(place)):
@@ -104,6 +136,12 @@ class Evidence:
 
     def mode(self, id: str) -> Proved | None:
         """Return the mode of a collection, if its rules are proved to be harmless at each node."""
+        found = self._mode(id)
+        if found is not None or not self.fifo_senders(id):
+            return found
+        return self._with_fifo_logs.mode(id)
+
+    def _mode(self, id: str) -> Proved | None:
         prover, places = self.prover, self.places(id)
         places = [sent for place in places for sent in place.senders or [place]]
         sources = [one for place in places for one in slice_of(place) if one.arrives]
@@ -145,7 +183,8 @@ class Evidence:
 
     def same(self, id: str) -> Proof:
         """Prove that all nodes of a role end with the same rows in a collection."""
-        return every(self.prover.same(place, self.shared) for place in self.places(id))
+        proof = every(self.prover.same(place, self.shared) for place in self.places(id))
+        return self._with_fifo_logs.same(id) if not proof and self.fifo_senders(id) else proof
 
     @cached_property
     def shared(self) -> frozenset[Place]:
@@ -157,6 +196,7 @@ class Evidence:
             for place in role.places.values()
             if prover.is_replicated(role) and (place.table or self._is_read(place))
             if not (place.guard and place.guard.scope)
+            and not place.is_fifo_log
             and self._arrives(place)
             and prover.shared(place)
         )

@@ -56,6 +56,12 @@ LIVE = "live: rows may be taken back; ends the same in every order"
 LOSSY = "depends on rows that a crash can lose"
 REJECTED = "misses the messages that a key conflict rejects"
 OWN = "depends on the decided log, and on what each node has of its own"
+IN_ORDER = "depends only on the order in which {} sent its messages"
+OWN_ORDER = "depends on the order in which {} sent its messages, and on what each node gets"
+WITHIN_A_MESSAGE = (
+    "two rows with the same key may conflict: a FIFO channel orders the ticks of its sender, but "
+    "not the rows of one tick"
+)
 SPLIT = "the replicas hold different rows: some commands change only one of them"
 
 MODES: dict[Word, Mode] = {"snapshot": PART, "eventual": FLUX, "local": DET, "ordered": SEQ}
@@ -256,6 +262,10 @@ class Judge:
             advice = SPLIT if id in self.split else OWN
             advice = f"depends only on the decided log, but {SKIPPED}" if is_skipped else advice
             verdict = replace(verdict, advice=advice, label=label)
+        if verdict.word == "ordered" and id not in self.after_logs:
+            if senders := self.evidence.fifo_senders(id):
+                advice = (OWN_ORDER if is_own else IN_ORDER).format(" and ".join(senders))
+                verdict = replace(verdict, advice=advice)
         assumes = assumptions(proof.promises)
         return replace(
             verdict,
@@ -322,6 +332,7 @@ class Judge:
 
     def _described(self, id: str, finding: Finding, blame: Blame) -> Point:
         unit, origin = self._unit(finding), blame.origin(finding)
+        is_within = finding.kind in RACES and self.evidence.follows_fifo_logs(unit.head)
         return Point(
             id,
             finding.kind.value,
@@ -329,7 +340,7 @@ class Judge:
             unit.rule.name,
             unit.rule.span.text or rule_text(unit.rule),
             unit.rule.span,
-            finding.why,
+            WITHIN_A_MESSAGE if is_within else finding.why,
             finding.rule,
             finding.gate or (origin.gate if origin else ()),
             finding.through,

@@ -25,7 +25,12 @@ from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.explorer import explore as explored
 from bloomish.runtime.simulation.explore.nodes import explored_nodes
-from bloomish.runtime.simulation.explore.outcomes import Endings, compare_replicas, endings
+from bloomish.runtime.simulation.explore.outcomes import (
+    Endings,
+    by_fifo_order,
+    compare_replicas,
+    endings,
+)
 from bloomish.runtime.simulation.explore.promises import (
     can_keep_promises,
     covered,
@@ -155,9 +160,10 @@ class Experiment:
     ) -> Counterexample | None:
         verdict, wanted = self.verdicts[name], self.wanted[name]
         if verdict.word in ONE_OUTCOME or verdict.word == FLAGGED:
-            witness = witness_among(space, ends.outcomes, inserts, wanted)
-            if witness is not None:
-                return _two_schedules(witness, wanted)
+            is_ordered = verdict.word == "ordered"
+            for group in by_fifo_order(space, ends.outcomes) if is_ordered else [ends.outcomes]:
+                if (witness := witness_among(space, group, inserts, wanted)) is not None:
+                    return _two_schedules(witness, wanted)
         if verdict.word in AGREEMENT and not verdict.own and self._tells_replicas(wanted):
             nodes = tuple(node for node in self.cluster.nodes for one, _ in wanted if one == node)
             collection = next(iter(wanted))[1]

@@ -16,6 +16,7 @@ from typing import Any
 
 from bloomish.ir.order import order_key
 from bloomish.runtime.simulation.explore.nodes import FAILING, REJECTED
+from bloomish.runtime.simulation.explore.queues import Queues, pushed
 from bloomish.runtime.simulation.explore.space import StateSpace
 from bloomish.runtime.simulation.world.agreement import Disagreement, Replicated, disagreement
 
@@ -232,6 +233,17 @@ def by_decided_log(
         decided = tuple(part for part in outcome.content if _is_decided(space, *part[:2]))
         groups.setdefault(_content_key(decided), []).append(outcome)
     return groups
+
+
+def by_fifo_order(
+    space: StateSpace, found: Sequence[ExploredOutcome]
+) -> list[list[ExploredOutcome]]:
+    """Group outcomes by the messages of FIFO channels in their schedules, and by their order."""
+    groups: dict[Queues, list[ExploredOutcome]] = {}
+    for outcome in found:
+        taken = (batch for move in space.path(outcome.state) for batch in move.batches)
+        groups.setdefault(pushed((), taken), []).append(outcome)
+    return [*groups.values()]
 
 
 def _is_decided(space: StateSpace, node: str, name: str) -> bool:
