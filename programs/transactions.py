@@ -13,7 +13,7 @@ node which read `entry` get the row. The nodes that the parts name are the parti
 - A **participant** checks whether each part `can` take effect here. It writes its yes to disk
   before it sends it, and cannot change it afterwards. After a commit, it delivers its parts, all in
   one tick, once. After an abort, it delivers nothing. Parts that it rejected become `declined`, so
-  that the program can answer.
+  that the program can answer. It also says no if the tick of its vote fails.
 
 A program that embeds this module derives `submit` or `keep`, `can` and `veto`, and `suspected`. It
 reads `ask`, `deliver`, `declined` and `outcome`. The state that `can` depends on must be durable,
@@ -34,10 +34,10 @@ from bloomish import (
 )
 
 (
-    coordinator_, first, key, least, life_, low, more, node, number, part, parts, rank, submitter,
-    tag, ticket, yes_,
+    coordinator_, first, key, later, least, life_, low, more, node, number, part, parts, rank,
+    submitter, tag, ticket, yes_,
 ) = variables(
-    "coordinator_ first key least life_ low more node number part parts rank submitter "
+    "coordinator_ first key later least life_ low more node number part parts rank submitter "
     "tag ticket yes_"
 )
 
@@ -290,13 +290,28 @@ class Participant(Transactions):
     unable = scratch(ticket=Ticket)
     in_doubt = scratch(ticket=Ticket, coordinator=Address, parts=Any)
 
+    # If a `prepare` makes its tick fail, the node puts one without parts in its place.
+    untried = scratch(ticket=Ticket)
+    untried(ticket) <= asked(ticket, _, ())
+
+    # A ticket was aborted if a later one has its lock. Its declined parts would disturb that one.
+    locking = scratch(ticket=Ticket, key=Any)
+    overtaken = scratch(ticket=Ticket)
+    locking(ticket, field(part, 3, Any)) <= asked(ticket, _, parts) & each(part, parts)
+    locking(ticket, field(part, 3, Any)) <= in_doubt(ticket, _, parts) & each(part, parts)
+    overtaken(ticket) <= (
+        asked(ticket, _, _) & locking(ticket, key) & locking(later, key) & (later > ticket)
+    )
+
     closed(low) <= Transactions.prepare(_, _, _, low, _)
     asked(ticket, coordinator_, parts) <= (
         Transactions.prepare(_, coordinator_, ticket, _, parts)
         & closed(low) & (ticket >= low)
         & notin(prepared(ticket, _, _)) & notin(settled(ticket, _))
     )
-    ask(ticket, part) <= asked(ticket, _, parts) & each(part, parts)
+    ask(ticket, part) <= asked(ticket, _, parts) & each(part, parts) & notin(overtaken(ticket))
+    unable(ticket) <= overtaken(ticket)
+    unable(ticket) <= untried(ticket)
     unable(ticket) <= ask(ticket, part) & notin(can(ticket, part))
     unable(ticket) <= asked(ticket, _, _) & veto(ticket)
     declined(ticket, part) <= ask(ticket, part) & notin(can(ticket, part))

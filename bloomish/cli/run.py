@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any, get_args
 
 import click
 
-from bloomish.analysis.load import load_target
 from bloomish.cli.options import EVALUATOR, FEEDS, FORMAT, SEED, TARGET, Seconds, coordinated
 from bloomish.cli.output import Output
 from bloomish.cli.progress import ProgressLine
@@ -27,10 +26,15 @@ from bloomish.runtime.evaluate.evaluators import chosen
 from bloomish.runtime.input.end_of_input import EndOfInput
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 from bloomish.runtime.node.replica.membership import membership_inputs
-from bloomish.runtime.operate.cluster.cluster import Restart, RunningCluster, launch
+from bloomish.runtime.operate.cluster.cluster import (
+    Restart,
+    RunningCluster,
+    launch,
+    roles_to_launch,
+)
 from bloomish.runtime.operate.cluster.launcher import Launcher, LocalProcesses, StartFailed
 from bloomish.runtime.operate.feeds import BadOption, Feed, Selection, feed, parse_feed, select
-from bloomish.targets.roles import Roles, roles
+from bloomish.targets.roles import Roles
 from bloomish.targets.spec import TargetSpec
 
 if TYPE_CHECKING:
@@ -180,7 +184,7 @@ def run(
     Exit status: 0 if all went well, 1 if a node died, rows were refused or rejected, or an
     invariant was violated.
     """
-    declared = roles(load_target(target))
+    declared = roles_to_launch(target, data)
     with ProgressLine() as progress:
         parsed = [parse_feed(text, declared, progress) for text in feeds]
     if sum(one.source == "-" for one in parsed) > 1:

@@ -234,10 +234,11 @@ def test_a_participant_does_not_change_its_mind() -> None:
     rosters = {"keeper": KEEPERS}
     voter = make_evaluator(made.program, made.externals, node="keeper-1", rosters=rosters)
     told = []
+    a, b = (("keeper-1", "entry", (), key) for key in "ab")
 
     def votes(ticket: int, low: int = 1, **mood: Row) -> set[Row]:
         """Ask for a vote, and return what the participant says from now on."""
-        voter.insert("prepare", [("keeper-1", "keeper-0", (1, ticket), (1, low), ("a", "b"))])
+        voter.insert("prepare", [("keeper-1", "keeper-0", (1, ticket), (1, low), (a, b))])
         for name, row in mood.items():
             voter.insert(name, [row])
         told.extend(voter.tick().events.get("sorry", ()))
@@ -248,9 +249,9 @@ def test_a_participant_does_not_change_its_mind() -> None:
 
     yes, no = ((1, 1), True), ((1, 2), False)
     assert votes(1) == {yes}
-    assert votes(1, refuse=("a",)) == votes(1, vetoed=((1, 1),)) == {yes}
-    assert votes(2, refuse=("a",)) == votes(2, refuse=("b",)) == votes(2) == {yes, no}
-    assert told == [((1, 2), "a")]
+    assert votes(1, refuse=(a,)) == votes(1, vetoed=((1, 1),)) == {yes}
+    assert votes(2, refuse=(a,)) == votes(2, refuse=(b,)) == votes(2) == {yes, no}
+    assert told == [((1, 2), a)]
     assert votes(4, low=3) == {((1, 4), True)} == votes(1)
 
 

@@ -217,16 +217,19 @@ class Voter(Participant):
     refused(part) <= Participant.declined(ticket, part)
 
 
+P, Q = at(A, "p"), at(A, "q")
+
+
 def vote(yes: bool, ticket: Row = T1) -> Said:
     return {"vote": [(BOSS, A, ticket, yes)]}
 
 
 def ask(voter: Scripted, ticket: Row = T1, low: Row = T1) -> Said:
-    return voter.hears("prepare", (BOSS, ticket, low, ("p", "q")))
+    return voter.hears("prepare", (BOSS, ticket, low, (P, Q)))
 
 
 def willing(voter: Scripted | None = None) -> Scripted:
-    return (voter or Scripted(Voter, A, ROSTERS)).gets("allow", ("p",), ("q",))
+    return (voter or Scripted(Voter, A, ROSTERS)).gets("allow", (P,), (Q,))
 
 
 def in_doubt() -> Scripted:
@@ -236,7 +239,7 @@ def in_doubt() -> Scripted:
 
 
 ACK = {"ack": [(BOSS, A, T1)]}
-DONE = {"done": [("p",), ("q",)]}
+DONE = {"done": [(P,), (Q,)]}
 
 
 def test_a_yes_stands_after_a_crash_though_the_parts_are_no_longer_possible() -> None:
@@ -248,8 +251,8 @@ def test_a_yes_stands_after_a_crash_though_the_parts_are_no_longer_possible() ->
 
 
 def test_a_no_stands_after_a_crash_though_the_parts_have_become_possible() -> None:
-    voter = Scripted(Voter, A, ROSTERS).gets("allow", ("p",))
-    assert ask(voter) == vote(False) | {"refused": [("q",)]}
+    voter = Scripted(Voter, A, ROSTERS).gets("allow", (P,))
+    assert ask(voter) == vote(False) | {"refused": [(Q,)]}
     assert voter.restart() == {}
     assert ask(voter) == ask(willing(voter)) == vote(False)
     assert voter.repeats() == {}
@@ -260,6 +263,22 @@ def test_a_veto_counts_only_while_its_transaction_is_asked_for() -> None:
     voter = willing()
     assert ask(voter.gets("forbid", (T2,))) == vote(True)
     assert ask(voter, T2) == vote(True, T2)
+
+
+def test_a_request_without_parts_gets_a_no_that_stands() -> None:
+    voter = willing()
+    assert voter.hears("prepare", (BOSS, T1, T1, ())) == vote(False)
+    assert ask(voter) == vote(False)
+    both = (BOSS, T2, T1, ()), (BOSS, T2, T1, (P, Q))
+    assert voter.hears("prepare", *both) == vote(False, T2)
+    assert voter.rows("prepared") == []
+
+
+def test_a_late_request_declines_nothing_while_a_later_ticket_has_its_lock() -> None:
+    voter = Scripted(Voter, A, ROSTERS).gets("allow", (P,))
+    assert voter.hears("prepare", (BOSS, T3, T1, (P,))) == vote(True, T3)
+    assert ask(voter) == vote(False)
+    assert voter.hears("prepare", (BOSS, T2, T1, (Q,))) == vote(False, T2) | {"refused": [(Q,)]}
 
 
 def test_a_commit_is_delivered_once() -> None:

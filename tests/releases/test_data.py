@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack, ExitStack
 
 import pytest
 
-from bloomish import BloomishError, join
+from bloomish import BloomishError, join, launch
 from bloomish.analysis.load import CannotBeCoordinated
 from bloomish.targets.load import load
 from tests.archives import unpack
@@ -170,3 +170,21 @@ def test_a_store_keeps_coordination_that_is_now_refused(tmp_path, monkeypatch):
     asyncio.run(open_and_write(SCENARIOS["one_desk"], folder, **writes))
     with pytest.raises(CannotBeCoordinated):
         asyncio.run(open_and_write(SCENARIOS["one_desk"], tmp_path, [], []))
+
+
+@pytest.mark.slow
+def test_a_launch_goes_on_with_coordination_that_is_now_refused(tmp_path, monkeypatch):
+    def refuse(spec):
+        raise CannotBeCoordinated("no vote can try a rule")
+
+    async def started(folder):
+        async with launch(scenario.target, coordinate=True, data=folder) as cluster:
+            running = scenario({name: await cluster.connect(name) for name in scenario.nodes})
+            await asyncio.wait_for(running.write(LATER), 40)
+            await running.close()
+
+    monkeypatch.setattr("bloomish.runtime.operate.cluster.cluster.load_target", refuse)
+    scenario = SCENARIOS["transfers"]
+    with pytest.raises(CannotBeCoordinated):
+        asyncio.run(started(tmp_path))
+    asyncio.run(started(unpacked(HERE / "0.6.0", "transfers-killed", tmp_path)))

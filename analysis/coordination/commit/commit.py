@@ -3,7 +3,8 @@
 A teller sends a debit to one node of a bank, and a credit to another.  The first node may refuse
 the debit, and then the credit must not happen.  So the teller submits both as one transaction
 (`programs/transactions.py`).  Every node votes: it asks the user's own rules whether the message
-would have an effect (`vote.py`).  If all say yes, each node takes its message.
+would have an effect (`vote.py`), and tries all that could fail then (`trial.py`).  If all say
+yes, each node takes its message.
 
 The rules that read these messages may depend on others as well, such as deposits.  These become
 transactions of one part, so that they never come between a vote and its decision.
@@ -17,13 +18,16 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
+import networkx as nx
+
 from bloomish import ir
 from bloomish.analysis.coordination.commit.claims import Place, Transactions
 from bloomish.analysis.coordination.commit.effects import Effects
 from bloomish.analysis.coordination.commit.fan_out import FanOut, Message, broadcasts, fan_outs
 from bloomish.analysis.coordination.commit.submit import Submissions
+from bloomish.analysis.coordination.commit.trial import Trial
 from bloomish.analysis.coordination.commit.vote import Voting
-from bloomish.analysis.coordination.cut import by_a_timer, placement, still_open
+from bloomish.analysis.coordination.cut import by_a_timer, is_private, placement, still_open
 from bloomish.analysis.coordination.log.shard import key_columns
 from bloomish.analysis.coordination.plan import Inserted, Insertion, LogKind, Price, Refusal
 from bloomish.analysis.coordination.splice import (
@@ -89,6 +93,9 @@ def insert_transactions(
         work = _Work(before, system, sorted(entries), home, log == "contract")
         if work.refused:
             return _refused(before, points, work.refused)
+        if meddling := work.meddling - entries:
+            entries |= meddling
+            continue
         deployed = work.carry_out()
         after = infer(System(deployed.deployment))
         left = judged(after) if proved else judged(after).races
@@ -139,6 +146,14 @@ class _Work:
             for fan_out in fan_outs(role.name, role.program, self.wires)
         ]
         self.fan_outs = [one for one in map(self._parts, self.sending) if one.messages]
+        self.trials = {role: self._trials(role) for role in self.participants}
+        self.meddling = {
+            (role, self.system.id(role, name))
+            for role, trials in self.trials.items()
+            for trial in trials
+            for name in trial.sources()
+        }
+        """The arrivals that must not come between a trial and its decision."""
         self.refused = self._why_not()
         self.locks = self._locks()
 
@@ -160,6 +175,22 @@ class _Work:
             <= set(self.participants)
         )
         return replace(fan_out, messages=tuple(parts))
+
+    def _trials(self, role: str) -> list[Trial]:
+        """Return a trial for each group of a role's entries that can share a transaction."""
+        names = {self.system.id(role, entry.name): entry.name for entry in self._at(role)}
+        together = nx.Graph()
+        together.add_nodes_from(names)
+        for one in self.fan_outs:
+            parts = [self.system.id(one.role, message.rule.head) for message in one.messages]
+            trigger = self.system.id(one.role, one.trigger)
+            parts += [trigger] * ((one.role, trigger) in self.home)
+            nx.add_path(together, [part for part in parts if part in names])
+        program = self.system.program(role)
+        return [
+            Trial(program, {names[node] for node in group}, f"{self.path}.trial_{number}")
+            for number, group in enumerate(nx.connected_components(together), 1)
+        ]
 
     def _locks(self) -> Mapping[str, int]:
         """Return the column to lock for each label; nothing if some role has no such column."""
@@ -191,6 +222,16 @@ class _Work:
             entry = self.system.nodes[node].collection
             if entry.kind == "periodic":
                 return by_a_timer(entry.name, "voted on")
+        for trial in (trial for trials in self.trials.values() for trial in trials):
+            if why := trial.why_not():
+                return why
+        for name, node in sorted(self.meddling):
+            if is_private(self.system, name, node):
+                source = self.system.nodes[node].collection.name
+                return (
+                    f"a rule that can fail reads rows which {source} changes, so a vote may no "
+                    "longer hold at the commit: let the message bring these values along"
+                )
         for fan_out in self.fan_outs:
             for message in fan_out.messages:
                 if any(isinstance(arg, ir.Aggregate) for arg in message.rule.args):
@@ -254,7 +295,7 @@ class _Work:
     def _participate(self, deployed: CompiledCluster, role: str) -> CompiledCluster:
         """Let a role vote on its entries' rows, and read those that were committed."""
         program = role_of(deployed, role).program
-        voting = Voting(program, self.path, self._at(role))
+        voting = Voting(program, self.path, self._at(role), self.trials[role])
         changed = {rule.name: (reading(rule, voting.taken),) for rule in program.rules}
         deployed = replace_rules(deployed, role, changed)
         module = f"{TRANSACTIONS}:{'Keeper' if role == self.keeper else 'Participant'}"

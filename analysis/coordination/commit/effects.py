@@ -266,21 +266,6 @@ class Effects:
             self._is_replaced_row(part, rule) for part in rule.body if isinstance(part, ir.Atom)
         )
 
-    def new_values(self, rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
-        """Return the values that a rule writes over a row, or nothing if they cannot conflict.
-
-        They cannot conflict if an aggregate or a lattice merges all messages into one row.
-        """
-        if rule.op != "<+-" or any(map(self._merges, self._with_rules_behind(rule))):
-            return ()
-        return rule.args[len(self.keys(rule)) :]
-
-    def _merges(self, rule: ir.Rule) -> bool:
-        columns = next(c.columns for c in self.program.collections if c.name == rule.head)
-        values = [isinstance(column.type, ir.Lattice) for column in columns if not column.key]
-        aggregates = any(isinstance(arg, ir.Aggregate) for arg in rule.args)
-        return aggregates or (any(values) and all(values))
-
     def _is_replaced_row(self, atom: ir.Atom, rule: ir.Rule) -> bool:
         keys = self.keys(rule)
         return atom.collection == rule.head and atom.args[: len(keys)] == keys

@@ -17,17 +17,19 @@ The original rule reads `taken_debit`: the debits that were committed, and those
 because a message without an effect may still get an answer.
 
 The parts of one transaction are tried one by one and take effect together.  If two of them could
-disturb each other at one node, the node vetoes the transaction: see `OverwritesTwice`,
-`WritesConflict` and `GuardsClash` in `templates/commit.py`.
+disturb each other at one node, the node vetoes the transaction: see `OverwritesTwice` and
+`GuardsClash` in `templates/commit.py`.  It also votes no if their tick would fail: see `trial.py`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 
 from bloomish import ir
 from bloomish.analysis.coordination.commit.effects import Effects
+from bloomish.analysis.coordination.commit.trial import TICKET, Trial
 from bloomish.analysis.coordination.splice import label_of
 from bloomish.analysis.coordination.template import columns_of, filled
 from bloomish.analysis.coordination.templates import commit as templates
@@ -35,7 +37,6 @@ from bloomish.ir.embedding import Columns
 from bloomish.ir.walk import variables_of
 from bloomish.notation.program import Program
 
-TICKET = ir.TupleOf((ir.Plain("int"), ir.Plain("int")))
 ANY = ir.Plain("Any")
 
 
@@ -49,6 +50,7 @@ class Voting:
     program: ir.Program
     path: str
     entries: Sequence[ir.Collection]
+    trials: Sequence[Trial] = ()
     collections: list[ir.Collection] = field(default_factory=list)
     rules: list[ir.Rule] = field(default_factory=list)
 
@@ -61,15 +63,15 @@ class Voting:
             for rule in rules
             if not effects.is_certain(rule)
         }
-        writing = _may_conflict(effects, voting)
-        views = _views_behind(effects, (*voting.values(), *writing))
+        views = _views_behind(effects, voting.values())
         tried = [rule for rule in self.program.rules if rule.op == "<=" and rule.head in views]
         read = {
             part.collection
-            for rule in (*voting.values(), *writing, *tried)
+            for rule in (*voting.values(), *tried)
             for part in rule.body
             if isinstance(part, ir.Atom)
         }
+        read.update(name for trial in self.trials for name in trial.read_entries)
         for entry in self.entries:
             rules = by_entry[entry.name]
             never_refused = not rules or any(map(effects.is_certain, rules))
@@ -85,7 +87,10 @@ class Voting:
         for rule in voting.values():
             self._try(rule, f"{self.path}.can", (), effects)
         self._veto(list(voting.values()), effects)
-        self._veto_conflicts(writing, effects)
+        for trial in self.trials:
+            collections, stated = trial.stated(partial(self._of, "tried"), f"{self.path}.unable")
+            self.collections += collections
+            self.rules += stated
 
     @property
     def taken(self) -> Mapping[str, str]:
@@ -162,24 +167,6 @@ class Voting:
             self._fill(templates.GuardsClash, {}, {}, {})
             for rule in wide:
                 self._try(rule, f"{self.path}.guarded", (), effects)
-
-    def _veto_conflicts(self, rules: Sequence[ir.Rule], effects: Effects) -> None:
-        """Refuse a transaction if two of its parts give one row different values."""
-        for rule in rules:
-            written = self._of("written", rule.head)
-            self._fill(templates.WritesConflict, {"written": written}, {}, {})
-            args = [
-                ir.TupleExpr(tuple(arg for arg in some if not isinstance(arg, ir.Aggregate)))
-                for some in (effects.keys(rule), effects.new_values(rule))
-            ]
-            self._try(rule, written, args, effects)
-
-
-def _may_conflict(effects: Effects, voting: Collection[str]) -> list[ir.Rule]:
-    """Return the rules that overwrite a table, unless `OverwritesTwice` covers them all."""
-    writing = [rule for rule in effects.changing if effects.new_values(rule)]
-    tables = {r.head for r in writing if not (r.name in voting and effects.rewrites_its_row(r))}
-    return [rule for rule in writing if rule.head in tables]
 
 
 def _free_variables(rule: ir.Rule) -> tuple[ir.Var, ir.Var]:

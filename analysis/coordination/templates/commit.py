@@ -112,16 +112,6 @@ class OverwritesTwice(Transactions):
     )
 
 
-class WritesConflict(Transactions):
-    """Two parts must not give one row different values: their tick would fail for ever."""
-
-    written = scratch(ticket=Ticket, part=Any, key=Any, values=Any)
-
-    Transactions.veto(ticket) <= (
-        written(ticket, _, key, values) & written(ticket, _, key, other) & (values != other)
-    )
-
-
 class GuardsClash(Transactions):
     """Two parts with one lock must not both depend on more than the row that they overwrite."""
 

@@ -11,6 +11,9 @@ That search takes long if many rows fail.  So after 64 rows of one collection, t
 rejects each of its rows that fails alone.  If that is not enough, it rejects the rest of
 that collection.  The rows of other collections never pay for it.
 
+The coordinator of a transaction repeats `prepare` until it gets a vote.  So a rejected `prepare` is
+replaced by one without parts, on which the node votes no: see `programs/transactions.py`.
+
 A tick may also fail without any arrived row.  If it fails because of commands that a log
 delivers, the log skips these.  A module with a log has an input `skip` for this purpose,
 which only this file fills: see `programs/log/rounds.py`.  All replicas of a log skip the same
@@ -49,6 +52,8 @@ LOCAL_SKIP = f"{SERVING}.{SKIP}"
 """The same for the queries and early calls of a service, which concern only this replica."""
 BLAME = "blame"
 """A service has this input beside each `SKIP`.  It gets the rank and the message of a failure."""
+PREPARE, UNTRIED = "prepare", "untried"
+"""The request for a vote on a transaction, and the tickets whose votes have failed."""
 NEEDS = " needs "
 """Is in the name of a rule that fails on purpose, between another rule and a suspended view."""
 ALL = 1 << 32
@@ -159,13 +164,14 @@ def recover(
         if is_too_large(failure):
             failures.append(failure)
             rejected += rejected_rows.add(arrivals, number, str(failure))
-            arrivals = []
+            arrivals = _stand_ins(evaluator, arrivals)
         else:
             blamed = _rows_to_blame(probe, arrivals, failure, searches)
             for place, why in blamed.items():
                 failures.append(_explained(why))
                 rejected += rejected_rows.add([arrivals[place]], number, str(failures[-1]))
-            arrivals = [row for place, row in enumerate(arrivals) if place not in blamed]
+            kept = [row for place, row in enumerate(arrivals) if place not in blamed]
+            arrivals = kept + _stand_ins(evaluator, [arrivals[place] for place in blamed])
         evaluator.set_arrivals([*skipping, *arrivals])
         try:
             return Recovery(evaluator.tick(now), rejected, failures, *of_logs)
@@ -173,6 +179,18 @@ def recover(
             if not arrivals:
                 raise UnrecoverableTick(again) from again
             failure = again
+
+
+def _stand_ins(evaluator: Evaluator, rejected: Sequence[Arrival]) -> list[Arrival]:
+    """Return a `prepare` without parts for each rejected one, if the program votes no on it."""
+
+    def is_understood(name: str) -> bool:
+        wires = {one.name: one.wire for one in evaluator.program.collections}
+        knows = name.removesuffix(PREPARE) + UNTRIED in wires  # earlier releases would vote yes
+        return knows and wires[name].endswith(f"Transactions.{PREPARE}")
+
+    prepares = ((name, row) for name, row in rejected if name.endswith(PREPARE) and row[-1] != ())
+    return [(name, (*row[:-1], ())) for name, row in prepares if is_understood(name)]
 
 
 def _rows_to_blame(

@@ -24,7 +24,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Literal
 
-from bloomish.analysis.load import load_target, missing_coordination
+from bloomish.analysis.load import CannotBeCoordinated, load_target, missing_coordination
 from bloomish.deprecated.files import DirectoryFile
 from bloomish.deprecated.running import former_launch
 from bloomish.ir.errors import BloomishError
@@ -45,6 +45,7 @@ from bloomish.runtime.operate.cluster.launcher import (
 )
 from bloomish.runtime.trace.tables import columns, inputs, replicas
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
+from bloomish.targets.load import load
 from bloomish.targets.roles import Roles, roles
 from bloomish.targets.spec import TargetSpec
 
@@ -123,11 +124,12 @@ class RunningCluster:
     async def start(self) -> None:
         """Start every node and wait until all answer."""
         self._start_trace()
+        data = self._settings.data
         try:
             async with asyncio.TaskGroup() as group:
                 for role in self.roles.roles:
-                    keeps_data = role.durable and self._settings.data is not None
                     for name in role.nodes:
+                        keeps_data = data is not None and (role.durable or _has_store(data, name))
                         group.create_task(self._place(name, keeps_data))
             for name in self.roles.nodes:
                 self.directory.nodes[name] = self.members[name].place.address
@@ -523,6 +525,24 @@ def _is_quiet(statuses: Mapping[str, Mapping[str, Any]], window: float) -> bool:
     return True
 
 
+def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:
+    """Load the roles of a target, with the coordination that its spec asks for.
+
+    If that is refused, an earlier release may have stored a plan.  Then each node decides.
+    """
+    try:
+        return roles(load_target(spec))
+    except CannotBeCoordinated:
+        declared = roles(replace(load(spec.text), spec=spec))
+        if data is None or not any(_has_store(Path(data), node) for node in declared.nodes):
+            raise
+        return declared
+
+
+def _has_store(data: Path, node: str) -> bool:
+    return (data / f"{node}.sqlite").exists()
+
+
 class launch:
     """Run a target's nodes as processes of this machine: `async with launch(target) as cluster`.
 
@@ -571,7 +591,7 @@ class launch:
                 'imports it\n  help: write `launch("path/to/file.py:Name")`'
             )
         if not isinstance(target, Roles):
-            target = roles(load_target(TargetSpec(str(target), coordinate, mechanism, shards)))
+            target = roles_to_launch(TargetSpec(str(target), coordinate, mechanism, shards), data)
         settings = LaunchSettings(
             evaluator,
             seed,

@@ -74,7 +74,6 @@ class Answers:
         """Return what two parts of one transaction must not have in common."""
         heads = {rule.head for rule in Voting(self.program, "", self.channels).rules}
         rows = [head.replace(".touched_", "row of ") for head in heads if ".touched_" in head]
-        rows += [head.replace(".written_", "values of ") for head in heads if ".written_" in head]
         return listed(sorted(rows) + ["lock"] * (".guarded" in heads))
 
     def tries(self) -> str:
@@ -221,11 +220,12 @@ class Answers:
 
     # ------------------------------------------------------------------ a run
 
-    def insert(self, node: str, collection: str, rows: str) -> None:
-        """Insert rows, and let the cluster come to rest."""
+    def insert(self, node: str, collection: str, rows: str, fails: bool = False) -> None:
+        """Insert rows, and let the cluster come to rest.  If that `fails`, one row is rejected."""
+        before = self.world.rejected_rows
         self.world.insert(node, collection, ast.literal_eval(f"[{rows}]"))
         self.world.run(self.world.now + SECOND, 2_000)
-        assert not self.world.rejected_rows and not self.world.violations
+        assert self.world.rejected_rows == before + fails and not self.world.violations
 
     def holds(self, node: str, table: str) -> str:
         return listed(map(str, sorted(self.world.rows(node, table))))
@@ -241,9 +241,9 @@ def test_a_cluster_gets_the_coordination_that_it_needs(case: Case) -> None:
     answers = Answers(case)
     for question, expected in case.lines:
         method, *words = question.split()
-        if method == "insert":
+        if method in ("insert", "fail"):
             node, collection = words
-            answers.insert(node, collection, expected)
+            answers.insert(node, collection, expected, method == "fail")
         elif method in ("why", "text"):
             assert expected in getattr(answers, method)(*words), case.text
         else:

@@ -188,9 +188,9 @@ class WatchedBank(Bank):
 
 
 class Voter(Participant):
-    """Asked for parts that are names, it says no to those that it refuses."""
+    """Says no to the parts that it refuses."""
 
-    refuse = input(part=str)
+    refuse = input(part=Any)
     vetoed = input(ticket=Ticket)
     sorry = output(ticket=Ticket, part=Any)
 

@@ -1,0 +1,267 @@
+"""The rules that try all effects of a transaction before a node votes for it.
+
+A credit may also file a receipt:
+
+    receipt(id, amount) <= credit(_, id, _, amount)
+
+If another receipt has that id, the tick of the credit fails.  After a commit that is too late,
+because the debit is booked elsewhere.  So each rule that can fail is stated once more, for the
+parts that the node is asked about, together with the stored rows that it could conflict with:
+
+    trial_receipt(ticket, id, amount) <= trial_credit(ticket, _, id, _, amount)
+    trial_receipt(ticket, id, amount) <= trial_receipt(ticket, id, _) & receipt(id, amount)
+
+Now the tick of the vote fails in the same way, by a key, an overflow or a function.  The node then
+votes no: see `untried` in `programs/transactions.py`.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence, Set
+from dataclasses import replace
+from functools import cached_property
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.analysis.coordination.template import keeping_rows_apart, unused_variables
+from bloomish.analysis.services.compiler.views import computes
+from bloomish.checks.ephemeral import SOURCES, VIEWS
+from bloomish.checks.late import checks_late
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import atoms_of
+
+TICKET = ir.TupleOf((ir.Plain("int"), ir.Plain("int")))
+STAGED = {"<+": "added", "<+-": "replaced", "<-": "deleted"}
+_TICKET = ir.Var("ticket_")
+
+
+class Trial:
+    """What can fail in the tick in which a node takes rows of some entries, and nothing else."""
+
+    def __init__(self, program: ir.Program, entries: Set[str], prefix: str) -> None:
+        """`prefix` begins the name of each new collection."""
+        self.program, self.entries, self.prefix = program, entries, prefix
+        self.declared = {one.name: one for one in program.collections}
+        self.deriving: dict[str, list[ir.Rule]] = defaultdict(list)
+        for rule in program.rules:
+            self.deriving[rule.head].append(rule)
+
+    # ------------------------------------------------------------ what the rows lead to
+
+    @cached_property
+    def silent(self) -> set[str]:
+        """The collections that are empty in this tick: other arrivals, and their views.
+
+        A decision is repeated, so it finds a tick without them.
+        """
+        found = {c.name for c in self.program.collections if c.kind in SOURCES} - self.entries
+        stated = {facts.collection for facts in self.program.facts}
+        views = {c.name for c in self.program.collections if c.kind in VIEWS} - stated
+        while more := {
+            name
+            for name in views - found
+            if all(rule.op == "<=" and _needs(rule, found) for rule in self.deriving[name])
+        }:
+            found |= more
+        return found
+
+    @cached_property
+    def firing(self) -> list[ir.Rule]:
+        """The rules that can derive rows in this tick."""
+        return [rule for rule in self.program.rules if not _needs(rule, self.silent)]
+
+    @cached_property
+    def changed(self) -> set[str]:
+        """The collections whose rows in this tick depend on those of the entries."""
+        return self._following(self.entries, lambda rule: rule.op == "<=")
+
+    def _following(self, names: Set[str], passes: Callable[[ir.Rule], bool]) -> set[str]:
+        found = {*names}
+        rules = [*filter(passes, self.firing)]
+        while more := {rule.head for rule in rules if _reads(rule, found)} - found:
+            found |= more
+        return found
+
+    def _may_fail(self, rule: ir.Rule) -> bool:
+        own = {lattice.name for lattice in self.program.lattices}
+        conflicts = rule.op not in ("<-", "<~") and _may_conflict(self.declared[rule.head])
+        return conflicts or computes(rule) or checks_late(rule, self.declared, own)
+
+    @cached_property
+    def tried(self) -> list[ir.Rule]:
+        """The rules that can fail, and all that say with which rows."""
+        caused = [rule for rule in self.firing if _reads(rule, self.changed)]
+        failing = [*filter(self._may_fail, caused)]
+        keyed = {rule.head for rule in failing if _may_conflict(self.declared[rule.head])}
+        rules = [*failing, *(rule for rule in caused if rule.head in keyed and rule.op != "<~")]
+        whole: set[str] = set()
+        for rule in rules:
+            is_view = self.declared[rule.head].kind in VIEWS and rule.op == "<="
+            for name in (*_names(rule), *[rule.head] * is_view):
+                if name in self.changed and name not in whole:
+                    whole.add(name)
+                    is_table = self.declared[name].kind == "table"
+                    makers = caused if is_table else self.firing
+                    rules += (one for one in makers if (one.head, one.op) == (name, "<="))
+        return [rule for rule in self.program.rules if rule in rules]
+
+    @cached_property
+    def copied(self) -> set[str]:
+        """The tables that these rows change at once, and that a tried rule reads."""
+        read = {name for rule in self.tried for name in _names(rule)}
+        return {name for name in read & self.changed if self.declared[name].kind == "table"}
+
+    @cached_property
+    def read_entries(self) -> list[str]:
+        """The entries whose rows the trial needs."""
+        is_needed = self.tried or any(_may_conflict(self.declared[name]) for name in self.entries)
+        return [c.name for c in self.program.collections if c.name in self.entries and is_needed]
+
+    def sources(self) -> set[str]:
+        """Return the other arrivals that can change the result of the trial before the decision."""
+        graph = nx.DiGraph()
+        graph.add_nodes_from(self.declared)
+        rules = (rule for rule in self.program.rules if rule.op != "<~")
+        graph.add_edges_from((name, rule.head) for rule in rules for name in _names(rule))
+        read = {name for rule in self.tried for name in _names(rule)} - self.silent
+        stored = read - self.changed | self.copied
+        behind = {one for name in stored for one in nx.ancestors(graph, name)}
+        return {name for name in behind - self.entries if self.declared[name].kind in SOURCES}
+
+    def why_not(self) -> str:
+        """Return why the trial does not cover all that can fail because of these rows, or ""."""
+        for rule in self.tried:
+            if any(isinstance(x, ir.Aggregate) and x.name == "choose" for x in rule.args):
+                return (
+                    f"{rule.name} may choose another row after the vote than for it, and that row "
+                    "may make the tick fail: use `min_` or `max_`"
+                )
+
+        def is_passing(rule: ir.Rule) -> bool:
+            return self.declared[rule.head].kind in VIEWS
+
+        staged = (rule for rule in self.firing if rule.op == "<+" and is_passing(rule))
+        for step in (rule for rule in staged if _reads(rule, self.changed)):
+            later = self._following({step.head}, is_passing)
+            for rule in (one for one in self.firing if _reads(one, later) and self._may_fail(one)):
+                return (
+                    f"{rule.name} can fail a tick after the commit, and no vote can try that: "
+                    f"write {step.name} with `<=`, so that the message takes effect in one tick"
+                )
+        return ""
+
+    # ------------------------------------------------------------------ the new rules
+
+    def stated(
+        self, asked: Callable[[str], str], unable: str
+    ) -> tuple[list[ir.Collection], list[ir.Rule]]:
+        """Return the new collections and rules.
+
+        `asked` names an entry's rows with their parts.  `unable` has tickets that get a no anyway.
+        """
+        is_open, is_tried = ir.Atom(unable, (_TICKET,), True), ir.Atom(self.prefix, (_TICKET,))
+        heads = {self._name(rule.head, rule.op): rule.head for rule in self.tried}
+        rules = [*map(self._tried, self.tried)]
+        for name in self.read_entries:
+            row = _row(self.declared[name])
+            part = ir.Atom(asked(name), (_TICKET, ir.Wild(), *row))
+            heads[self._name(name)] = name
+            rules += (
+                _rule(self._name(name), row, part, is_tried),
+                _rule(self.prefix, (), part, is_open),
+            )
+        for name in dict.fromkeys(rule.head for rule in self.tried):
+            ops = {rule.op for rule in self.tried if rule.head == name}
+            stored = [*self._stored(self.declared[name], ops)]
+            heads |= {rule.head: name for rule in stored}
+            rules += stored
+        collections = [self._declared(name, self.declared[own]) for name, own in heads.items()]
+        columns = (ir.Column("ticket_", TICKET),)
+        doc = "transactions whose effects are tried"
+        marker = ir.Collection(self.prefix, "scratch", columns, doc=doc)
+        return ([marker, *collections], rules) if rules else ([], [])
+
+    def _name(self, name: str, op: str = "<=") -> str:
+        what = "sent" if op == "<~" else STAGED.get(op)
+        return "_".join(filter(None, (self.prefix, what, name.replace(".", "_"))))
+
+    def _declared(self, name: str, own: ir.Collection) -> ir.Collection:
+        """Return a view with the columns of a collection, whose keys hold for each ticket."""
+        columns = keeping_rows_apart(own.columns) if own.name in self.entries else own.columns
+        merges = any(isinstance(column.type, ir.Lattice) for column in columns)
+        if not merges and name in (self._name(own.name, op) for op in ("<-", "<~")):
+            columns = tuple(replace(column, key=False) for column in columns)
+        ticket = ir.Column("ticket_", TICKET, key=merges or any(c.key for c in columns))
+        doc = f"{own.name}, if the transaction commits"
+        return ir.Collection(name, "scratch", (ticket, *columns), doc=doc)
+
+    def _tried(self, rule: ir.Rule) -> ir.Rule:
+        """Return a rule for the rows of one ticket."""
+        ticket = next(unused_variables(rule, "ticket_"))
+        body: list[ir.Literal] = [ir.Atom(self.prefix, (ticket,))]
+        for literal in rule.body:
+            if not isinstance(literal, ir.Atom) or literal.collection not in self.changed:
+                is_absent = isinstance(literal, ir.Atom) and literal.collection in self.silent
+                body += () if is_absent else (literal,)
+            else:
+                name = self._name(literal.collection)
+                body.append(replace(literal, collection=name, args=(ticket, *literal.args)))
+        head = self._name(rule.head, rule.op)
+        return replace(rule, head=head, op="<=", args=(ticket, *rule.args), body=tuple(body))
+
+    def _stored(self, own: ir.Collection, ops: Set[str]) -> Iterator[ir.Rule]:
+        """Yield the rules that bring the rows which are there anyway to the new ones."""
+        name, row = own.name, _row(own)
+        key = tuple(x if c.key else ir.Wild() for x, c in zip(row, own.columns, strict=True))
+        now, asked = self._name(name), ir.Atom(self.prefix, (_TICKET,))
+
+        def of(op: str, args: Sequence[ir.Expr], negated: bool = False) -> list[ir.Atom]:
+            return [ir.Atom(self._name(name, op), (_TICKET, *args), negated)] * (op in ops)
+
+        if own.kind in VIEWS and "<=" in ops:
+            facts = (one for one in self.program.facts if one.collection == name)
+            rows = (values for one in facts for values in one.rows)
+            yield from (_rule(now, tuple(map(ir.Const, values)), asked) for values in rows)
+        if own.kind != "table":
+            return
+        there = ir.Atom(name, row)
+        if name in self.copied:
+            yield _rule(now, row, asked, there)
+        elif _may_conflict(own):
+            yield from (_rule(now, row, new, there) for new in of("<=", key))
+        if "<+" in ops and _may_conflict(own):
+            merges = any(isinstance(column.type, ir.Lattice) for column in own.columns)
+            stays = of("<+-", key, negated=True) + ([] if merges else of("<-", row, negated=True))
+            added = self._name(name, "<+")
+            for old in (there, *of("<=", row)):
+                yield _rule(added, row, *of("<+", key), old, *stays)
+            yield from (_rule(added, row, new) for new in of("<+-", row))
+
+
+def _may_conflict(collection: ir.Collection) -> bool:
+    """Return whether two rows of a collection can have one key and different values."""
+    plain = [one for one in collection.columns if not isinstance(one.type, ir.Lattice)]
+    has_key = len(plain) < len(collection.columns) or any(column.key for column in plain)
+    return has_key and not all(column.key for column in plain)
+
+
+def _names(rule: ir.Rule) -> list[str]:
+    return [atom.collection for atom in atoms_of(rule)]
+
+
+def _reads(rule: ir.Rule, names: Set[str]) -> bool:
+    return not names.isdisjoint(_names(rule))
+
+
+def _needs(rule: ir.Rule, names: Set[str]) -> bool:
+    return any(is_positive(literal) and literal.collection in names for literal in rule.body)
+
+
+def _row(collection: ir.Collection) -> tuple[ir.Expr, ...]:
+    return tuple(ir.Var(column.name) for column in collection.columns)
+
+
+def _rule(head: str, args: Iterable[ir.Expr], *body: ir.Atom) -> ir.Rule:
+    return ir.Rule("", head, (_TICKET, *args), "<=", body)
