@@ -113,7 +113,7 @@ class NativeEvaluator:
     count: Callable[[str], int]
     fingerprint: Callable[[], bytes]
     snapshot: Callable[[], object]
-    take_questions: Callable[..., tuple[int, int]]
+    take_questions: Callable[..., tuple[int, int, int]]
 
     def __init__(
         self,

@@ -53,6 +53,8 @@ class ClientConnection(Protocol):
     """Size of the contents sent at the client's request.  They do not count as its backlog."""
     reads_batches: bool
     """Whether it understands ANSWERS messages."""
+    holds: set[str]
+    """Why the node handles no requests of it now.  With "answers", it has much to read."""
 
     def send(self, body: bytes) -> None:
         """Send one frame."""

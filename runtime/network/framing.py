@@ -437,10 +437,10 @@ class FramedConnection(asyncio.BufferedProtocol):
                 break
             if self.takes_frames and (taken := self.take_frames(self._buffer, (start, end))):
                 start = self._start = start + taken
-                continue
-            body = bytes(self._view[start + 4 : stop])
-            start = self._start = stop
-            self.frame_received(body)
+            else:
+                body = bytes(self._view[start + 4 : stop])
+                start = self._start = stop
+                self.frame_received(body)
             if not self.open or self.holds:
                 break
         else:

@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import resource
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -116,6 +116,8 @@ class InboundConnection(FramedConnection):
         self._timer: asyncio.TimerHandle | None = None
         self._sent = 0
         """Number of bytes."""
+        self._batch: Iterator[tuple[Any, ...]] | None = None
+        """The questions of the last message that the node has not taken yet."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Give the other side some time to send a HELLO message."""
@@ -184,9 +186,23 @@ class InboundConnection(FramedConnection):
         kind, first, _, questions = message
         if type(first) is not int or not isinstance(questions, tuple):
             raise Malformed("a request is [7, id, verb, arguments]")
-        for number, question in enumerate(questions, first):
-            if self.open:
-                self.context.clients.request(self, (kind, number, "ask", question))
+        self._batch = ((kind, n, "ask", question) for n, question in enumerate(questions, first))
+        self._go_on_with_batch()
+
+    def _go_on_with_batch(self) -> None:
+        while self._batch and self.open and not self.holds:
+            if (request := next(self._batch, None)) is None:
+                self._batch = None
+            else:
+                self.context.clients.request(self, request)
+
+    def _handle_frames(self) -> None:
+        try:
+            self._go_on_with_batch()
+        except (Malformed, LookupError, TypeError, ValueError) as fault:
+            self.protocol_error(f"invalid message: {fault}")
+        if self.open and not self.holds:
+            super()._handle_frames()
 
     def take_frames(self, buffer: bytearray, span: tuple[int, int]) -> int:
         """Let the node take many questions of a client at once."""

@@ -32,7 +32,7 @@ class Service(NamedTuple):
     """Takes the token of a call and the packed one of its reply, and returns both as one."""
     new_ids: Callable[[int], list[str]]
     new_ok: Callable[[tuple[Any, ...]], Any]
-    unpack_rows: Callable[[Signature, bytes], list[Any]]
+    unpack_rows: Callable[[Signature, bytes, tuple[Any, ...]], list[Any]]
 
 
 class PlainCalls(PlainRequests):
@@ -59,5 +59,5 @@ def _merged(caller: Calling, sent: Token, parts: bytes) -> Token:
     return token
 
 
-def _unpack_rows(signature: Signature, ranked: bytes) -> list[Any]:
+def _unpack_rows(signature: Signature, ranked: bytes, arguments: tuple[Any, ...]) -> list[Any]:
     return signature.rows(unpack_value(ranked))

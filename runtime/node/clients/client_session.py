@@ -7,22 +7,30 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB, Row
 from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.framing import Kind, pack
+from bloomish.runtime.node.clients.intake import OpenQuestions, Quota
 
 UNCONFIRMED = 32 << 20
-"""How many bytes of answers a node keeps for a client that confirms none."""
+"""How many bytes of answers a node keeps for a client.  Beyond that, it forgets the oldest."""
 LONGEST = 60.0
 """No caller of a service waits for more seconds."""
 TIMEOUTS = 1_000
 """How many changes of a client's time-out a node keeps."""
+_KEEPING, _NUMBER = 48, 9
+"""The bytes that Python needs beside a kept answer, and a message for the number of a request."""
+_REPLY, _ANSWERS = int(Kind.REPLY), int(Kind.ANSWERS)  # a member of an Enum takes long to look up
 
 
 class ClientSession:
     """The requests of one client that have an effect, over all its connections."""
 
-    def __init__(self, client: ClientConnection) -> None:
+    def __init__(
+        self, client: ClientConnection, count_open: Callable[[ClientSession], int] = lambda _: 0
+    ) -> None:
         self.client: ClientConnection | None = client
         """The current connection, if there is one."""
         self.name = ""
@@ -36,9 +44,22 @@ class ClientSession:
         self._timeouts: deque[tuple[int, float]] = deque(maxlen=TIMEOUTS)
         """From which request on the client waits for how many seconds."""
         self._confirmed = 0
-        """How many answers the client has."""
-        self._unconfirmed: list[bytes] = []
+        """How many answers the client has, or the node has forgotten."""
+        self._unconfirmed: deque[bytes] = deque()
         self._size = 0
+        self.sent = 0
+        """How many bytes of answers it has got."""
+        self.unsent: deque[tuple[str, int, Row]] = deque()
+        """Answers that wait until the client has read earlier ones: output, request and row.
+
+        They are not packed, so a large value is in memory once, however many answers have it.
+        """
+        self.quota, self.open_questions = Quota(), OpenQuestions(lambda: count_open(self))
+
+    @property
+    def quota_now(self) -> int:
+        """How many questions the engine may take at once."""
+        return 0 if self.open_questions.refuses else self.quota.size
 
     def waits(self, request: int, seconds: float) -> None:
         """Note for how long the client waits for the answers to later questions."""
@@ -61,15 +82,47 @@ class ClientSession:
                 self.client.send(body)
         self.keep(bodies)
 
+    def send_unsent(self) -> None:
+        """Send answers to questions, for as long as the client reads them."""
+        while self.unsent and (client := self.client) is not None and client.open:
+            if "answers" in client.holds:
+                return
+            output, numbers, rows = self._next_answers()
+            if len(rows) > 1 and client.reads_batches:
+                self.send_all((_answers_message(output, numbers, rows),))
+            else:
+                self.send_all([_reply(output, *one) for one in zip(numbers, rows, strict=True)])
+
+    def _next_answers(self) -> tuple[str, list[int], list[bytes]]:
+        """Take and pack the first answers of one output: as many as one message should have."""
+        unsent, numbers, rows, size = self.unsent, [], list[bytes](), 0
+        output = unsent[0][0]
+        while unsent and unsent[0][0] == output:
+            size += len(row := pack(unsent[0][2])) + _NUMBER
+            if rows and size > MIB // 2:
+                break
+            numbers.append(unsent.popleft()[1])
+            rows.append(row)
+        return output, numbers, rows
+
     def keep(self, bodies: Sequence[bytes], confirmed: int = 0) -> None:
-        """Keep answers until the client confirms them.  It may have `confirmed` some already."""
+        """Keep answers until the client confirms them.  It may have `confirmed` some already.
+
+        A confirmation may wait behind many questions.  So old answers are forgotten without one.
+        """
+        size = sum(map(len, bodies))
+        self.sent += size
         if self.name:
             self._unconfirmed += bodies
-            self._size += sum(map(len, bodies))
+            self._size += size
         if confirmed:
             self.confirm(confirmed)
-        if self._size > UNCONFIRMED and self.client is not None:
-            self.client.protocol_error("it confirms no answers")
+        while self._size + _KEEPING * len(self._unconfirmed) > UNCONFIRMED:
+            self.confirm(self._confirmed + 1)
+
+    def remembers(self, answers: int) -> bool:
+        """Return whether the node has all that a client with so many answers lacks."""
+        return answers >= self._confirmed
 
     def begin(self, name: str, answers: int) -> None:
         """Give the session a name.  The client has this many answers of an earlier process."""
@@ -78,13 +131,35 @@ class ClientSession:
 
     def confirm(self, answers: int) -> None:
         """Forget answers that the client has."""
-        known = self._unconfirmed[: max(0, answers - self._confirmed)]
-        del self._unconfirmed[: len(known)]
-        self._size -= sum(map(len, known))
-        self._confirmed += len(known)
+        for _ in range(min(answers - self._confirmed, len(self._unconfirmed))):
+            self._size -= len(self._unconfirmed.popleft())
+            self._confirmed += 1
 
     def send_again(self) -> None:
         """Send the answers that the client lacks."""
         if self.client is not None:
             for body in self._unconfirmed:
                 self.client.send(body)
+            self.send_unsent()
+
+
+def _array_header(size: int) -> bytes:
+    return pack((None,) * size)[:-size]
+
+
+def _answers_message(output: str, numbers: list[int], rows: list[bytes]) -> bytes:
+    """Return an ANSWERS message whose rows have been packed already."""
+    start = pack((_ANSWERS, output, numbers, None))[:-1]
+    return b"".join((start, _array_header(len(rows)), *rows))
+
+
+def _reply(output: str, number: int, row: bytes) -> bytes:
+    """Return a reply with a packed row, or an error if no client would take it."""
+    body = pack((_REPLY, number, None, (output, None)))[:-1] + row
+    if len(body) <= FRAME_MAXIMUM:
+        return body
+    reason = (
+        f"{output}: an answer of {len(body):,} bytes; {FRAME_MAXIMUM:,} are "
+        "accepted\n  help: ask for less at once"
+    )
+    return pack([Kind.REPLY, number, reason, None])

@@ -11,12 +11,12 @@ from __future__ import annotations
 
 import time
 from collections import ChainMap
-from collections.abc import Callable, Container, Sequence
-from functools import partial
+from collections.abc import Callable, Container, Iterable, Sequence
+from itertools import repeat
 
 from bloomish import ir
 from bloomish.ir.service import REPLY
-from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB, Evaluator, Row, Tick
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.network.context import Span
 from bloomish.runtime.network.framing import REQUEST, Kind, pack
@@ -24,7 +24,7 @@ from bloomish.runtime.node.clients.client_session import LONGEST, ClientSession
 from bloomish.runtime.node.status.latencies import Histogram
 from bloomish.runtime.node.status.traffic import Traffic
 
-_REPLY = int(Kind.REPLY)  # a member of an Enum takes long to look up
+_GIVEN_UP = "the client has given up"
 Asked = dict[str, tuple[ClientSession, int, float]]
 """By the name of each question: who has asked, the number of the request, and when it came."""
 Answered = dict[tuple[ClientSession, float], tuple[list[int], list[Row]]]
@@ -73,6 +73,8 @@ class Questions:
         self.asked: Asked = {}
         self.asked_natively: Callable[[], Asked] = dict
         """Returns the questions that only the native loop knows so far."""
+        self._behind: dict[ClientSession, None] = {}
+        """The sessions with answers that are not sent yet."""
         self._latency, self._traffic = latency, traffic
 
     def __bool__(self) -> bool:
@@ -112,27 +114,38 @@ class Questions:
 
     def take(
         self, evaluator: Evaluator, session: ClientSession, buffer: bytearray, span: Span
-    ) -> int:
-        """Put the questions with which some frames begin into the next tick.  Return their size.
+    ) -> tuple[int, int]:
+        """Put the questions with which some frames begin into the next tick.
 
-        Only the engine does this, and only for questions that are new and fit their columns.
+        Return their size and their number.  Only the engine does this, and only for questions
+        that are new and fit their columns.
         """
         take = getattr(evaluator, "take_questions", None)
         if take is None:
-            return 0
+            return 0, 0
         taker = (self.inputs, self.asked, session, session.prefix, time.monotonic())
-        size, last = take(buffer, span, taker)
+        size, count, last = take(buffer, span, (*taker, session.quota_now))
         if size:
             session.taken = last
             if self._traffic.counts_calls:
                 self._traffic.asked_in(bytes(buffer[span[0] : span[0] + size]), session.prefix)
-        return int(size)
+        return size, count
 
-    def give_up(self, session: ClientSession, number: int | None = None) -> None:
-        """Forget a question of a session, or all of them."""
-        for name, (one, other, _) in tuple(self.asked.items()):
-            if one is session and number in (None, other):
-                self.fail(name, "the client has given up")
+    def count_of(self, session: ClientSession) -> int:
+        """Return how many questions of a session have no answer."""
+        return sum(one is session for one, _, _ in self.asked.values())
+
+    def give_up(self, session: ClientSession, number: int) -> None:
+        """Forget a question of a session."""
+        if (name := f"{session.prefix}.{number}") in self.asked:
+            self.fail(name, _GIVEN_UP)
+
+    def forget(self, session: ClientSession) -> None:
+        """Forget all questions and answers of a session."""
+        for name in [name for name, (one, _, _) in self.asked.items() if one is session]:
+            self.fail(name, _GIVEN_UP)
+        self._behind.pop(session, None)
+        session.unsent.clear()
 
     def fail(self, name: str, reason: str) -> None:
         """Tell the client that there will be no answer."""
@@ -157,31 +170,22 @@ class Questions:
     def answer(self, output: str, rows: Sequence[Row]) -> None:
         """Send those rows of an output that answer questions."""
         now = time.monotonic()
-        by_session: dict[ClientSession, tuple[list[int], list[Row]]] = {}
+        sessions: dict[ClientSession, None] = {}
         for (session, since), (numbers, answers) in _answered(rows, self.asked).items():
             self._latency.add(now - since, len(numbers))
             if self._traffic.counts_calls and output == REPLY:
                 self._traffic.answered(answers, now - since)
-            known = by_session.setdefault(session, (numbers, answers))
-            if known[0] is not numbers:
-                known[0].extend(numbers)
-                known[1].extend(answers)
-        for session, (numbers, answers) in by_session.items():
-            if len(numbers) > 1 and session.client is not None and session.client.reads_batches:
-                body = pack((Kind.ANSWERS, output, numbers, answers))
-                if len(body) <= MIB:
-                    session.send_all((body,))
-                    continue
-            session.send_all([*map(partial(_reply, output), numbers, answers)])
+            session.unsent += zip(repeat(output), numbers, answers, strict=False)
+            sessions[session] = None
+        self._behind |= sessions
+        self._send(sessions)
 
+    def send_unsent(self) -> None:
+        """Send more answers to the clients that have been behind."""
+        self._send([*self._behind])
 
-def _reply(output: str, number: int, row: Row) -> bytes:
-    """Return a reply, or an error if no client would take it."""
-    body = pack((_REPLY, number, None, (output, row)))
-    if len(body) <= FRAME_MAXIMUM:
-        return body
-    reason = (
-        f"{output}: an answer of {len(body):,} bytes; {FRAME_MAXIMUM:,} are "
-        "accepted\n  help: ask for less at once"
-    )
-    return pack([Kind.REPLY, number, reason, None])
+    def _send(self, sessions: Iterable[ClientSession]) -> None:
+        for session in sessions:
+            session.send_unsent()
+            if not session.unsent:
+                self._behind.pop(session, None)

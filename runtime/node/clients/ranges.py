@@ -42,6 +42,8 @@ SORTED = 256 * MIB
 """An object with more bytes is not kept in order."""
 SLOW = 0.01
 """Seconds that make a search slow."""
+WAITING = 100_000
+"""How many requests may wait for the changes of one object.  Others are answered at once."""
 PATIENCE = 20.0
 """After so many seconds without a change, a client gets an empty answer.  It may have left."""
 REST = 4
@@ -366,6 +368,7 @@ class Ranges:
                 client.send(pack([Kind.REPLY, request, None, (followed.name, followed.last)]))
             case (str(of), int(after)) if followed is not None and of == followed.name:
                 followed.used = now = time.monotonic()
+                wait = wait and len(followed.questions) < WAITING
                 until = now + PATIENCE if wait else now
                 followed.questions.append(_Question(client, request, asked.bounds, after, until))
                 if after != followed.last or not wait:

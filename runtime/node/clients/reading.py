@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import cached_property
 from typing import Any
+from weakref import WeakKeyDictionary
 
 from bloomish import ir
 from bloomish.ir.json import to_json
@@ -82,11 +84,24 @@ class Reading:
         self._program = program
         self._places = asyncio.Semaphore(AT_ONCE)
         self._turn = asyncio.Lock()
+        self._lines = WeakKeyDictionary[ClientConnection, asyncio.Lock]()
+
+    @asynccontextmanager
+    async def _place(self, client: ClientConnection) -> AsyncIterator[None]:
+        """Hold a place during a block.  No answer begins while its client has much to read."""
+        async with self._lines.setdefault(client, asyncio.Lock()):
+            while client.open and "answers" in client.holds:
+                await asyncio.sleep(UNREAD)
+            await self._places.acquire()
+        try:
+            yield
+        finally:
+            self._places.release()
 
     async def send(self, client: ClientConnection, steps: Iterator[int]) -> None:
         """Take the steps of an answer, each of which says how many bytes it has sent."""
         sent = 0
-        async with self._places:
+        async with self._place(client):
             while client.open and (size := await self._step(steps)) is not None:
                 if (sent := sent + size) > ANSWER_MAXIMUM:
                     raise RequestError(
@@ -96,7 +111,7 @@ class Reading:
 
     async def stream(self, client: ClientConnection, steps: Iterator[int]) -> None:
         """Take the steps of an answer of any size, no faster than the client reads it."""
-        async with self._places:
+        async with self._place(client):
             while client.open and await self._step(steps) is not None:
                 while client.open and client.initial_bytes:
                     await asyncio.sleep(UNREAD)

@@ -17,6 +17,8 @@ CHUNK = 20_000
 """Maximum number of rows in one UPDATE message."""
 UPDATE_MAXIMUM = FRAME_MAXIMUM // 2
 """Maximum size of one UPDATE message, in bytes."""
+WORKING = 1_000
+"""While so many long answers for a client are under way, its next requests wait."""
 
 
 def reply(to: ClientConnection | ClientSession, request: int, result: object) -> None:
@@ -34,7 +36,7 @@ class Replies:
 
     def __init__(self, core: Core) -> None:
         self._core = core
-        self._answering: set[asyncio.Task[None]] = set()
+        self._answering: dict[ClientConnection, set[asyncio.Task[None]]] = {}
 
     def send_rows(self, client: ClientConnection, request: int, rows: Sequence[Row]) -> int:
         """Send rows that the client has asked for, and return their size.  They are no backlog."""
@@ -57,9 +59,17 @@ class Replies:
             except RequestError as fault:
                 refuse(client, request, str(fault))
 
-        task = asyncio.get_running_loop().create_task(answer())
-        self._answering.add(task)
-        task.add_done_callback(self._answering.discard)
+        def ended(task: asyncio.Task[None]) -> None:
+            tasks.remove(task)
+            client.release("working")
+            if not tasks:
+                del self._answering[client]
+
+        tasks = self._answering.setdefault(client, set())
+        tasks.add(task := asyncio.get_running_loop().create_task(answer()))
+        task.add_done_callback(ended)
+        if len(tasks) >= WORKING:
+            client.hold("working")
 
 
 # An UPDATE message is [9, watch, tick, added, removed, first].  The last three elements are the

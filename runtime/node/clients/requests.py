@@ -7,13 +7,13 @@ first gets the current rows, and then what each tick adds and removes, in one me
 
 Requests are handled in the order in which a client makes them.  If the queue to some
 peer is full, inserts wait.  If clients have much to read, requests for contents wait.  The
-node reads nothing more from a client whose request waits.
+node reads nothing more from a client whose request waits.  `intake.py` bounds its questions.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from secrets import token_hex
@@ -53,6 +53,10 @@ REJECTED_SHOWN = 100
 """Rejected rows that the answer to an insert names; it counts all of them."""
 UNREAD_CONTENTS = 256 << 20
 """While clients have more bytes of contents to read, others wait for theirs."""
+STANDING = 10_000
+"""How many watches of outputs one connection may have, and how many `decided` requests."""
+EARLY = 1 << 20
+"""After so many bytes of requests before the first tick, a client waits."""
 REMEMBERED = 60.0
 """Seconds that a node remembers a client whose connection is lost."""
 
@@ -106,6 +110,9 @@ class ClientRequests:
         self._description = Description(program)
         self._early: list[tuple[ClientConnection, tuple[Any, ...]]] = []
         """Requests that came before the first tick."""
+        self._early_bytes = Counter[ClientConnection]()
+        self._throttled: list[tuple[ClientSession, ClientConnection]] = []
+        """The clients that have used up their quota of the next tick."""
         self._collections = {collection.name: collection for collection in program.collections}
         self._clients: dict[ClientConnection, ClientSession] = {}
         self._connections: dict[ClientConnection, str] = {}
@@ -114,6 +121,7 @@ class ClientRequests:
         """The sessions that have a name.  Their clients may come back."""
         self._watchers: dict[str, dict[tuple[ClientConnection, int], None]] = {}
         """By collection: clients and the ids of their `watch` requests, in order."""
+        self._watch_counts = Counter[ClientConnection]()
         self._inserts: list[_Insert] = []
         """Inserts to answer after the next tick."""
         self._postponed: deque[tuple[ClientConnection, tuple[Any, ...]]] = deque()
@@ -169,7 +177,9 @@ class ClientRequests:
     def awaited(self) -> Awaited | None:
         """Return what clients wait for; None if Python must see the next tick for them."""
         traffic = self.traffic
-        if self._inserts or self._undecided or traffic.counts_calls or traffic.counts_rows:
+        if self._inserts or self._undecided or self._throttled:
+            return None
+        if traffic.counts_calls or traffic.counts_rows:
             return None
         outputs = [name for name in self._watchers if name not in self._observed]
         inserts_wait = bool(self._postponed) or self.congested
@@ -200,7 +210,8 @@ class ClientRequests:
 
     def connected(self, client: ClientConnection) -> dict[str, Any]:
         """Return the data for a new client: the program, its collections and their columns."""
-        self._clients[client], self._connections[client] = ClientSession(client), token_hex(8)
+        self._clients[client] = ClientSession(client, self.questions.count_of)
+        self._connections[client] = token_hex(8)
         founding = self._node.founding
         return {
             **({"founding": True} if founding is not None and not founding.begun else {}),
@@ -214,7 +225,8 @@ class ClientRequests:
     def disconnected(self, client: ClientConnection) -> None:
         """Forget a client's watches.  Remember its other requests for a while."""
         session = self._clients.pop(client)
-        del self._connections[client]
+        del self._connections[client], self._early_bytes[client]
+        self._early = [entry for entry in self._early if entry[0] is not client]
         if session.client is client:
             session.client = None
             if session.name:
@@ -229,12 +241,13 @@ class ClientRequests:
             for other, watch in tuple(watchers):
                 if other is client:
                     self._end_watch(client, watch)
+        del self._watch_counts[client]
         self.congestion_changed()
 
     def _forget(self, session: ClientSession) -> None:
         """Forget a client that has not come back."""
         self._sessions.pop(session.name, None)
-        self.questions.give_up(session)
+        self.questions.forget(session)
 
     def node_stops(self, reason: str) -> None:
         """Tell all clients why the node stops."""
@@ -247,6 +260,9 @@ class ClientRequests:
         """Answer a request, now or after the tick that it needs."""
         if not self._node.begun and message[2:3] not in (("introduce",), ("why_not_ready",)):
             self._early.append((client, message))
+            self._early_bytes[client] += len(pack(message))
+            if self._early_bytes[client] > EARLY:
+                client.hold("early")
             return
         if _may_show_changes(message):
             self._commits.now_or_stop()
@@ -257,6 +273,7 @@ class ClientRequests:
         """Answer the requests that have waited for the first tick."""
         requests, self._early = self._early, []
         for client, message in requests:
+            client.release("early")
             self._take_up(client, message)
 
     def _answer(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
@@ -291,9 +308,20 @@ class ClientRequests:
             return 0
         if session is None or self._core.suspended.views:
             return 0
-        if taken := self.questions.take(self._core.evaluator, session, buffer, span):
+        size, count = self.questions.take(self._core.evaluator, session, buffer, span)
+        if size:
             self._loop.asked()
-        return taken
+            self._has_asked(session, count, size)
+        return size
+
+    def _has_asked(self, session: ClientSession, count: int, size: int) -> None:
+        """Let a client wait if the node has taken enough of its questions."""
+        if (client := session.client) is not None:
+            session.open_questions.add(client, count, size)
+            is_used_up = session.quota.use(count, self._core.tick_number, session.sent)
+            if is_used_up and "quota" not in client.holds:
+                client.hold("quota")
+                self._throttled.append((session, client))
 
     def _must_wait(self, verb: str) -> bool:
         """Return whether the rows of such a request would take too much memory now."""
@@ -313,6 +341,12 @@ class ClientRequests:
     def _resume(self, client: ClientConnection, request: int, name: str, answers: int) -> None:
         """Go on with the session of a client whose connection was lost."""
         new, session = self._clients[client], self._sessions.get(name)
+        if session is not None and not session.remembers(answers):
+            if session.forgetting is not None:
+                session.forgetting.cancel()
+            session.client, session.name = None, ""
+            self.questions.forget(session)
+            session = None
         if session is None:
             new.begin(name, answers)
             self._sessions[name] = new
@@ -364,6 +398,7 @@ class ClientRequests:
         if self._core.suspended.views:
             for output in self.questions.answering(collection):
                 self._find(output)
+        session.open_questions.check()
         name = f"{session.prefix}.{request}"
         if again:
             self.questions.ask(name, session, request, collection)
@@ -372,6 +407,7 @@ class ClientRequests:
                 return
         self._put(collection, [(name, *row[1:])])
         self.questions.ask(name, session, request, collection)
+        self._has_asked(session, 1, len(pack(row)))
 
     def _give_up(self, client: ClientConnection, request: int, question: int) -> None:
         """Forget a question, because its client has stopped waiting."""
@@ -411,7 +447,10 @@ class ClientRequests:
         declared = self._find(collection)
         if declared.kind not in WATCHABLE:
             raise RequestError(f"clients can watch only outputs; {collection} is {_a(declared)}")
-        self._watchers.setdefault(collection, {})[(client, request)] = None
+        _check_room(self._watch_counts[client], "watches")
+        watchers = self._watchers.setdefault(collection, {})
+        self._watch_counts[client] += (client, request) not in watchers
+        watchers[client, request] = None
         self.hide_unread_outputs()
         is_view = collection in self._views
         if is_view:
@@ -425,7 +464,9 @@ class ClientRequests:
 
     def _end_watch(self, client: ClientConnection, watch: int) -> None:
         for name, watchers in tuple(self._watchers.items()):
-            watchers.pop((client, watch), None)
+            if (client, watch) in watchers:
+                del watchers[client, watch]
+                self._watch_counts[client] -= 1
             if not watchers:
                 self._watch_changed(name)
 
@@ -463,7 +504,9 @@ class ClientRequests:
 
     def _send_program(self, client: ClientConnection, request: int) -> None:
         async def send() -> None:
-            self.replies.send_rows(client, request, await self._reading.program())
+            pieces = await self._reading.program()
+            steps = (self.replies.send_rows(client, request, [one]) for one in pieces)
+            await self._reading.send(client, steps)
 
         self.replies.reply_later(client, request, send())
 
@@ -473,6 +516,7 @@ class ClientRequests:
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"
             )
+        _check_room(sum(entry[0] is client for entry in self._undecided), "`decided` requests")
         self._undecided.append((client, request, self._core.logs.next_numbers()))
         for waiting, number in self._take_decided():
             reply(waiting, number, None)
@@ -514,10 +558,11 @@ class ClientRequests:
                     self._end_watch(client, watch)
 
     def congestion_changed(self) -> None:
-        """Look at the postponed requests at the end of the event loop's turn.
+        """Send more answers, and look at the postponed requests at the end of the loop's turn.
 
         The node may be in a tick now.  That tick would acknowledge an insert without its rows.
         """
+        self.questions.send_unsent()
         if self._postponed:
             asyncio.get_running_loop().call_soon(self._take_postponed)
 
@@ -545,8 +590,9 @@ class ClientRequests:
         self, ticks: Sequence[Tick], rejected: Sequence[RejectedRow]
     ) -> Callable[[], None] | None:
         """Return what tells clients of these ticks, if any.  Call it when they are committed."""
-        if not (ticks or rejected or self._inserts or self._undecided):
+        if not (ticks or rejected or self._inserts or self._undecided or self._throttled):
             return None
+        throttled, self._throttled = self._throttled, []
         inserts, self._inserts = self._inserts, []
         decided = self._take_decided() if self._undecided else ()
 
@@ -564,6 +610,9 @@ class ClientRequests:
                 self.questions.find_answers(ticks)
             for client, request in decided:
                 reply(client, request, None)
+            for session, client in throttled:
+                session.quota.renew(session.sent, bool(session.unsent))
+                client.release("quota")
 
         return tell
 
@@ -597,6 +646,14 @@ class ClientRequests:
         ]
         pairs = [[row, reasons[row]] for row in rows if row in reasons]
         return [len(pairs), pairs[:REJECTED_SHOWN]]
+
+
+def _check_room(count: int, what: str) -> None:
+    if count >= STANDING:
+        raise RequestError(
+            f"this connection has {STANDING:,} {what} already\n"
+            "  help: end some of them, or open another connection"
+        )
 
 
 def _may_show_changes(request: tuple[Any, ...]) -> bool:

@@ -6,6 +6,7 @@ next write to a row that the query may read with these arguments: see `origins.p
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from typing import Any, NamedTuple
@@ -17,8 +18,11 @@ from bloomish.ir.walk import atoms_of, mentions
 from bloomish.programs.serving.records import Pending
 from bloomish.runtime.evaluate.changes import join_changes, unpack_changes
 from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.framing import pack
 
 PENDING = f"{SERVING}.pending"
+HELD, ENTRY = 64 << 20, 1_500
+"""About how many bytes the waiters of one client may take, and each one beside its arguments."""
 WHOLE = -1
 """Stands for the column if a query may read any row of a table."""
 Waiter = tuple[ClientConnection, int]
@@ -43,19 +47,28 @@ class WatchedQueries:
         self._interests: dict[Waiter, set[Interest]] = {}
         self._waiters: dict[str, dict[int, dict[object, set[Waiter]]]] = {}
         """By table, column and value."""
+        self._weights: dict[Waiter, int] = {}
+        self._held = Counter[ClientConnection]()
 
     def __bool__(self) -> bool:
         return bool(self._interests)
 
     def add(self, waiter: Waiter, query: str, arguments: Sequence[object]) -> bool:
-        """Let a client wait.  Return False if the answer can change without a write here."""
-        if (routes := self._routes(query)) is None:
+        """Let a client wait.  Return False if it must poll instead.
+
+        It must if the answer can change without a write here, or if it has too many waiters.
+        """
+        self.remove(waiter)
+        weight, client = ENTRY + len(pack(arguments)), waiter[0]
+        if (routes := self._routes(query)) is None or self._held[client] + weight > HELD:
             return False
         self._interests[waiter] = interests = {
             Interest(table, place, value)
             for table, place, route in routes
             for value in values_at(route, "", arguments)
         }
+        self._weights[waiter] = weight
+        self._held[client] += weight
         for table, place, value in interests:
             columns = self._waiters.setdefault(table, {})
             columns.setdefault(place, {}).setdefault(value, set()).add(waiter)
@@ -63,6 +76,8 @@ class WatchedQueries:
 
     def remove(self, waiter: Waiter) -> None:
         """Forget a client's request, if it waits."""
+        if waiter in self._weights:
+            self._held[waiter[0]] -= self._weights.pop(waiter)
         for table, place, value in self._interests.pop(waiter, ()):
             waiters = self._waiters[table][place]
             waiters[value].remove(waiter)
@@ -73,6 +88,7 @@ class WatchedQueries:
         """Forget all requests of a client."""
         for waiter in [one for one in self._interests if one[0] is client]:
             self.remove(waiter)
+        del self._held[client]
 
     def take_concerned(self, packed: Mapping[str, bytes]) -> set[Waiter]:
         """Return the waiters that these changes of tables concern, and forget them."""

@@ -17,6 +17,7 @@ from bloomish.runtime.network.inbound import InboundConnection
 from bloomish.runtime.network.outbound import OutboundConnection
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.intake import LARGEST_QUOTA
 from bloomish.runtime.node.clients.questions import Asked
 from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.node.step.core import Core
@@ -38,6 +39,8 @@ class Terms(NamedTuple):
     reads_batches: bool = False
     defers_acks: bool = False
     """Whether Python may get the peer's acknowledgements after the run."""
+    quota: int = LARGEST_QUOTA
+    """How many questions one read may take."""
 
 
 class Use(NamedTuple):
@@ -45,7 +48,7 @@ class Use(NamedTuple):
 
     socket: int
     received: tuple[int, int]
-    """How many frames of rows, and how many bytes."""
+    """How many frames of rows, or questions, and how many bytes."""
     bytes_out: int
     requests: tuple[int | None, int]
     """The number of the last question or insert, and how many answers the client has confirmed."""
@@ -85,7 +88,7 @@ class Lender:
         if (session := self._clients.session_of(connection)) is None:
             return None
         self._sessions[socket] = session
-        return Terms(tls, None, session.prefix, connection.reads_batches)
+        return Terms(tls, None, session.prefix, connection.reads_batches, quota=session.quota_now)
 
     def socket_to(self, peer: str) -> int | None:
         """Return the socket to a peer, unless frames wait for it."""
@@ -169,6 +172,7 @@ class Lender:
             session.taken = last_request
         connection.has_sent(use.bytes_out)
         session.keep(use.sent, confirmed)
+        session.open_questions.add(connection, *use.received)
 
     def take_inserts(self, inserts: Sequence[tuple[int, int, bytes]]) -> None:
         """Let Python answer the inserts whose rows the native loop has put into a tick."""

@@ -38,6 +38,7 @@ class MaelstromClients:
     reads_batches = False
 
     def __init__(self, node: Node, bodies: Bodies, send: Send) -> None:
+        self.holds: set[str] = set()
         self._node = node
         self._bodies = bodies
         self._send = send

@@ -67,7 +67,7 @@ async def test_both_sides_use_batches_only_if_the_other_one_knows_them(
     other: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if other == "in Python":
-        monkeypatch.setattr(questions.Questions, "take", lambda *_: 0)
+        monkeypatch.setattr(questions.Questions, "take", lambda *_: (0, 0))
     if other.startswith("an old"):
         monkeypatch.setattr(connection, "hello", lambda *said, **more: hello(*said))
     if other == "an old node":

@@ -79,7 +79,7 @@ class Twin:
         others = [one for one in others if one not in self.questions.outputs]
         self.watched, self.inserts = others if watches else [], []
         self.evaluator.hide({*others} - {*self.watched})
-        self.session = ClientSession(self)
+        self.session, self.open, self.holds = ClientSession(self), True, set()
         self.session.prefix = "session"
         insert_start(program, self.evaluator, 1.0, "disk")
         for which in ("runs", "offers"):
@@ -116,7 +116,7 @@ class Twin:
                 self.inserts.append(number)
             else:
                 data = bytearray(framed(body))
-                assert self.questions.take(self.evaluator, self.session, data, (0, len(data)))
+                assert self.questions.take(self.evaluator, self.session, data, (0, len(data)))[0]
         return self.finish(now, None)
 
     def is_seen(self, done):

@@ -26,7 +26,7 @@ from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.framing import Kind, pack, unpack
 from bloomish.runtime.network.transport import Transport
-from bloomish.runtime.node.clients import administration, client_session, questions, replies
+from bloomish.runtime.node.clients import administration, client_session, replies
 from bloomish.runtime.node.clients import requests as clients
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -87,7 +87,7 @@ class Caller:
         self.holds.add(reason)
 
     def release(self, reason: str) -> None:
-        self.holds.remove(reason)
+        self.holds.discard(reason)
 
     def protocol_error(self, reason: str) -> None:
         raise AssertionError(reason)
@@ -301,7 +301,7 @@ class Slow(Program):
 async def test_a_question_waits_until_it_is_answered_or_given_up(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(questions, "FRAME_MAXIMUM", 100)
+    monkeypatch.setattr(client_session, "FRAME_MAXIMUM", 100)
     node = started(Slow)
     ann, bob = Caller(node), Caller(node)
     for caller, name in ((ann, "ann"), (bob, "bob")):
@@ -321,20 +321,21 @@ async def test_a_question_waits_until_it_is_answered_or_given_up(
 
 
 @in_virtual_time
-async def test_a_client_must_confirm_its_answers(monkeypatch: pytest.MonkeyPatch) -> None:
-    """There is room for two of them."""
-    monkeypatch.setattr(client_session, "UNCONFIRMED", 2 * len(pack([8, 1, None, [0, []]])))
+async def test_a_node_forgets_old_answers_that_nobody_confirms(monkeypatch) -> None:
+    """There is room for two of them.  A client that lacks more is treated as after a restart."""
+    size = len(pack([8, 1, None, [0, []]])) + client_session._KEEPING
+    monkeypatch.setattr(client_session, "UNCONFIRMED", 2 * size)
     node = started(Failing)
-    caller, errors = Caller(node), list[str]()
-    caller.protocol_error = errors.append  # type: ignore[assignment]
+    caller = Caller(node)
     caller.ask(1, "resume", "ann", 0)
-    for number in range(1, 10):
-        assert errors == []
+    for number in range(2, 7):
         caller.ask(number, "insert", "give", ())
         await ticks()
-        if number % 2 == 0 and number < 8:
-            caller.ask(0, "confirm", number)
-    assert errors == ["it confirms no answers"]
+    again, anew = Caller(node), Caller(node)
+    again.ask(7, "resume", "ann", 3)
+    anew.ask(8, "resume", "ann", 2)
+    assert [(one[1], one[3]) for one in again.got] == [(7, 6), (5, (0, ())), (6, (0, ()))]
+    assert anew.got == [(Kind.REPLY, 8, None, None)]
     await node.close()
 
 

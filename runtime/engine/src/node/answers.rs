@@ -13,6 +13,9 @@ use std::collections::HashMap;
 use std::os::fd::RawFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+/// So many bytes of answers are packed at once. Python sends the others, as fast as clients read.
+const AT_ONCE: usize = 4 << 20;
+
 /// The socket of the client, the number of the request, and when it came.
 pub type Question = (RawFd, i64, f64);
 
@@ -63,9 +66,10 @@ impl Answers<'_> {
     /// Send those rows of an output that answer questions.
     pub fn send(&mut self, engine: &Engine, links: &mut Links, output: usize, rows: &Rows) {
         let mut writer = Writer::new(&engine.interner);
-        let packed = rows.iter().zip(writer.rows(rows));
+        let packed = writer.first_rows(rows, AT_ONCE);
+        let (later, packed) = (&rows[packed.len()..], rows.iter().zip(packed));
         let (usual, long): (Vec<_>, Vec<_>) = packed.partition(|one| one.1.len() <= USUAL);
-        let mut untold: Rows = long.into_iter().map(|one| one.0.clone()).collect();
+        let mut untold: Rows = long.into_iter().map(|one| one.0).chain(later).cloned().collect();
         let questions =
             self.take(links, &usual.iter().map(|one| name_in(one.1)).collect::<Vec<_>>());
         let (mut by_client, now) = (Vec::<(RawFd, Vec<_>)>::new(), monotonic());

@@ -29,7 +29,10 @@ pub struct Link {
     pub reads_batches: bool,
     /// To a peer: whether its acknowledgements may wait in `unread` until the run ends.
     pub defers_acks: bool,
+    /// From a client: how many questions one read may take.
+    pub quota: usize,
     pub is_used: bool,
+    /// A peer's frames of rows, or a client's questions.
     pub frames_in: usize,
     pub bytes_in: usize,
     pub bytes_out: usize,
@@ -74,9 +77,18 @@ impl<'a> Links<'a> {
     pub fn get(&mut self, socket: RawFd) -> Option<&mut Link> {
         if !self.sockets.contains_key(&socket) {
             let lent = self.ask(|lender| lender.call_method1("lend", (socket,))?.extract());
-            let link = lent.flatten().map(|(tls, peer, session, reads_batches, defers_acks)| {
-                Link { tls, peer, session, reads_batches, defers_acks, ..Link::default() }
-            });
+            let link =
+                lent.flatten().map(|(tls, peer, session, reads_batches, defers_acks, quota)| {
+                    Link {
+                        tls,
+                        peer,
+                        session,
+                        reads_batches,
+                        defers_acks,
+                        quota,
+                        ..Link::default()
+                    }
+                });
             self.sockets.insert(socket, link);
         }
         self.sockets.get_mut(&socket)?.as_mut()

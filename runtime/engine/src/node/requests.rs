@@ -6,7 +6,7 @@ use crate::maintenance::engine::Engine;
 use crate::node::frames::first_frame;
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
-use crate::values::wire::{Odd, Reader};
+use crate::values::wire::{require, Odd, Reader};
 use crate::values::word::Word;
 use std::ops::Range;
 
@@ -21,19 +21,22 @@ const CONFIRM: &[u8] = b"\xa7confirm\x91";
 /// Put questions into the next tick, up to the first frame that has anything irregular.
 ///
 /// `is_input` says whether an input takes questions. `taken` gets the name and the number of each
-/// question. Return how many bytes the frames had.
+/// question. No frame may have more than `quota` questions, and none follows when so many are
+/// taken: see `runtime/node/clients/intake.py`. Return how many bytes the frames had, and how many questions.
 pub fn take_questions(
     engine: &mut Engine,
     frames: &[u8],
     session: &str,
+    quota: usize,
     is_input: impl Fn(&str) -> bool,
     mut taken: impl FnMut(&str, i64),
-) -> usize {
-    let (mut read, mut rest) = (Questions::default(), frames);
-    while let Some((body, after)) = first_frame(rest) {
+) -> (usize, usize) {
+    let (mut read, mut rest, mut count) = (Questions { quota, ..Questions::default() }, frames, 0);
+    while let Some((body, after)) = first_frame(rest).filter(|_| count < quota) {
         let Ok(numbers) = read.request(engine, &is_input, session, body) else {
             break;
         };
+        count += read.found.len();
         let (mut start, mut words) = (0, &read.words[..]);
         for (number, &(place, width, end)) in numbers.zip(&read.found) {
             taken(&read.names[start..end], number);
@@ -42,7 +45,7 @@ pub fn take_questions(
         }
         rest = after;
     }
-    frames.len() - rest.len()
+    (frames.len() - rest.len(), count)
 }
 
 /// Put the rows of `[7, number, "insert", [input, rows]]` into the next tick. Return the number.
@@ -96,6 +99,8 @@ fn value(
 /// Reads requests, and keeps the questions of the last one.
 #[derive(Default)]
 struct Questions<'b> {
+    /// How many questions one request may have.
+    quota: usize,
     /// For each: its arrival, its number of `words`, and where its name ends in `names`.
     found: Vec<(usize, usize, usize)>,
     words: Vec<Word>,
@@ -126,6 +131,7 @@ impl<'b> Questions<'b> {
             "ask_all" => reader.array()?,
             _ => return Err(Odd),
         };
+        require(count <= self.quota)?;
         let numbers = first..first.checked_add(count as i64).ok_or(Odd)?;
         for number in numbers.clone() {
             reader.expect(QUESTION)?;

@@ -145,12 +145,16 @@ impl Steps<'_> {
         if let Some(session) = &link.session {
             let (mut asked, now) = (self.answers.asked.lock(), monotonic());
             let is_input = |name: &str| self.inputs.iter().any(|one| one == name);
-            let mut has_rows = false;
+            let (mut has_rows, mut quota) = (false, link.quota);
             loop {
-                let size = take_questions(self.engine, rest, session, is_input, |name, number| {
+                let note = |name: &str, number| {
                     asked.insert(name.to_string(), (socket, number, now));
                     link.last_request = Some(number);
-                });
+                };
+                let (size, count) =
+                    take_questions(self.engine, rest, session, quota, is_input, note);
+                (link.frames_in, link.bytes_in) = (link.frames_in + count, link.bytes_in + size);
+                quota = quota.saturating_sub(count);
                 (rest, has_rows) = (&rest[size..], has_rows || size > 0);
                 let Some((body, after)) = first_frame(rest) else { break };
                 if let Ok(number) = take_insert(self.engine, body, self.insertable) {

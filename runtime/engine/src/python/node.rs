@@ -18,7 +18,7 @@ use crate::relations::relation::Relation;
 use crate::relations::select::{Selection, Test};
 use crate::store::journal::{take_changes, Changes};
 use crate::store::pages::Pages;
-use crate::values::convert::{from_python, quick, row_to_python, to_python};
+use crate::values::convert::{from_python, quick, row_to_python, to_python, Shared};
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
 use crate::values::word::{Mixer, Word};
@@ -106,10 +106,11 @@ impl Node {
     fn rows_out<'py>(&self, py: Python<'py>, rows: &[Vec<Word>]) -> PyResult<Rows<'py>> {
         // Rows often have a value of the row before, such as the token in a reply.
         let (list, mut last) = (PyList::empty(py), Vec::<(Word, Bound<PyAny>)>::new());
+        let shared = Shared::new(py, &self.engine.interner);
         for row in rows {
             for (place, &word) in row.iter().enumerate() {
                 if last.get(place).is_none_or(|known| known.0 != word) {
-                    let value = (word, to_python(py, &self.engine.interner, word)?);
+                    let value = (word, shared.convert(word)?);
                     match last.get_mut(place) {
                         Some(known) => *known = value,
                         None => last.push(value),
@@ -542,7 +543,7 @@ impl Node {
         buffer: &Bound<'_, PyByteArray>,
         span: (usize, usize),
         taker: Taker<'_>,
-    ) -> PyResult<(usize, i64)> {
+    ) -> PyResult<(usize, usize, i64)> {
         // SAFETY: the buffer belongs to one connection, which reads nothing until this returns.
         let frames = unsafe { buffer.as_bytes() }.get(span.0..span.1).unwrap_or_default();
         taker.take(&mut self.engine, frames)

@@ -145,7 +145,7 @@ impl Service {
     pub fn success<'b, 'py>(
         &self,
         py: Python<'py>,
-        Call { operation, token, id, .. }: &Call,
+        Call { operation, token, id, arguments }: &Call,
         reply: &'b [u8],
         last: &mut LastToken<'b, 'py>,
     ) -> Tried<Any<'py>> {
@@ -157,7 +157,9 @@ impl Service {
         let ranked = next_value(&mut parts)?;
         let rows = match unless_unusual(py, flat_rows(py, ranked, operation))? {
             Some(rows) => rows.into_any(),
-            None => self.given.unpack_rows.bind(py).call1((&operation.signature, ranked))?,
+            None => {
+                self.given.unpack_rows.bind(py).call1((&operation.signature, ranked, arguments))?
+            }
         };
         let token = match last {
             Some((sent, known, both)) if sent.is(token) && *known == parts => both,

@@ -16,23 +16,26 @@ pub struct Taker<'py>(
     Bound<'py, PyAny>,
     String,
     Bound<'py, PyAny>,
+    /// Its quota of questions.
+    usize,
 );
 
 impl Taker<'_> {
     /// Put questions into the next tick, up to the first frame that has anything irregular.
     ///
-    /// Return how many bytes they had, and the number of the last one.
-    pub fn take(self, engine: &mut Engine, frames: &[u8]) -> PyResult<(usize, i64)> {
-        let Taker(inputs, asked, session, prefix, time) = self;
+    /// Return how many bytes they had, how many they were, and the number of the last one.
+    pub fn take(self, engine: &mut Engine, frames: &[u8]) -> PyResult<(usize, usize, i64)> {
+        let Taker(inputs, asked, session, prefix, time, quota) = self;
         let (mut last, mut noted) = (0, Ok(()));
         let is_input = |name: &str| inputs.contains(name).unwrap_or(false);
-        let size = take_questions(engine, frames, &prefix, is_input, |name, number| {
-            last = number;
-            if noted.is_ok() {
-                noted = asked.set_item(name, (&session, number, &time));
-            }
-        });
-        noted.map(|()| (size, last))
+        let (size, count) =
+            take_questions(engine, frames, &prefix, quota, is_input, |name, number| {
+                last = number;
+                if noted.is_ok() {
+                    noted = asked.set_item(name, (&session, number, &time));
+                }
+            });
+        noted.map(|()| (size, count, last))
     }
 }
 

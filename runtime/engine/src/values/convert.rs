@@ -11,11 +11,14 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{
     PyBool, PyBytes, PyDict, PyFloat, PyFrozenSet, PyInt, PyList, PySet, PyString, PyTuple,
 };
+use std::cell::RefCell;
 
 /// How deep `regular` looks. Python decides about values that nest deeper.
 const DEEPEST: usize = 8;
 /// A value with this many items is long.
 const LONG: usize = 64;
+/// So is a text with this many bytes.
+const LONG_TEXT: usize = 512;
 
 /// A row of the table in `bloomish.ir.scalars`.
 struct ScalarType {
@@ -127,6 +130,57 @@ impl<'py> IntoPyObject<'py> for InPython<'_> {
 
     fn into_pyobject(self, py: Python<'py>) -> PyResult<Self::Output> {
         to_python(py, self.0, self.1)
+    }
+}
+
+/// Converts values that may have long parts in common, such as many answers with one large row.
+///
+/// Python gets each long part once, as the engine has it once.
+pub struct Shared<'i, 'py> {
+    py: Python<'py>,
+    interner: &'i Interner,
+    known: RefCell<HashMap<Word, Bound<'py, PyAny>, Mixer>>,
+}
+
+impl<'i, 'py> Shared<'i, 'py> {
+    pub fn new(py: Python<'py>, interner: &'i Interner) -> Self {
+        Shared { py, interner, known: RefCell::default() }
+    }
+
+    pub fn convert(&self, word: Word) -> PyResult<Bound<'py, PyAny>> {
+        let value = self.interner.value(word);
+        let is_long = match &value {
+            Value::Str(text) => text.read(&mut [0; 9]).len() >= LONG_TEXT,
+            Value::Bytes(bytes) => bytes.len() >= LONG_TEXT,
+            Value::Tuple(items) | Value::Set(items) => items.len() >= LONG,
+            _ => false,
+        };
+        if let Some(known) = is_long.then(|| self.known.borrow().get(&word).cloned()).flatten() {
+            return Ok(known);
+        }
+        let converted = match value {
+            Value::Tuple(items) => {
+                PyTuple::new(self.py, items.iter().map(|&item| SharedItem(self, item)))?.into_any()
+            }
+            _ => to_python(self.py, self.interner, word)?,
+        };
+        if is_long {
+            self.known.borrow_mut().insert(word, converted.clone());
+        }
+        Ok(converted)
+    }
+}
+
+/// What `InPython` is for `to_python`.
+struct SharedItem<'s, 'i, 'py>(&'s Shared<'i, 'py>, Word);
+
+impl<'py> IntoPyObject<'py> for SharedItem<'_, '_, 'py> {
+    type Target = PyAny;
+    type Output = Bound<'py, PyAny>;
+    type Error = PyErr;
+
+    fn into_pyobject(self, _: Python<'py>) -> PyResult<Self::Output> {
+        self.0.convert(self.1)
     }
 }
 

@@ -160,9 +160,11 @@ impl<'w> Writer<'w> {
         start..bytes.len()
     }
 
-    /// Return the bytes of each row.
-    pub fn rows(&mut self, rows: &[Vec<Word>]) -> Vec<&[u8]> {
-        let spans: Vec<_> = rows.iter().map(|row| self.row(row)).collect();
+    /// Return the bytes of each row. No row follows when so many bytes are written.
+    pub fn first_rows(&mut self, rows: &[Vec<Word>], bytes: usize) -> Vec<&[u8]> {
+        let mut spans = Vec::with_capacity(rows.len());
+        spans
+            .extend(rows.iter().map_while(|row| (self.bytes.len() < bytes).then(|| self.row(row))));
         spans.into_iter().map(|span| &self.bytes[span]).collect()
     }
 }

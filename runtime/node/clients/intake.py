@@ -1,0 +1,100 @@
+"""Bounds the questions of one client that a node has taken.
+
+Nobody knows how large an answer is before the tick that derives it.  So a tick takes only a *quota*
+of a client's questions, and the others stay in its connection.  The quota grows while the answers
+are small, and shrinks when they are large.
+
+A question may also wait for its answer, for example while a log has no majority.  A client that has
+too many of those waits, too.  If none of them ends, its further questions are refused, because its
+next requests may be the ones that end them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable
+
+from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.node.clients.reading import RequestError
+
+FIRST_QUOTA, LARGEST_QUOTA = 128, 2_048
+ANSWER_BYTES = 4 << 20
+"""The quota aims at so many bytes of answers for each tick."""
+OPEN, OPEN_BYTES = 100_000, 128 << 20
+"""How many questions of a client may be without an answer, and about how many bytes of them."""
+LOOK, PATIENCE = 0.05, 2.0
+"""Seconds between two counts of these, and for how long a client waits if none of them ends."""
+
+
+class Quota:
+    """How many questions of one client a tick takes."""
+
+    def __init__(self) -> None:
+        self.size = FIRST_QUOTA
+        self._tick = self._used = self._sent = 0
+
+    def use(self, questions: int, tick: int, sent: int) -> bool:
+        """Count questions that come after a tick.  Return whether the quota is used up.
+
+        `sent` is how many bytes of answers the client has got so far.
+        """
+        if tick != self._tick:
+            self._tick, self._used, self._sent = tick, 0, sent
+        self._used += questions
+        return self._used >= self.size
+
+    def renew(self, sent: int, is_behind: bool) -> None:
+        """Adapt to the answers of the tick that has used up the quota."""
+        fitting = 0 if is_behind else self._used * ANSWER_BYTES // max(sent - self._sent, 1)
+        self.size = max(1, self.size // 8, min(fitting, 4 * self.size, LARGEST_QUOTA))
+        self._tick = -1
+
+
+class OpenQuestions:
+    """The questions of one client that have no answer.  `count` finds them, which takes time."""
+
+    def __init__(self, count: Callable[[], int]) -> None:
+        self._count = count
+        self._open = self._bytes = 0
+        """What the last count has found."""
+        self._new = self._new_bytes = 0
+        """What has come since."""
+        self._counted = 0.0
+        self.refuses = False
+
+    def add(self, client: ClientConnection, questions: int, size: int) -> None:
+        """Note questions that the node has taken.  Let the client wait if they are too many."""
+        self._new, self._new_bytes = self._new + questions, self._new_bytes + size
+        if (self._new > OPEN // 8 or self._new_bytes > OPEN_BYTES // 8) and self._is_full():
+            client.hold("open questions")
+            self._look(client, time.monotonic())
+
+    def check(self) -> None:
+        """Raise RequestError if the node takes no more questions of this client."""
+        if self.refuses and time.monotonic() - self._counted > LOOK:
+            self.refuses = self._is_full()
+        if self.refuses:
+            raise RequestError(
+                f"this connection has {self._open:,} questions without an answer, of about "
+                f"{self._bytes:,} bytes\n  help: wait for their answers before you ask more"
+            )
+
+    def _is_full(self) -> bool:
+        """Count, and estimate the size: the newest questions are most likely to be open."""
+        found = self._count()
+        new = min(found, self._new)
+        older = self._bytes * (found - new) // max(self._open, 1)
+        self._open, self._bytes = found, older + self._new_bytes * new // max(self._new, 1)
+        self._new, self._new_bytes, self._counted = 0, 0, time.monotonic()
+        return found >= OPEN or self._bytes >= OPEN_BYTES
+
+    def _look(self, client: ClientConnection, progress: float) -> None:
+        before, now = self._open, time.monotonic()
+        is_full = self._is_full()
+        progress = now if self._open < before else progress
+        if is_full and client.open and now - progress < PATIENCE:
+            asyncio.get_running_loop().call_later(LOOK, self._look, client, progress)
+        else:
+            self.refuses = is_full
+            client.release("open questions")
