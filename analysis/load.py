@@ -16,6 +16,7 @@ from bloomish.targets.spec import TargetSpec
 
 if TYPE_CHECKING:
     from bloomish.analysis.checking import Checkable
+    from bloomish.analysis.coordinate import Coordinated
     from bloomish.analysis.coordination.plan import LogKind, Plan
 
 
@@ -40,7 +41,7 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     if not spec.coordinate:
         return plain
     cluster, warnings = remembered(
-        file_for(plain, spec, log), lambda: _coordinated(plain, spec, log)
+        file_for(plain, spec, log), lambda: planned(runnable(plain, spec, log), spec)
     )
     return replace(target_of(spec, cluster), warnings=warnings)
 
@@ -53,21 +54,26 @@ def load_coordinated(
     `nodes` is the number of nodes of a program that belongs to no cluster.
     """
     program = load(program) if isinstance(program, str) else program
-    cluster, warnings = _coordinated(program, spec, log, nodes)
+    cluster, warnings = planned(runnable(program, spec, log, nodes), spec)
     return replace(target_of(spec, cluster), warnings=warnings)
 
 
-def _coordinated(
+def runnable(
     program: Checkable, spec: TargetSpec, log: LogKind = "paxos", nodes: int = 1
-) -> tuple[CompiledCluster, tuple[str, ...]]:
-    """Return a program with its coordination, and what `coordinate` would warn of."""
+) -> Coordinated:
+    """Return a program with its coordination.  Raise CannotBeCoordinated if a race remains."""
     # The analysis takes half a second to import, and most processes of nodes do not need it.
     from bloomish.analysis.coordinate import coordinate
 
     found = coordinate(program, spec.mechanism, log, nodes, spec.shards)
-    plan = found.plan
     if not found.runs:
-        raise CannotBeCoordinated(f"{spec.text} cannot be coordinated: {_reasons(plan)}")
+        raise CannotBeCoordinated(f"{spec.text} cannot be coordinated: {_reasons(found.plan)}")
+    return found
+
+
+def planned(found: Coordinated, spec: TargetSpec) -> tuple[CompiledCluster, tuple[str, ...]]:
+    """Return a coordinated deployment, and what `coordinate` would warn of."""
+    plan = found.plan
     warnings = [
         f"WARNING: {one.role} has one log, not {spec.shards}: {one.why_whole}"
         for one in plan.insertions

@@ -13,7 +13,6 @@ from typing import Any
 
 import click
 
-from bloomish.analysis.load import load_target
 from bloomish.cli.options import (
     CONVERGED,
     EVALUATOR,
@@ -31,7 +30,14 @@ from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import row_text
 from bloomish.runtime.inspect.why.steps import lines
-from bloomish.runtime.simulation.coverage import Coverage, Fired, coverage, with_operations
+from bloomish.runtime.simulation.coordinated.load import load_judged
+from bloomish.runtime.simulation.coverage import (
+    Coverage,
+    Fired,
+    coverage,
+    with_operations,
+    with_original,
+)
 from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.random.runs import (
@@ -54,7 +60,6 @@ from bloomish.runtime.simulation.world.fault_schedule import (
 )
 from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,
-    cluster_of_target,
     with_claims,
 )
 from bloomish.runtime.simulation.world.workload import Insert, inserts_from_feeds
@@ -145,12 +150,15 @@ def sim(
     should have converged. The command then prints the seed, the fewest faults that still break the
     program, the derivation of a violated invariant, and a command that replays the run.
 
+    With --coordinate, each run is also compared with the original program. It fails if the inserted
+    coordination invents or loses something, or if its plan or a verdict is not true.
+
     A service gets invented calls, --rows for each operation. A run fails if one machine could not
     have given its answers. An operation that never succeeded is not tested.
 
     Exit status: 0 if no run failed, 1 if one did, 3 if some property was never put to the test.
     """
-    cluster = cluster_of_target(load_target(target), nodes, several=3)
+    cluster = load_judged(target, nodes, several=3)
     cluster = with_claims(with_converged(cluster, converged), evaluator)
     inserts = inserts_from_feeds(feeds, FAULTY_TIME // 2, cluster) if feeds else None
     if any(cluster.member(one.node).program.service for one in inserts or ()):
@@ -298,6 +306,8 @@ def _tried(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> C
     compared = frozenset[str]().union(*(one.compared for one in outcomes))
     programs = replace(cluster, members=tuple(m for m in cluster.members if not m.program.service))
     tried = coverage(programs, fired, any(one.kept_promise for one in outcomes), compared)
+    if cluster.original is not None and cluster.original.is_changed:
+        tried = with_original(tried, any(one.was_compared for one in outcomes))
     for verdicts in zip(*(one.services for one in outcomes), strict=True):
         succeeded = frozenset[str]().union(*(one.succeeded for one in verdicts))
         tried = with_operations(tried, verdicts[0].operations, succeeded)

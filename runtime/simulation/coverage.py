@@ -28,6 +28,7 @@ Fired = frozenset[tuple[str, str]]
 """Rules that have derived something: the name of the program, and of the rule."""
 Place = tuple[str, str]
 """What identifies a collection in a cluster: the program ("" for channels), and the name."""
+COORDINATION = "the inserted coordination"
 
 
 class TestedNode(Protocol):
@@ -135,6 +136,16 @@ def with_operations(
         UntestedProperty(name, why, called=True) for name in operations if name not in succeeded
     )
     return Coverage((*tried.properties, *operations), (*tried.untested, *untested), tried.idle)
+
+
+def with_original(tried: Coverage, was_compared: bool) -> Coverage:
+    """Add the property that a coordinated program does what its original could have done."""
+    untested = UntestedProperty(COORDINATION, "no row has passed through it")
+    return Coverage(
+        (*tried.properties, COORDINATION),
+        tried.untested if was_compared else (*tried.untested, untested),
+        tried.idle,
+    )
 
 
 def _programs(cluster: SimulatedCluster) -> Sequence[ir.Program]:

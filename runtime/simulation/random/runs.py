@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
+from bloomish.runtime.simulation.coordinated.world import JudgedWorld
 from bloomish.runtime.simulation.coverage import Fired, fired_rules
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults
 from bloomish.runtime.simulation.random.promises import promised_rows
@@ -18,12 +19,11 @@ from bloomish.runtime.simulation.random.properties import (
 )
 from bloomish.runtime.simulation.restless import busy_rules, restless_collections
 from bloomish.runtime.simulation.services.judge import Verdict
-from bloomish.runtime.simulation.services.world import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, FaultSchedule, ScheduledFault
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.simulation.world.workload import Insert, random_inserts
-from bloomish.runtime.simulation.world.world import Violation, World
+from bloomish.runtime.simulation.world.world import Violation
 
 FAULTY_TIME = 5 * SECOND
 """How long faults can begin."""
@@ -85,6 +85,8 @@ class SimulationResult:
     """The collections whose replicas were compared at rest, because they should converge."""
     services: Sequence[Verdict] = ()
     """What one machine says about the run of each service."""
+    was_compared: bool = False
+    """Did rows pass through inserted coordination, so that the original could judge it?"""
 
 
 def inserts_of_seed(settings: SimulationSettings, seed: int) -> Sequence[Insert]:
@@ -102,6 +104,7 @@ def run_seed(
 ) -> SimulationResult:
     """Run one seed.  With a schedule, exactly these faults happen, and none are drawn."""
     world, quiet, verdicts = _played(settings, seed, schedule, recorder)
+    world.judge_at_rest()
     promised = promised_rows(world)
     unmet = unmet_at_end(world, promised)
     replicas = compare_replicas(world, settings.ticks)
@@ -137,6 +140,7 @@ def run_seed(
         kept_promise=promised.kept,
         compared=replicas.tested,
         services=verdicts,
+        was_compared=world.was_compared,
     )
 
 
@@ -151,7 +155,7 @@ def _played(
     seed: int,
     schedule: FaultSchedule | None = None,
     recorder: TraceRecorder | None = None,
-) -> tuple[World, bool, Sequence[Verdict]]:
+) -> tuple[JudgedWorld, bool, Sequence[Verdict]]:
     """Return the world at the end of a run, whether it came to rest, and verdicts on services."""
     settings, cluster = settings.of(seed), settings.cluster
     if schedule is None:
@@ -160,7 +164,7 @@ def _played(
         rates = settings.rates
     else:
         planned, rates = schedule, FaultRates()
-    world = ServiceWorld(cluster, seed, rates, planned, settings.evaluator, recorder)
+    world = JudgedWorld(cluster, seed, rates, planned, settings.evaluator, recorder)
     for insert in inserts_of_seed(settings, seed):
         world.at(insert.time, world.insert, insert.node, insert.collection, insert.rows)
     if world.services:  # their clients set the limits, because heartbeats never end

@@ -24,7 +24,6 @@ from collections.abc import Callable, Sequence
 from copy import copy
 from typing import TYPE_CHECKING, Any
 
-from bloomish.analysis.load import load_coordinated
 from bloomish.deprecated import former_name
 from bloomish.deprecated.running import former_simulate
 from bloomish.notation.cluster import Cluster
@@ -37,6 +36,8 @@ from bloomish.runtime.inspect.why.patterns import Budget
 from bloomish.runtime.inspect.why.question import answer, question
 from bloomish.runtime.inspect.why.state import Given, State
 from bloomish.runtime.inspect.why.steps import lines
+from bloomish.runtime.simulation.coordinated.load import coordinated_and_judged, load_judged
+from bloomish.runtime.simulation.coordinated.world import JudgedWorld
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
 from bloomish.runtime.simulation.random.promises import promised_rows
 from bloomish.runtime.simulation.random.properties import (
@@ -58,7 +59,6 @@ from bloomish.runtime.simulation.world.fault_schedule import (
 from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,
     cluster_of_target,
-    load_cluster,
     with_claims,
 )
 from bloomish.runtime.simulation.world.world import Violation, World
@@ -159,6 +159,8 @@ class SimulatedRun:
 
     def check(self) -> None:
         """Raise AssertionError if something does not hold that the program states."""
+        if self._healed and isinstance(self.world, JudgedWorld):
+            self.world.judge_at_rest()
         unmet = unmet_at_end(self.world, promised_rows(self.world)) if self._healed else []
         if self.world.services and not all(one.decided for one in self.world.verdicts()):
             raise AssertionError("the run has too many calls at once to be judged")
@@ -198,9 +200,10 @@ def simulate(
     """Run the decorated test once per seed, with a `SimulatedRun` as its first argument.
 
     `target` is a Cluster, a Program class or the text of a target.  `coordinate`, `mechanism` and
-    `shards` insert coordination first.  `converged` names collections that must be the same at all
-    nodes of a role once the run is quiet.  `schedule` repeats the faults of an earlier run, instead
-    of drawing new ones.  The test may be a method of a test class: then the run comes after `self`.
+    `shards` insert coordination first.  Each run is then also compared with the original program.
+    `converged` names collections that must be the same at all nodes of a role once the run is
+    quiet.  `schedule` repeats the faults of an earlier run, instead of drawing new ones.  The test
+    may be a method of a test class: then the run comes after `self`.
     """
 
     def decorate(test: Callable[..., None]) -> Callable[..., None]:
@@ -220,9 +223,9 @@ def simulate(
             ) -> tuple[Exception | None, World]:
                 if repeated is None:
                     drawn = draw_faults(rates, simulated.nodes, FAULTY_TIME, seed)
-                    world = ServiceWorld(simulated, seed, rates, drawn, evaluator)
+                    world = JudgedWorld(simulated, seed, rates, drawn, evaluator)
                 else:
-                    world = ServiceWorld(simulated, seed, FaultRates(), repeated, evaluator)
+                    world = JudgedWorld(simulated, seed, FaultRates(), repeated, evaluator)
                 run = SimulatedRun(world, ticks)
                 try:
                     test(*args[:before], run, *args[before:], **kwargs)
@@ -286,9 +289,9 @@ def _cluster(target: Any, coordinate: bool, mechanism: str, shards: int) -> Simu
     name = "cluster" if isinstance(target, Cluster) else getattr(target, "__name__", str(target))
     spec = TargetSpec(name, coordinate, mechanism, shards)
     if not isinstance(target, (Cluster, ProgramMeta)):
-        return load_cluster(spec)
+        return load_judged(spec)
     if coordinate:
-        return cluster_of_target(load_coordinated(target, spec))
+        return coordinated_and_judged(target, spec)
     if isinstance(target, ProgramMeta):
         return cluster_of_target(Target(spec, (compiled(target),)))
     programs = {id(role.program): compiled(role.program) for role in target.roles.values()}

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.evaluate.evaluator import RejectedRow, Tick
 from bloomish.runtime.simulation.services.history import Finding
 from bloomish.runtime.simulation.services.judge import Verdict, judge
 from bloomish.runtime.simulation.services.machine import Machine
@@ -78,12 +80,9 @@ class ServiceWorld(World):
             raise BloomishError(f"{node} runs no service\n  help: give it rows with `insert`")
         return self._clients[node]
 
-    def _take_tick(self, node: SimulatedNode) -> bool:
-        ticks = self.ticks
-        again = super()._take_tick(node)
-        if self.ticks > ticks and node.name in self._clients:
+    def _ticked(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
+        if node.name in self._clients:
             self._clients[node.name].ticked(node.name)
-        return again
 
     def _operate(self, replicas: Replicas) -> None:
         replicas.operate()

@@ -23,6 +23,7 @@ from bloomish.runtime.node.step.added_rules import rules_of_node
 from bloomish.runtime.node.step.suspended import SuspendedViews
 from bloomish.runtime.simulation.claims.judge import Judge
 from bloomish.runtime.simulation.claims.observing import ObservingEvaluator
+from bloomish.runtime.simulation.coordinated.original import Original
 from bloomish.runtime.simulation.world.constants import Constants
 from bloomish.runtime.simulation.world.dedalus_node import (
     check_nodes,
@@ -61,6 +62,8 @@ class SimulatedCluster:
     declared: Roles | None = None
     judge: Judge | None = None
     """What evaluates the claims about the cluster, if runs test any: see `with_claims`."""
+    original: Original | None = None
+    """The program before its coordination was inserted, if runs are compared with it."""
 
     @property
     def synchronous(self) -> bool:
@@ -104,7 +107,7 @@ class SimulatedCluster:
             rosters=self.rosters,
             seed=seed,
             which=evaluator,
-            plans=self._plans,
+            plans=self.plans,
         )
 
     def suspended_views(self, member: ClusterMember) -> SuspendedViews:
@@ -129,7 +132,8 @@ class SimulatedCluster:
         return ResultWatcher()
 
     @cached_property
-    def _plans(self) -> SharedPlans:
+    def plans(self) -> SharedPlans:
+        """The plans of the engine, which all runs share."""
         return SharedPlans(self.rosters)
 
     def collections(self, *kinds: str) -> Iterator[tuple[ClusterMember, ir.Collection]]:

@@ -28,7 +28,7 @@ from typing import Any
 
 from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import NEW_DISK, NEWEST, OFFERS, RUNS, SWITCH, session_of
-from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, Row, Tick
+from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, RejectedRow, Row, Tick
 from bloomish.runtime.evaluate.reference.series import SERIES_TICKS
 from bloomish.runtime.network.framing import START_OF_DURABLE
 from bloomish.runtime.node.replica.checksums import differences_text
@@ -373,7 +373,11 @@ class World:
             self._send(node, frames)
         if self.recorder is not None:
             self.recorder.end_tick(node.name, node.evaluator, node.clock(self.now))
+        self._ticked(node, tick, rejected)
         return tick.again
+
+    def _ticked(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
+        """Let a subclass look at a node after each of its ticks."""
 
     def _collect_outputs(self, node: SimulatedNode, tick: Tick) -> None:
         """Keep the rows that the tick handed over, and note the violated invariants."""

@@ -8,6 +8,10 @@ from zlib import crc32
 
 import pytest
 
+from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
+from bloomish.targets.load import Target
+from bloomish.targets.spec import TargetSpec
+
 
 def sampled(
     items: Iterable[Any],
@@ -22,3 +26,8 @@ def sampled(
         return pytest.param(item, id=name(item), marks=() if chosen else pytest.mark.campaign)
 
     return [parameter(item) for item in items]
+
+
+def simulated(deployed):
+    """Return the nodes of a deployment."""
+    return cluster_of_target(Target(TargetSpec(deployed.deployment.name), (), deployed), ())

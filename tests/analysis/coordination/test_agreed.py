@@ -16,7 +16,7 @@ from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.load import load
 from tests.analysis.coordination.case_files import Case
-from tests.analysis.coordination.replay import simulated
+from tests.analysis.coordination.sample import simulated
 
 CLIENT = """  client * 2:
     a(x, k, v) <~ put(k, v) & servers(x)

@@ -12,7 +12,7 @@ from bloomish.runtime.simulation.random.fault_rates import FaultRates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case
-from tests.analysis.coordination.replay import simulated
+from tests.analysis.coordination.sample import simulated
 
 CLIENT = """  client * 2:
     a(x, k, v) <~ put(k, v) & servers(x)

@@ -25,8 +25,7 @@ from bloomish.ir.text import Writer
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case, cases
-from tests.analysis.coordination.replay import simulated
-from tests.analysis.coordination.sample import sampled
+from tests.analysis.coordination.sample import sampled, simulated
 
 
 def listed(texts: Iterable[str], between: str = ", ") -> str:

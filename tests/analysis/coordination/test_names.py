@@ -10,8 +10,7 @@ from bloomish import coordinate
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case
-from tests.analysis.coordination.replay import simulated
-from tests.analysis.coordination.sample import sampled
+from tests.analysis.coordination.sample import sampled, simulated
 
 DECLARED = """  server * 2:
     rows = table({0}=bool, {1}=int, durable=True)

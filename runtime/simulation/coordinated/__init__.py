@@ -1,0 +1,14 @@
+"""Judges a run of a coordinated program by its original.
+
+Coordination may exclude orders of arrival.  It must invent nothing, and lose nothing that the
+original keeps.  What its plan and its verdicts say must be true.
+
+- `original.py`: the original program, and how each role differs from its coordinated form.
+- `shadow.py`: beside each node, the original node takes the same rows, tick by tick.
+- `ledger.py`: was each message taken as often, and in such an order, as it was sent?
+- `sealed.py`: is a sealed result that of the original with all rows at once?
+- `replicas.py`: are replicas equal where a verdict says so?
+- `world.py`: the simulated world that does all this; `load.py` makes its cluster.
+
+Only `load.py` imports from the code that inserts coordination.  All others read its result as data.
+"""

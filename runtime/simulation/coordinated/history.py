@@ -1,0 +1,94 @@
+"""What the original nodes of one run have sent and taken."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Literal, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.order import order_key
+from bloomish.ir.text import row_text
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.simulation.coordinated.original import wire_of
+
+Rows = Mapping[str, Sequence[Row]]
+"""Rows by collection."""
+
+
+class Objection(NamedTuple):
+    """Something that the coordinated program has done, or left undone, and must not."""
+
+    kind: str
+    node: str
+    collection: str
+    row: Row | None
+    text: str
+
+
+class Message(NamedTuple):
+    """A row of a channel, without its address, or a row of an input."""
+
+    receiver: str
+    wire: str
+    values: Row
+
+    def __str__(self) -> str:
+        return f"{row_text(self.wire, self.values)} for {self.receiver}"
+
+
+def message(receiver: object, wire: str, values: Sequence[object]) -> Message:
+    """Return a message.  Its sets become sorted tuples, as they do inside a protocol."""
+    return Message(str(receiver), wire, tuple(map(_without_sets, values)))
+
+
+def arrived(node: str, collection: ir.Collection, row: Row) -> Message:
+    """Return the message that a row of a channel or an input is."""
+    return message(node, wire_of(collection), row[collection.kind == "channel" :])
+
+
+def _without_sets(value: object) -> object:
+    if isinstance(value, frozenset):
+        return tuple(sorted(map(_without_sets, value), key=order_key))
+    return tuple(map(_without_sets, value)) if isinstance(value, tuple) else value
+
+
+class Entry(NamedTuple):
+    """What one tick of a node did with a message.
+
+    - "sent": the original's rules sent it.
+    - "skipped": the same, for a command that the coordinated node got only as part of a snapshot.
+    - "given": it came from outside the cluster.
+    - "taken": the rules took it, or the node rejected it as the original would.
+    - "aborted": it was part of a transaction that this node submitted, and that was aborted.
+    """
+
+    what: Literal["sent", "skipped", "given", "taken", "aborted"]
+    message: Message
+    tick: int
+    alone: bool = False
+    """Whether only one row has arrived in that tick."""
+
+
+@dataclass
+class Journal:
+    """The entries of one node.  A crash undoes the ticks whose writes were not on disk."""
+
+    entries: list[Entry] = field(default_factory=list)
+    undone: list[Entry] = field(default_factory=list)
+    """These no longer count as taken or owed.  Yet others may have heard of them."""
+    _safe: int = 0
+
+    def commit(self) -> None:
+        self._safe = len(self.entries)
+
+    def crash(self) -> None:
+        self.undone += self.entries[self._safe :]
+        del self.entries[self._safe :]
+
+
+class Round(NamedTuple):
+    """The commands that a log has at one position, and the agreed time while they are applied."""
+
+    commands: Sequence[Row]
+    time: float

@@ -1,0 +1,196 @@
+"""Was each message taken as often as the original nodes have sent it, and in their order?
+
+| message | at most | at least |
+|---|---|---|
+| plain | any number of times, if it was sent | once, if the run has lost nothing |
+| durable | as often as it was sent | as often as it was sent |
+| part of a transaction | as its channel says | once, unless the transaction was aborted |
+| row of an input | as often as it was given | the same, if its node never crashed |
+
+A message that the original repeats for ever must arrive once, and may arrive any number of times.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Mapping, Set
+from itertools import pairwise
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES
+from bloomish.ir.binding import is_positive
+from bloomish.runtime.simulation.coordinated.history import Entry, Message, Objection
+from bloomish.runtime.simulation.coordinated.original import ChangedRole, has_lattice, wire_of
+from bloomish.runtime.simulation.coordinated.shadow import Shadow
+
+
+class Ledger:
+    """The messages of a run so far.
+
+    `inserted` has the rows that a test has put on channels, by wire.  `behind_seals` has what
+    sealed rules should send, or is None if that is unknown.  A run `is_calm` if it has lost no
+    message, and no node has crashed.
+    """
+
+    def __init__(
+        self,
+        shadows: Mapping[str, Shadow],
+        inserted: Set[tuple[str, object]],
+        behind_seals: Set[Message] | None,
+        is_calm: bool,
+    ) -> None:
+        self._shadows, self._inserted, self._is_calm = shadows, inserted, is_calm
+        self._counts: dict[str, Counter[Message]] = defaultdict(Counter)
+        self._ever: dict[str, Counter[Message]] = defaultdict(Counter)
+        self._senders: dict[Message, list[tuple[Shadow, Entry]]] = defaultdict(list)
+        self._possible = set(behind_seals or ())
+        self._unknown: set[str] = set()
+        """The wires of which some rows were sent without an entry."""
+        self._repeated: set[str] = set()
+        for shadow in shadows.values():
+            self._enter(shadow, behind_seals is not None)
+
+    def _enter(self, shadow: Shadow, knows_seals: bool) -> None:
+        role = shadow.role
+        for entry in shadow.journal.entries:
+            self._counts[entry.what][entry.message] += 1
+            if entry.what in ("sent", "skipped"):
+                self._senders[entry.message].append((shadow, entry))
+        for entry in (*shadow.journal.entries, *shadow.journal.undone):
+            self._ever[entry.what][entry.message] += 1
+            if entry.what != "taken":
+                self._possible.add(entry.message)
+        self._repeated |= role.repeating
+        for channel, _ in role.sending():
+            name = channel.name
+            is_sealed = name in role.waiting and knows_seals and name not in role.unrepeatable
+            is_merged = has_lattice(channel) or has_lattice(role.declared_after[name])
+            if not shadow.follows or is_merged or (name in role.left_out and not is_sealed):
+                self._unknown.add(wire_of(channel))
+            elif is_sealed:
+                self._repeated.add(wire_of(channel))
+
+    def _read(self, message: Message) -> tuple[Shadow, ir.Collection] | None:
+        """Return the receiver of a message and its collection, if rules are seen to read it."""
+        shadow = self._shadows.get(message.receiver)
+        if shadow is None or not shadow.follows:
+            return None
+        collection = shadow.role.read.get(message.wire)
+        return None if collection is None or has_lattice(collection) else (shadow, collection)
+
+    def _objection(self, kind: str, message: Message, text: str) -> Objection:
+        return Objection(kind, message.receiver, message.wire, message.values, text)
+
+    # ------------------------------------------------------------------ at most
+
+    def too_many(self) -> Iterator[Objection]:
+        """Yield the messages that nobody has sent, or that were taken too often or too early."""
+        for message in self._ever["taken"]:
+            if (found := self._read(message)) is None or message.wire in self._unknown:
+                continue
+            _, collection = found
+            if (message.wire, message.values) in self._inserted:
+                continue
+            times, sent = self._counts["taken"][message], len(self._senders.get(message, ()))
+            if collection.kind == "input":
+                sent = self._ever["given"][message]
+            is_counted = collection.durable and message.wire not in self._repeated
+            if message not in self._possible:
+                yield self._objection("invented:", message, "nobody has sent it to this node")
+            elif is_counted or collection.kind == "input":
+                if times > sent + self._ever["aborted"][message]:
+                    text = f"it was sent {_times(sent)}, and taken {_times(times)}"
+                    yield self._objection("invented:", message, text)
+        for shadow in self._shadows.values():
+            yield from self._overtaken(shadow)
+
+    def _overtaken(self, receiver: Shadow) -> Iterator[Objection]:
+        """Yield the messages of FIFO channels that were taken before an earlier one."""
+        role = receiver.role
+        streams: dict[object, list[tuple[int, int, Message]]] = defaultdict(list)
+        for entry in receiver.journal.entries if receiver.follows else ():
+            senders, wire = self._senders.get(entry.message, ()), entry.message.wire
+            if entry.what == "taken" and len(senders) == 1 and wire not in self._repeated:
+                channel, (sender, sent) = role.read[wire], senders[0]
+                if role.declared_after[channel.name].fifo or channel.fifo:
+                    # The user's FIFO channels share one order.  An inserted one has its own.
+                    order = sender.node.name, "" if channel.fifo else wire
+                    streams[order].append((sent.tick, entry.tick, entry.message))
+        for stream in streams.values():
+            for first, second in pairwise(sorted(stream, key=lambda one: one[:2])):
+                if first[1] > second[1] and second[2].wire not in self._unknown:
+                    text = f"it has overtaken {first[2]} on a FIFO channel"
+                    yield self._objection("out of order:", second[2], text)
+
+    # ------------------------------------------------------------------ at least
+
+    def missing(self) -> Iterator[Objection]:
+        """Yield the messages that the original would deliver, and that were not taken so far."""
+        taken, aborted = self._counts["taken"], self._counts["aborted"]
+        for message, senders in self._senders.items():
+            if (found := self._read(message)) is None:
+                continue
+            role, name = found[0].role, found[1].name
+            sent = len(senders)
+            if not role.is_durable(name) and name not in role.voted_on:
+                sent = self._is_calm and any(entry.what == "sent" for _, entry in senders)
+            elif not role.is_durable(name) or message.wire in self._repeated:
+                sent = 1
+            if taken[message] + aborted[message] < sent:
+                yield self._lost(message, role, name)
+        for message, times in self._counts["given"].items():
+            if (found := self._read(message)) and found[0].node.incarnation == 1:
+                if taken[message] + aborted[message] < times:
+                    yield self._objection("lost:", message, "the rules of its node never got it")
+        for shadow in self._shadows.values():
+            for message in shadow.standing() if shadow.follows and shadow.node.up else ():
+                if self._read(message) and not (self._ever["taken"][message] or aborted[message]):
+                    text = f"it never arrives, although the original {shadow.node.name} repeats it"
+                    yield self._objection("lost:", message, text)
+            yield from self._partly_aborted(shadow)
+
+    def _lost(self, message: Message, role: ChangedRole, name: str) -> Objection:
+        sender, sent = self._senders[message][-1]
+        if name in role.voted_on:
+            for other in self._parts(sender).get(sent.tick, ()):
+                if other != message and self._counts["taken"][other]:
+                    text = f"it was never taken, unlike {other}, and nothing was aborted"
+                    return self._objection("torn transaction:", message, text)
+            return self._objection("lost:", message, "its transaction has never ended")
+        times, taken = len(self._senders[message]), self._counts["taken"][message]
+        text = f"the original {sender.node.name} sends it {_times(times)}"
+        if sent.what == "skipped":
+            text += ", for a command that a snapshot has skipped"
+        why = "its channel is durable" if role.is_durable(name) else "the network has lost nothing"
+        return self._objection("lost:", message, f"{text}; it was taken {_times(taken)}; {why}")
+
+    def _parts(self, sender: Shadow) -> dict[int, list[Message]]:
+        """Return the parts of transactions that a node has sent because of one row, by tick."""
+        parts: dict[int, list[Message]] = defaultdict(list)
+        for entry in sender.journal.entries:
+            if entry.what == "sent" and entry.alone and (found := self._read(entry.message)):
+                if found[1].name in found[0].role.voted_on:
+                    parts[entry.tick].append(entry.message)
+        return parts
+
+    def _partly_aborted(self, sender: Shadow) -> Iterator[Objection]:
+        """Yield the messages that were aborted without the others that the same row has caused."""
+        role, aborted = sender.role, self._counts["aborted"]
+        indirect = {
+            wire_of(channel)
+            for channel, rule in role.sending()
+            if not any(
+                is_positive(one) and role.declared[one.collection].kind in SOURCES
+                for one in rule.body
+            )
+        }
+        for parts in self._parts(sender).values() if aborted else ():
+            parts = [p for p in parts if len(self._senders[p]) == 1 and p.wire not in indirect]
+            rest = [one for one in parts if self._counts["taken"][one] and not aborted[one]]
+            if rest and (failed := [one for one in parts if aborted[one]]):
+                text = f"it was committed, although {failed[0]} was aborted"
+                yield self._objection("torn transaction:", rest[0], text)
+
+
+def _times(number: int) -> str:
+    return "once" if number == 1 else f"{number} times"

@@ -1,0 +1,71 @@
+"""Loads a target with its coordination, and with what the judge needs to know of its original."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import cache
+from typing import TYPE_CHECKING
+
+from bloomish.analysis.load import load_target, planned, runnable
+from bloomish.analysis.remembered import file_for, remembered, remembered_data
+from bloomish.analysis.replicated import target_of
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.runtime.simulation.coordinated.original import Original, Promise
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
+from bloomish.targets.load import load
+from bloomish.targets.spec import TargetSpec
+
+if TYPE_CHECKING:
+    from bloomish.analysis.checking import Checkable
+    from bloomish.analysis.coordinate import Coordinated
+
+Verdicts = Sequence[tuple[str, str, str, bool]]
+"""Role, collection, word, and whether it is `per node`."""
+
+
+def load_judged(spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1) -> SimulatedCluster:
+    """Return the nodes of a target.  If it gets coordination, they are judged by the original.
+
+    For `nodes` and `several`, see `cluster_of_target`.
+    """
+    plain = load(spec.text) if spec.coordinate else None
+    if plain is None or any(one.program.service for one in plain.programs):
+        return cluster_of_target(load_target(spec), nodes, several)
+    found, file = cache(lambda: runnable(plain, spec)), file_for(plain, spec, "paxos")
+    after, _ = remembered(file, lambda: planned(found(), spec))
+    verdicts = remembered_data(f"verdicts\n{file.name}", lambda: verdicts_of(found()))
+    return judged(plain, after, verdicts, spec, nodes)
+
+
+def coordinated_and_judged(target: Checkable, spec: TargetSpec) -> SimulatedCluster:
+    """Return the same for a cluster or a program that is in memory."""
+    found = runnable(target, spec)
+    return judged(target, found.deployed, verdicts_of(found), spec)
+
+
+def verdicts_of(found: Coordinated) -> Verdicts:
+    """Return what `check` says about a coordinated program."""
+    return [
+        (one.role, one.collection.removeprefix(f"{one.role}."), one.word, one.own)
+        for one in found.after.verdicts
+    ]
+
+
+def judged(
+    original: Checkable,
+    after: CompiledCluster,
+    verdicts: Verdicts,
+    spec: TargetSpec,
+    nodes: Sequence[str] = (),
+) -> SimulatedCluster:
+    """Return the nodes of a deployment that claims to be the coordinated form of a target."""
+    from bloomish.analysis.coordinate import deployed_of  # takes half a second to import
+
+    cluster = cluster_of_target(target_of(spec, after), nodes)
+    if any(member.program.service for member in cluster.members):
+        return cluster
+    promises: dict[str, dict[str, Promise]] = {}
+    for role, name, word, per_node in verdicts:
+        promises.setdefault(role, {})[name] = Promise(word, per_node)
+    return replace(cluster, original=Original(deployed_of(original), after, promises))

@@ -1,0 +1,410 @@
+"""The original of a coordinated program, and how each of its roles was changed.
+
+All of that is read from the two programs.  The judge needs to know only what the user's rules read
+in place of each channel, input and timer.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
+from dataclasses import replace
+from functools import cached_property
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_ephemeral, is_volatile
+from bloomish.ir.externals import Externals
+from bloomish.ir.walk import atoms_of, mentions
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.programs.log.interface import DELIVER, DUE
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.sessions import senders
+
+DECLINED = "declined"
+"""Only a module for transactions has a collection of this name."""
+
+
+class Promise(NamedTuple):
+    """The verdict on a collection of the coordinated program."""
+
+    word: str
+    per_node: bool
+
+
+Promises = Mapping[str, Mapping[str, Promise]]
+"""By role and collection."""
+
+
+class Original:
+    """A cluster before its coordination was inserted."""
+
+    def __init__(self, before: CompiledCluster, after: CompiledCluster, promises: Promises) -> None:
+        changed = {role.name: role.program for role in after.deployment.roles}
+        self.roles = {
+            role.name: ChangedRole(
+                role.program,
+                changed[role.name],
+                before.externals[role.name],
+                after.externals[role.name],
+                promises.get(role.name, {}),
+            )
+            for role in before.deployment.roles
+        }
+        roles = self.roles.values()
+        self.is_changed = any(role.before != role.after for role in roles)
+        self.has_seals = any(role.sealed for role in roles)
+        self.wires = {wire_of(channel) for role in roles for channel, _ in role.sending()}
+        """The channels on which some role sends.  Rows of all others come from outside."""
+
+
+def wire_of(collection: ir.Collection) -> str:
+    """Return the name that a collection has for all roles."""
+    return collection.wire or collection.name
+
+
+def has_lattice(collection: ir.Collection) -> bool:
+    """Return whether rows of a collection may merge."""
+    return any(isinstance(column.type, ir.Lattice) for column in collection.columns)
+
+
+class ChangedRole:
+    """The program of one role, before and after the insertion."""
+
+    def __init__(
+        self,
+        before: ir.Program,
+        after: ir.Program,
+        externals: Externals,
+        externals_after: Externals,
+        promises: Mapping[str, Promise],
+    ) -> None:
+        self.before, self.after = before, after
+        self.externals, self.externals_after = externals, externals_after
+        self.declared = {one.name: one for one in before.collections}
+        self.declared_after = self.declared | {one.name: one for one in after.collections}
+        """An insertion removes the channels that it replaces.  They stay in here."""
+        self.promises = {name: one for name, one in promises.items() if name in self.declared}
+        self._guards = [one for one in after.guards if one not in before.guards]
+        self.has_own_log = bool(log_prefixes(before) or senders(before))
+        """Whether the original embeds a log.  Only a whole node can run such a program."""
+
+    # ------------------------------------------------------------------ what was inserted
+
+    def _modules(self, *names: str) -> list[str]:
+        """Return the prefixes of the inserted modules that have collections with these names."""
+        prefixes = {f"{guard.scope}." for guard in self._guards}
+        known = self.declared_after
+        return sorted(one for one in prefixes if all(one + name in known for name in names))
+
+    @cached_property
+    def logs(self) -> list[str]:
+        """The logs and the local orders."""
+        return self._modules(DUE, DELIVER)
+
+    @cached_property
+    def shared_logs(self) -> list[str]:
+        """The logs that are the same at all nodes of the role.  These know each other."""
+        rosters = [name for name, one in self.declared_after.items() if one.kind == "roster"]
+        return [log for log in self.logs if any(name.startswith(log) for name in rosters)]
+
+    @cached_property
+    def submitters(self) -> list[str]:
+        """The modules that submit transactions."""
+        return self._modules("answer", "outcome")
+
+    # ------------------------------------------------------------------ what the rules read
+
+    @cached_property
+    def _pairs(self) -> list[tuple[ir.Rule, ir.Rule]]:
+        """Each original rule with the rules that were made of it.  These may have other names."""
+        names = {rule.name for rule in self.before.rules}
+        made: dict[object, list[ir.Rule]] = defaultdict(list)
+        for rule in self.after.rules:
+            made[rule.name if rule.name in names else replace(rule.span, text="")].append(rule)
+        return [
+            (old, new)
+            for old in self.before.rules
+            for new in made.get(old.name) or made[replace(old.span, text="")]
+            if new.name == old.name or self._is_made_of(old, new)
+        ]
+
+    def _atoms(self, rule: ir.Rule) -> list[ir.Atom]:
+        """Return the atoms of a rule without its rosters, which a broadcast to a log drops."""
+        kinds = self.declared_after
+        return [one for one in atoms_of(rule) if kinds[one.collection].kind != "roster"]
+
+    def _is_made_of(self, old: ir.Rule, new: ir.Rule) -> bool:
+        olds, news = self._atoms(old), self._atoms(new)
+        return (
+            new.span.text in ("", old.span.text)
+            and len(olds) <= len(news)
+            and all(
+                one.collection == other.collection or other.collection not in self.declared
+                for one, other in zip(olds, news, strict=False)
+            )
+        )
+
+    @cached_property
+    def _read_instead(self) -> Mapping[str, set[str]]:
+        """For each channel, input and timer that a rule reads: the collections in its place."""
+        found = {name: set[str]() for rule in self.before.rules for name in _reads(rule)}
+        for old, new in self._pairs:
+            for one, other in zip(self._atoms(old), self._atoms(new), strict=False):
+                found[one.collection].add(other.collection)
+        return {
+            name: others - {name}
+            for name, others in found.items()
+            if self.declared[name].kind in SOURCES
+        }
+
+    @cached_property
+    def stand_ins(self) -> Mapping[str, str]:
+        """For each channel, input and timer that a rule reads: where its rows are in a tick.
+
+        A sealed channel has no such place.
+        """
+        found = {}
+        for name, others in self._read_instead.items():
+            width = len(self.declared[name].columns)
+            alike = (
+                one.name
+                for one in map(self.declared_after.__getitem__, sorted(others))
+                if one.kind == "scratch" and len(one.columns) == width
+            )
+            if name not in self.sealed:
+                found[name] = next(alike, name)
+            elif self.declared[name].kind != "channel":
+                found[name] = name
+        return found
+
+    @cached_property
+    def redirected(self) -> Set[str]:
+        """The collections whose rows pass through a log, a local order or a commit."""
+        return {name for name, stand_in in self.stand_ins.items() if name != stand_in}
+
+    def through(self, modules: Iterable[str]) -> set[str]:
+        """Return the collections whose rows some of these modules deliver."""
+        delivered = _downstream(self.after, {one + DELIVER for one in modules}, "<=")
+        return {name for name in self.redirected if self.stand_ins[name] in delivered}
+
+    @cached_property
+    def of_logs(self) -> Mapping[str, str]:
+        """The stand-ins that logs and local orders fill."""
+        return {name: self.stand_ins[name] for name in sorted(self.through(self.logs))}
+
+    @cached_property
+    def read(self) -> Mapping[str, ir.Collection]:
+        """The channels and inputs that have stand-ins, by wire."""
+        return {wire_of(self.declared[name]): self.declared[name] for name in self.stand_ins}
+
+    @cached_property
+    def voted_on(self) -> Set[str]:
+        """The collections whose rows are parts of transactions."""
+        modules = tuple(self._modules(DELIVER, DECLINED))
+        return {name for name in self.redirected if self.stand_ins[name].startswith(modules)}
+
+    # ------------------------------------------------------------------ seals
+
+    @cached_property
+    def _seals(self) -> Mapping[str, str]:
+        """For each inserted collection of sealed rows: the one that lists the complete parts."""
+        return {rows: complete for guard in self._guards for rows, complete in guard.sealed}
+
+    @cached_property
+    def sealed(self) -> Set[str]:
+        """The channels and inputs that rules read from a seal."""
+        modules = tuple(self._modules("item") + self._modules("give"))
+        return {
+            name
+            for name, others in self._read_instead.items()
+            if any(one.startswith(modules) for one in others)
+        }
+
+    @cached_property
+    def ends(self) -> Mapping[str, str]:
+        """The inputs with which a client ends a part.  Each is its own stand-in."""
+        return {
+            one.collection: one.collection for one in self.after.assumptions if one.kind == "ends"
+        }
+
+    @cached_property
+    def gets_all_sealed_rows(self) -> bool:
+        """Whether the role asks again for the rows of each sealed channel that get lost."""
+        return all(self._read_instead[name] & self._seals.keys() for name in self.sealed)
+
+    @cached_property
+    def behind_seals(self) -> Set[str]:
+        """The collections that depend on sealed rows.  A channel stands for what is sent on it."""
+        reading = (rule for rule in self.before.rules if _reads(rule) & self.sealed)
+        return _downstream(self.before, {rule.head for rule in reading})
+
+    @cached_property
+    def waiting(self) -> Set[str]:
+        """The collections that depend on a rule which waits until a part is complete."""
+        complete = set(self._seals.values())
+        return _downstream(self.before, {a.head for a, b in self._pairs if _reads(b) & complete})
+
+    # ------------------------------------------------------------------ time and chance
+
+    @cached_property
+    def _agreed(self) -> list[tuple[ir.Rule, ir.Rule]]:
+        return [
+            (old, new)
+            for old, new in self._pairs
+            if mentions(old, ir.Now) and not mentions(new, ir.Now) and not mentions(old, ir.Random)
+        ]
+
+    @cached_property
+    def agreed_time(self) -> str:
+        """The collection that rules read in place of `now()`, or ""."""
+        return next((self._atoms(new)[-1].collection for _, new in self._agreed), "")
+
+    @cached_property
+    def unrepeatable(self) -> Set[str]:
+        """The collections that no second evaluation would fill with the same rows."""
+        agreed = {old.name for old, _ in self._agreed}
+        rules = self.before.rules
+        heads = {rule.head for rule in rules if mentions(rule, ir.Random, ir.TickNumber)}
+        if agreed:  # a tick has only one time
+            heads |= {one.head for one in rules if is_volatile(one) and one.name not in agreed}
+        timers = {name for name, one in self.declared.items() if one.kind == "periodic"}
+        timed = {
+            rule.head
+            for rule in rules
+            if is_volatile(rule) or _reads(rule) & (timers | self.redirected)
+        }
+        heads |= self.behind_seals & _downstream(self.before, timed)
+        return _downstream(self.before, heads)
+
+    # ------------------------------------------------------------------ the original's rules
+
+    @cached_property
+    def left_out(self) -> Set[str]:
+        """The collections that cannot be compared tick by tick."""
+        return self.behind_seals | self.unrepeatable
+
+    @cached_property
+    def in_step(self) -> ir.Program:
+        """The original without the rules of `left_out`.  A crash leaves it what it leaves the node.
+
+        A table that only the coordinated program stores survives, as it may in the original if the
+        node only pauses.
+        """
+        collections = (
+            replace(one, durable=True) if name in self.stored else one
+            for name, one in self.declared.items()
+        )
+        rules = (rule for rule in self.before.rules if rule.head not in self.left_out)
+        return replace(self.before, collections=tuple(collections), rules=tuple(rules))
+
+    @cached_property
+    def at_once(self) -> ir.Program:
+        """The original with only the rules that the results of seals need."""
+        needed = _upstream(self.before, self.behind_seals - self.unrepeatable)
+        return replace(self.before, rules=tuple(r for r in self.before.rules if r.head in needed))
+
+    @cached_property
+    def decoder(self) -> ir.Program:
+        """The inserted rules that make rows of delivered commands.  All else is an input."""
+        delivered = {log + DELIVER for log in self.logs}
+        stand_ins = set(self.of_logs.values())
+        between = _downstream(self.after, delivered, "<=") - delivered
+        rules = [rule for rule in self.after.rules if rule.head in between]
+        needed = _upstream(replace(self.after, rules=tuple(rules)), stand_ins)
+        rules = [rule for rule in rules if rule.head in needed]
+        collections = tuple(
+            one
+            if one.name in between or one.kind in ("roster", "const")
+            else ir.Collection(one.name, "input", one.columns)
+            for one in self.after.collections
+            if one.name in needed | delivered or one.kind == "roster"
+        )
+        kept = {one.name for one in collections if one.kind == "const"}
+        return replace(
+            self.after,
+            collections=collections,
+            rules=tuple(rules),
+            facts=tuple(one for one in self.after.facts if one.collection in kept),
+            guards=(),
+            assumptions=(),
+        )
+
+    @cached_property
+    def stored(self) -> Set[str]:
+        """The user's tables that are durable in one of the two programs."""
+        return {name for name in self.tables if self.is_durable(name)}
+
+    def is_durable(self, name: str) -> bool:
+        return self.declared[name].durable or self.declared_after[name].durable
+
+    @cached_property
+    def tables(self) -> Sequence[str]:
+        return [name for name, one in self.declared.items() if one.kind == "table"]
+
+    @cached_property
+    def events(self) -> Set[str]:
+        """The outputs that hand out events.  With an agreed time, an output may become a view."""
+        both = ephemeral_collections(self.before) & ephemeral_collections(self.after)
+        return {name for name in both if self.declared[name].kind == "output"}
+
+    @cached_property
+    def states(self) -> Sequence[str]:
+        """The tables and the live views."""
+        outputs = (name for name, one in self.declared.items() if one.kind == "output")
+        return [*self.tables, *(name for name in outputs if name not in self.events)]
+
+    @cached_property
+    def reads_own_clock(self) -> bool:
+        return not self.agreed_time and any(map(is_volatile, self.in_step.rules))
+
+    def sending(self) -> Iterator[tuple[ir.Collection, ir.Rule]]:
+        """Yield each rule that sends, with its channel."""
+        return ((self.declared[r.head], r) for r in self.before.rules if r.op == "<~")
+
+    @cached_property
+    def repeating(self) -> Set[str]:
+        """The wires on which a row may be sent any number of times for one cause."""
+        timed = _downstream(self.before, {r.head for r in self.before.rules if is_volatile(r)})
+        return {
+            wire_of(channel)
+            for channel, rule in self.sending()
+            if not is_ephemeral(self.before, rule) or (self.agreed_time and rule.head in timed)
+        }
+
+    def sources_of(self, name: str) -> set[str]:
+        """Return the collections of this node on which a collection depends, itself included."""
+        heads = _upstream(self.before, {name})
+        return heads.union(*(_reads(rule) for rule in self.before.rules if rule.head in heads))
+
+
+def _reads(rule: ir.Rule) -> set[str]:
+    return {atom.collection for atom in atoms_of(rule)}
+
+
+def _downstream(program: ir.Program, heads: Set[str], op: str = "") -> set[str]:
+    """Return these heads, and all that the node derives from them, by `op` or by any rule."""
+    channels = {one.name for one in program.collections if one.kind == "channel"}
+    readers: dict[str, set[str]] = defaultdict(set)
+    for rule in program.rules:
+        for name in _reads(rule) - channels if op in ("", rule.op) else ():
+            readers[name].add(rule.head)
+    return _closure(heads, readers)
+
+
+def _upstream(program: ir.Program, heads: Set[str]) -> set[str]:
+    """Return these heads, and all that their rules read at the node, apart from channels."""
+    channels = {one.name for one in program.collections if one.kind == "channel"}
+    reads: dict[str, set[str]] = defaultdict(set)
+    for rule in program.rules:
+        reads[rule.head] |= _reads(rule) - channels
+    return _closure(heads, reads)
+
+
+def _closure(names: Set[str], edges: Mapping[str, set[str]]) -> set[str]:
+    found, work = set(names), list(names)
+    while work:
+        new = edges.get(work.pop(), set()) - found
+        found |= new
+        work += new
+    return found

@@ -1,0 +1,72 @@
+"""Are the nodes of a role equal at rest, where a verdict without `per node` says so?"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.simulation.coordinated.history import Objection
+from bloomish.runtime.simulation.coordinated.original import ChangedRole
+from bloomish.runtime.simulation.coordinated.shadow import Shadow
+from bloomish.runtime.simulation.world.agreement import Replicated, disagreement
+
+EQUAL = ("monotone", "eventual", "convergent", "ordered")
+"""The verdicts that promise equal replicas, unless `per node` stands beside them."""
+
+
+def skipped_events(shadow: Shadow) -> Iterator[Objection]:
+    """Yield the events that a node must not have lost to a snapshot.  A crash may lose any."""
+    for (name, row), is_answer in shadow.missed if shadow.node.incarnation == 1 else ():
+        promise = shadow.role.promises.get(name)
+        if is_answer:
+            why = "although it answers a row of this node's own client"
+        elif promise and promise.word in EQUAL and not promise.per_node:
+            why = f"although its verdict is `{promise.word}`, without `per node`"
+        else:
+            continue
+        yield Objection("lost:", shadow.node.name, name, row, f"a snapshot has skipped it, {why}")
+
+
+def unequal_replicas(
+    shadows: Sequence[Shadow], shown: Callable[[str, str], Sequence[Row]], is_calm: bool
+) -> Iterator[Objection]:
+    """Yield the collections of a role that differ so far.
+
+    `shown` has all that an output has handed out.  A run `is_calm` if it has lost no message, and
+    no node has crashed.
+    """
+    role = shadows[0].role
+    if any(one.node.ever_suspended or one.node.rejected_rows.total for one in shadows):
+        return  # no verdict covers rules that fail
+    for name, promise in role.promises.items():
+        if (
+            promise.word not in EQUAL
+            or promise.per_node
+            or name not in (*role.states, *role.events)
+        ):
+            continue
+        sources = role.sources_of(name)
+        if not (is_calm or _cannot_be_lost(role, sources)):
+            continue
+        is_event = name in role.events
+        survives = not is_event and sources.intersection(role.tables) <= role.stored
+        nodes = [one.node for one in shadows if survives or one.node.incarnation == 1]
+        rows = {
+            node.name: shown(node.name, name) if is_event else node.evaluator.contents(name)
+            for node in nodes
+        }
+        if found := disagreement(Replicated(name, tuple(rows)), rows):
+            text = f"it is `{promise.word}`, without `per node`, but {found}"
+            yield Objection("false verdict:", found.first, name, None, text)
+
+
+def _cannot_be_lost(role: ChangedRole, sources: set[str]) -> bool:
+    """Return whether the messages behind a collection arrive, whatever the network loses."""
+    safe = (
+        role.through(role.shared_logs)
+        | role.voted_on
+        | {name for name in role.declared if role.is_durable(name)}
+    )
+    return role.has_own_log or all(
+        name in safe for name in sources if role.declared[name].kind == "channel"
+    )

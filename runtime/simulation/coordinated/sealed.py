@@ -1,0 +1,164 @@
+"""Is a sealed result that of the original program with all rows at once?
+
+A seal holds a rule back, so that rule cannot be compared tick by tick.  Instead, a new original
+node takes all of its rows in one tick.  What it sends goes to the next ones in the same way.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+
+from bloomish import ir
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.input.end_of_input import end_inputs
+from bloomish.runtime.simulation.coordinated.history import Message, Objection, message
+from bloomish.runtime.simulation.coordinated.original import has_lattice, wire_of
+from bloomish.runtime.simulation.coordinated.shadow import STEPS, Shadow, listed, only_in
+
+Part = dict[str, object]
+"""The values that name a part of a stream, by column."""
+
+
+class SealedResults:
+    """What the rules behind seals should derive and send, after the rows of a run so far."""
+
+    def __init__(self, shadows: Mapping[str, Shadow]) -> None:
+        self._shadows = shadows
+        self._behind = [one for one in shadows.values() if one.role.behind_seals]
+        self._rows: dict[str, dict[str, list[Row]]] = {}
+        self.sent: set[Message] | None = None
+        """None if the results cannot be known."""
+        if self._behind and self._can_be_known():
+            try:
+                self.sent = self._evaluate_all()
+            except TickFailed:  # no verdict covers rules that fail
+                self._rows.clear()
+
+    def _can_be_known(self) -> bool:
+        sealed = {wire_of(s.role.declared[name]) for s in self._behind for name in s.role.sealed}
+        return not any(
+            not shadow.follows
+            or shadow.node.rejected_rows.total
+            or self._has_late_rows(shadow)
+            or any(
+                wire_of(channel) in sealed
+                and (channel.name in shadow.role.unrepeatable or has_lattice(channel))
+                for channel, _ in shadow.role.sending()
+            )
+            for shadow in self._shadows.values()
+        )
+
+    def _evaluate_all(self) -> set[Message] | None:
+        """Let all nodes take what the others have sent, until that stays the same."""
+        shadows = self._shadows.values()
+        first = {e.message for one in shadows for e in one.journal.entries if e.what == "sent"}
+        first |= {e.message for one in shadows for e in one.journal.entries if e.what == "skipped"}
+        sent: set[Message] = set()
+        for _ in range(STEPS):
+            before, known = sent, first | sent
+            sent = {one for shadow in self._behind for one in self._evaluate(shadow, known)}
+            if sent == before:
+                return sent
+        self._rows.clear()
+        return None
+
+    def _evaluate(self, shadow: Shadow, messages: set[Message]) -> Iterator[Message]:
+        role, node = shadow.role, shadow.node.name
+        evaluator = shadow.make(role.at_once, role.externals)
+        for _, name, row in shadow.inputs:
+            if name in role.stand_ins:
+                evaluator.insert(name, [row])
+        for channel in map(role.declared.__getitem__, role.sealed - role.stand_ins.keys()):
+            mine = (one for one in messages if one[:2] == (node, wire_of(channel)))
+            evaluator.insert(channel.name, [(node, *one.values) for one in mine])
+        rows = self._rows[node] = defaultdict(list)
+        for _ in range(STEPS):
+            tick = evaluator.tick()
+            for name, events in tick.events.items():
+                rows[name] += events
+            yield from (message(to, wire, row[1:]) for to, wire, row in evaluator.sends())
+            if not tick.again:
+                break
+        for name in role.behind_seals & role.promises.keys():
+            rows[name] += evaluator.contents(name)
+
+    # ------------------------------------------------------------------ the ends
+
+    @staticmethod
+    def _ends(shadow: Shadow) -> dict[str, list[tuple[int, Part]]]:
+        """Return the parts that the client of a node has ended, with their ticks, by input."""
+        return {
+            end.collection.name: [
+                (tick, _part(end.collection, row, [column.name for column in end.key]))
+                for tick, name, row in shadow.inputs
+                if name == end.collection.name
+            ]
+            for end in end_inputs(shadow.role.after)
+        }
+
+    def _has_late_rows(self, shadow: Shadow) -> bool:
+        """Return whether a client has broken its promise that no more rows come."""
+        ends, declared = self._ends(shadow), shadow.role.declared
+        return any(
+            ended < tick and _part(declared[name], row, [*part]).items() <= part.items()
+            for tick, name, row in shadow.inputs
+            if name not in ends and declared[name].kind == "input"
+            for parts in ends.values()
+            for ended, part in parts
+        )
+
+    def _has_ended(self) -> Callable[[ir.Collection, Row], bool]:
+        """Return a test of whether all clients have ended the part to which a row belongs."""
+        ends = [parts for one in self._shadows.values() for parts in self._ends(one).values()]
+        return lambda collection, row: all(
+            any(_part(collection, row, [*part]) == part for _, part in parts) for parts in ends
+        )
+
+    # ------------------------------------------------------------------ objections
+
+    def objections(self, shown: Callable[[str, str], Sequence[Row]]) -> Iterator[Objection]:
+        """Yield the results that differ so far.  `shown` has all that an output has handed out."""
+        has_ended = self._has_ended()
+        for node, expected in self._rows.items():
+            shadow = self._shadows[node]
+            role, evaluator = shadow.role, shadow.node.evaluator
+            is_whole = role.gets_all_sealed_rows and (
+                shadow.node.incarnation == 1 or role.stored == set(role.tables)
+            )
+            for name in sorted((role.behind_seals - role.unrepeatable) & role.promises.keys()):
+                collection, word = role.declared[name], role.promises[name].word
+                if collection.kind not in ("table", "output"):
+                    continue
+                rows = evaluator.contents(name)
+                if word in ("monotone", "snapshot") and not has_lattice(collection):
+                    rows = [*dict.fromkeys([*shown(node, name), *rows])]
+                    invented = only_in(rows, expected[name])
+                elif word in ("monotone", "eventual") and is_whole:
+                    invented = [
+                        r for r in only_in(rows, expected[name]) if has_ended(collection, r)
+                    ]
+                else:
+                    continue
+                lost = [row for row in only_in(expected[name], rows) if has_ended(collection, row)]
+                if invented:
+                    text = f"it has {listed(name, invented)}, unlike the original with all rows"
+                    yield Objection("invented:", node, name, None, text)
+                elif lost and is_whole and word != "snapshot":
+                    text = f"it lacks {listed(name, lost)}, which the original has with all rows"
+                    yield Objection("lost:", node, name, None, text)
+
+    @property
+    def has_rows(self) -> bool:
+        """Whether a rule that waits for a seal should have derived something."""
+        return bool(self.sent) or any(
+            rows.get(name)
+            for node, rows in self._rows.items()
+            for name in self._shadows[node].role.waiting
+        )
+
+
+def _part(collection: ir.Collection, row: Row, key: Sequence[str]) -> Part:
+    """Return the values that a row has in those of some columns that its collection has."""
+    values = dict(zip((column.name for column in collection.columns), row, strict=True))
+    return {name: values[name] for name in key if name in values}

@@ -1,0 +1,384 @@
+"""A node of the original program that follows a coordinated node, tick by tick.
+
+The shadow takes the rows that the user's rules have read in the coordinated node.  Both must then
+hold the same rows, and hand out the same events.  Commands that the node got only as part of a
+snapshot count as arrivals, too: the shadow takes them one round after the other.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.externals import Externals
+from bloomish.ir.order import order_key
+from bloomish.ir.text import row_text
+from bloomish.programs.log.interface import DELIVER, DUE, INSTALLED
+from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
+from bloomish.runtime.simulation.coordinated.history import (
+    Entry,
+    Journal,
+    Message,
+    Objection,
+    Round,
+    Rows,
+    arrived,
+    message,
+)
+from bloomish.runtime.simulation.coordinated.original import ChangedRole, Original, has_lattice
+from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
+
+STEPS = 1_000
+"""How many ticks the effects of one command may take."""
+SHOWN = 3
+"""How many rows an objection lists."""
+
+Event = tuple[str, Row]
+Rounds = dict[tuple[str, int], Round]
+"""The rounds that the nodes of a role have applied, by log and position."""
+
+
+class Shadow:
+    """The original of one node.  `make` returns an evaluator for a program at this node."""
+
+    def __init__(
+        self,
+        node: SimulatedNode,
+        original: Original,
+        role: ChangedRole,
+        rounds: Rounds,
+        make: Callable[[ir.Program, Externals], Evaluator],
+    ) -> None:
+        self.node, self.role, self.make = node, role, make
+        self.journal = Journal()
+        self.objections: list[Objection] = []
+        self.follows = not role.has_own_log
+        """False once the two nodes can no longer be compared."""
+        self.passed = 0
+        """How many rows the rules have taken from inserted coordination."""
+        self.missed: list[tuple[Event, bool]] = []
+        """Events that a snapshot has skipped, and whether they answer the node's own client."""
+        self.inputs: list[tuple[int, str, Row]] = []
+        """All rows that have arrived, each with its tick.  Only a cluster with seals keeps them."""
+        self.applied: dict[str, int] = {}
+        """The last round of each log that the shadow has taken."""
+        self._rounds = rounds
+        self._evaluator = make(role.in_step, role.externals) if self.follows else node.evaluator
+        self._decoder: Evaluator | None = None
+        self._fresh = self._evaluator.snapshot()
+        self._incarnation, self._ticks = node.incarnation, 0
+        self._again, self._time, self._is_ahead = True, 0.0, False
+        self._disk: dict[str, dict[Row, None]] | None = None
+        self._applied_on_disk: dict[str, int] = {}
+        self._unsaved: list[Tick] = []
+        self._own_events: dict[Event, bool | None] = {}
+        """Its events since the last comparison.  Skipped ones have the flag of `missed`."""
+        self._their_events: set[Event] = set()
+        self._states = [name for name in role.states if name not in role.left_out]
+        self._events = role.events - role.left_out
+        self._keeps_inputs = original.has_seals
+        self._outside = [
+            one.name
+            for wire, one in role.read.items()
+            if one.kind == "input" or (one.kind == "channel" and wire not in original.wires)
+        ]
+        self._snapshots = [one for one in role.logs if one + INSTALLED in role.declared_after]
+
+    # ------------------------------------------------------------------ following the node
+
+    def ticked(self, tick: Tick, rejected: Sequence[RejectedRow], now: float) -> None:
+        """Follow a tick of the node, in which its clock showed `now`."""
+        if self.node.incarnation != self._incarnation:
+            self._restart()
+        try:
+            self._follow(tick, rejected, now)
+        except TickFailed as failure:
+            if self.node.ever_suspended:
+                self.follows = False  # the original node would suspend a view, too
+            else:
+                self._object("invented:", "", None, f"the original's tick fails: {failure}")
+        self.synced()
+
+    def _follow(self, tick: Tick, rejected: Sequence[RejectedRow], now: float) -> None:
+        role, theirs = self.role, self.node.evaluator
+        given = self._contents(theirs, role.stand_ins)
+        if role.agreed_time:
+            now = max((row[0] for row in theirs.contents(role.agreed_time)), default=0.0)  # type: ignore[assignment, type-var]
+        self._note_protocols(now, given)
+        if self._keeps_inputs:
+            arrivals = given | self._contents(theirs, role.ends)
+            self.inputs += ((self._ticks, name, row) for name in arrivals for row in arrivals[name])
+        if rejected:
+            self._check_rejected(rejected, given, now)
+        is_timed = role.reads_own_clock or (role.agreed_time and now != self._time)
+        is_due = given or self._again or is_timed
+        if is_due:
+            self._take(given, now)
+        if self.node.ever_suspended:
+            self._check_suspended()
+        for shown in (tick.events, tick.added):
+            for name in shown.keys() & self._events:
+                self._their_events.update((name, row) for row in shown[name])
+        self._check_growth(tick)
+        installed = [
+            (log, row[0]) for log in self._snapshots for row in self._rows(log + INSTALLED)
+        ]
+        for log, position in installed:
+            self._catch_up(log, position, now)
+        if self._is_ahead:
+            if not (installed or tick.again or self._again):
+                self.compare()
+        elif is_due or self._their_events:
+            self.compare()
+
+    def _rows(self, name: str) -> list[Any]:
+        return self.node.evaluator.contents(name) if self.node.evaluator.count(name) else []
+
+    @staticmethod
+    def _contents(evaluator: Evaluator, places: Mapping[str, str]) -> dict[str, list[Row]]:
+        count, contents = evaluator.count, evaluator.contents
+        return {name: contents(place) for name, place in places.items() if count(place)}
+
+    def _note(self, what: Any, messages: Iterable[Message], alone: bool = False) -> None:
+        self.journal.entries += (Entry(what, one, self._ticks, alone) for one in messages)
+
+    def _messages(self, rows: Rows) -> list[Message]:
+        declared = self.role.declared
+        return [
+            arrived(self.node.name, declared[name], row)
+            for name in rows
+            if declared[name].kind != "periodic"
+            for row in rows[name]
+        ]
+
+    def _note_protocols(self, now: float, given: Rows) -> None:
+        """Note what the inserted modules did in this tick, and check the rounds of logs."""
+        role = self.role
+        for name in self._outside:
+            self._note("given", self._messages({name: self._rows(name)}))
+        for module in role.submitters:
+            aborted = (parts for *_, parts, _, yes in self._rows(module + "answer") if not yes)
+            self._note("aborted", (message(*part[:3]) for parts in aborted for part in parts))
+        due = {log: rows for log in role.logs if (rows := self._rows(log + DUE))}
+        for log in due.keys() & role.shared_logs:
+            position = self.applied[log] = due[log][0][0]
+            if self._rounds.setdefault((log, position), Round(due[log], now)).commands != due[log]:
+                text = f"another replica has applied other commands at position {position}"
+                self._object("false plan:", log + DELIVER, None, text)
+        delivered = [(log, row) for log in due for row in self._rows(log + DELIVER)]
+        for command in ((log, row) for log in due for row in due[log]):
+            if command not in delivered:
+                self._check_refusal(self._decoded([command]), given, now)
+        if len(delivered) > 1 and not self._again:
+            self._check_shared_tick(delivered, now)
+
+    # ------------------------------------------------------------------ the shadow's ticks
+
+    def _take(self, given: Rows, now: float, is_skipped: bool = False) -> None:
+        """Take a tick with these rows."""
+        tick = self._tick(given, now)
+        self._ticks += 1
+        self._again, self._time = tick.again, now
+        self._unsaved.append(tick)
+        taken = self._messages(given)
+        self._note("taken", taken)
+        sent = (message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends())
+        self._note("skipped" if is_skipped else "sent", sent, sum(map(len, given.values())) == 1)
+        self.passed += sum(len(given[name]) for name in given.keys() & self.role.redirected)
+        is_answer = self._was_given(taken) if is_skipped else None
+        for name in tick.events.keys() & self._events:
+            self._own_events |= {(name, row): is_answer for row in tick.events[name]}
+
+    def _tick(self, given: Rows, now: float) -> Tick:
+        for name, rows in given.items():
+            self._evaluator.insert(name, rows)
+        return self._evaluator.tick(now)
+
+    def _was_given(self, messages: Sequence[Message]) -> bool:
+        return any(one.what == "given" and one.message in messages for one in self.journal.entries)
+
+    def _decoded(self, commands: Iterable[tuple[str, Row]]) -> dict[str, list[Row]]:
+        """Return the rows that the rules of this node get of some commands, each with its log."""
+        role = self.role
+        if self._decoder is None:
+            self._decoder = self.make(role.decoder, role.externals_after)
+        for log, row in commands:
+            self._decoder.insert(log + DELIVER, [row])
+        self._decoder.tick()
+        return self._contents(self._decoder, role.of_logs)
+
+    def _catch_up(self, log: str, position: int, now: float) -> None:
+        """Take the rounds before a position, which a snapshot has replaced at the node."""
+        self._is_ahead = True
+        for number in range(self.applied.get(log, -1) + 1, position):
+            if (round_ := self._rounds.get((log, number))) is None:
+                continue
+            self.applied[log], time = number, round_.time if self.role.agreed_time else now
+            for command in round_.commands:
+                given = self._decoded([(log, command)])
+                if self._fails(given, time):
+                    self._note("taken", self._messages(given))
+                    continue
+                for _ in range(STEPS):
+                    self._take(given, time, is_skipped=True)
+                    given = {}
+                    if not self._again:
+                        break
+
+    def _fails(self, rows: Rows, now: float) -> bool:
+        arrivals = [(name, row) for name in rows for row in rows[name]]
+        return self._evaluator.probe(now, arrivals) is not None
+
+    # ------------------------------------------------------------------ crashes
+
+    def synced(self) -> None:
+        """Make the ticks so far safe, if the disk of the node has all of its writes."""
+        if self.node.incarnation != self._incarnation or self.node.core.unsaved().unsynced:
+            return
+        self.journal.commit()
+        self._applied_on_disk |= self.applied
+        for tick in self._unsaved:
+            self._disk = self._disk or {name: {} for name in self.role.stored}
+            for name, (removed, added) in tick.durable.items():
+                for row in removed:
+                    self._disk[name].pop(row, None)
+                self._disk[name].update(dict.fromkeys(added))
+        self._unsaved.clear()
+
+    def _restart(self) -> None:
+        self._incarnation = self.node.incarnation
+        self.journal.crash()
+        self.applied = dict(self._applied_on_disk)
+        self._unsaved.clear()
+        self._own_events.clear()
+        self._their_events.clear()
+        self._again, self._is_ahead = True, False
+        self._evaluator.restore(self._fresh)
+        if self._disk:
+            self._evaluator.load({name: list(rows) for name, rows in self._disk.items()})
+
+    def standing(self) -> list[Message]:
+        """Return the messages that the original would repeat for ever."""
+        self._evaluator.resend()
+        return [message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()]
+
+    # ------------------------------------------------------------------ objections
+
+    def _object(self, kind: str, collection: str, row: Row | None, text: str) -> None:
+        """Object, and stop following: all later differences might be consequences."""
+        if self.follows:
+            self.objections.append(Objection(kind, self.node.name, collection, row, text))
+        self.follows = False
+
+    def compare(self) -> None:
+        """Compare the tables, the views, and the events since the last comparison."""
+        for name in self._states:
+            ours, theirs = self._evaluator.contents(name), self.node.evaluator.contents(name)
+            if ours != theirs and (lost := only_in(ours, theirs)):
+                text = f"it lacks {listed(name, lost)}, which the original has after the same rows"
+                self._object("lost:", name, None, text)
+            elif ours != theirs and (invented := only_in(theirs, ours)):
+                text = (
+                    f"it has {listed(name, invented)}, which the original lacks after the same rows"
+                )
+                self._object("invented:", name, None, text)
+        for event in sorted(self._their_events - self._own_events.keys(), key=order_key):
+            self._object(
+                "invented:", *event, "the original does not hand it out after the same rows"
+            )
+        for event, is_answer in self._own_events.items():
+            if event not in self._their_events and is_answer is None:
+                self._object("lost:", *event, "the original hands it out after the same rows")
+            elif event not in self._their_events:
+                self.missed.append((event, bool(is_answer)))
+        self._own_events.clear()
+        self._their_events.clear()
+        self._is_ahead = False
+
+    def finish(self) -> None:
+        """Compare once more at the end of a run: a node may have changed without any cause."""
+        if self.follows and self.node.up and self.node.incarnation == self._incarnation:
+            if not (self._is_ahead or self.node.stopped):
+                self.compare()
+
+    def _check_growth(self, tick: Tick) -> None:
+        for name in tick.removed.keys() & self.role.promises.keys():
+            if self.role.promises[name].word == "monotone":
+                if not has_lattice(self.role.declared[name]):
+                    text = "its verdict is `monotone`, and the row was taken back"
+                    self._object("false verdict:", name, tick.removed[name][0], text)
+
+    def _check_suspended(self) -> None:
+        """Stop following a node that has suspended a view, although the shadow's tick succeeded."""
+        if not (self.role.left_out or self._is_ahead):
+            view, failure = next(iter(self.node.ever_suspended.items()))
+            self._object("lost:", view, None, f"it is suspended, unlike in the original: {failure}")
+        self.follows = False
+
+    def _check_rejected(self, rejected: Sequence[RejectedRow], given: Rows, now: float) -> None:
+        for one in rejected:
+            if one.collection in self.role.stand_ins:
+                rows = {one.collection: [one.row]}
+                if one.collection in self._outside:
+                    self._note("given", self._messages(rows))
+                self._check_refusal(rows, given, now)
+
+    def _check_refusal(self, refused: Rows, given: Rows, now: float) -> None:
+        """Check that the original, too, would reject what the node has rejected or skipped."""
+        self._note("taken", self._messages(refused))
+        together = defaultdict[str, list[Row]](list, {name: [*given[name]] for name in given})
+        for name in refused:
+            together[name] += refused[name]
+        if refused and not (self.role.left_out or self._is_ahead or self.node.ever_suspended):
+            if not self._fails(together, now):
+                name = min(refused)
+                self._object(
+                    "lost:", name, refused[name][0], "it was rejected; the original takes it"
+                )
+
+    def _check_shared_tick(self, commands: Sequence[tuple[str, Row]], now: float) -> None:
+        """Check that commands which share a tick have the effect that they have one by one."""
+        each = [rows for command in commands if (rows := self._decoded([command]))]
+        if len(each) < 2:
+            return
+        together, apart = self._effect([self._decoded(commands)], now), self._effect(each, now)
+        if together is not None and together != apart:
+            names = sorted(name for name, _ in together ^ apart) if apart else [""]
+            texts = [listed(name, one[name]) for one in each for name in one]
+            text = f"{' and '.join(texts)} shared a tick, and end differently one by one"
+            self._object("false plan:", names[0], None, text)
+
+    def _effect(self, ticks: Sequence[Rows], now: float) -> set[tuple[str, Any]] | None:
+        """Return the rows and the events after some ticks, or None if one fails.  Undo them."""
+        evaluator, found = self._evaluator, set[tuple[str, Any]]()
+        start = evaluator.snapshot()
+        try:
+            for given in ticks:
+                for _ in range(STEPS):
+                    tick, given = self._tick(given, now), {}
+                    for name in tick.events.keys() & self._events:
+                        found.update((name, order_key(row)) for row in tick.events[name])
+                    sends = (one for one in evaluator.sends() if one[1] not in self.role.repeating)
+                    found.update((wire, order_key(row)) for _, wire, row in sends)
+                    if not tick.again:
+                        break
+            held = ((name, row) for name in self._states for row in evaluator.contents(name))
+            return found.union((name, order_key(row)) for name, row in held)
+        except TickFailed:
+            return None
+        finally:
+            evaluator.restore(start)
+
+
+def only_in(rows: Iterable[Row], others: Iterable[Row]) -> list[Row]:
+    """Return the rows that the others lack, in value order."""
+    known = set(map(order_key, others))
+    return sorted((row for row in rows if order_key(row) not in known), key=order_key)
+
+
+def listed(name: str, rows: Sequence[Row]) -> str:
+    """Return the first few of some rows as text."""
+    more = f" and {len(rows) - SHOWN} more" if len(rows) > SHOWN else ""
+    return ", ".join(row_text(name, row) for row in rows[:SHOWN]) + more

@@ -1,0 +1,161 @@
+"""A simulated world in which each node of a coordinated program is judged by its original."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from bloomish import ir
+from bloomish.ir.externals import Externals
+from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.simulation.coordinated.history import Objection, arrived
+from bloomish.runtime.simulation.coordinated.ledger import Ledger
+from bloomish.runtime.simulation.coordinated.original import wire_of
+from bloomish.runtime.simulation.coordinated.replicas import skipped_events, unequal_replicas
+from bloomish.runtime.simulation.coordinated.sealed import SealedResults
+from bloomish.runtime.simulation.coordinated.shadow import Rounds, Shadow
+from bloomish.runtime.simulation.services.world import ServiceWorld
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
+from bloomish.runtime.simulation.world.world import Violation
+
+PATIENCE = 20 * SECOND
+"""How long a healed run may take to deliver what is missing."""
+MOST_TICKS = 40_000
+"""A run that needs more ticks for that time is not judged at rest."""
+
+
+@dataclass
+class JudgedWorld(ServiceWorld):
+    """A world that is also judged by the original of its cluster, if there is one."""
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        self.shadows: dict[str, Shadow] = {}
+        self.was_compared = False
+        """Whether rows have passed through inserted coordination, and were judged."""
+        self._inserted: set[tuple[str, object]] = set()
+        self._has_lost_disk = False
+        self._rounds: dict[str, Rounds] = defaultdict(dict)
+        original = self.cluster.original
+        if original is None:
+            return
+        for name, role in original.roles.items():
+            for node in self.cluster.rosters[name]:
+                make = partial(self._make_evaluator, node)
+                self.shadows[node] = Shadow(
+                    self.nodes[node], original, role, self._rounds[name], make
+                )
+
+    def _make_evaluator(self, node: str, program: ir.Program, externals: Externals) -> Evaluator:
+        cluster = self.cluster
+        return make_evaluator(
+            program,
+            externals,
+            node=node,
+            rosters=cluster.rosters,
+            seed=self.seed,
+            which=self.evaluator,
+            plans=cluster.plans,
+        )
+
+    # ------------------------------------------------------------------ during the run
+
+    def insert(self, node: str, collection: str, rows: Iterable[Row]) -> None:
+        rows = list(rows)
+        super().insert(node, collection, rows)
+        declared = self.shadows[node].role.declared if self.shadows else {}
+        if collection in declared and (channel := declared[collection]).kind == "channel":
+            self._inserted |= {(wire_of(channel), arrived(node, channel, r).values) for r in rows}
+
+    def _ticked(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
+        super()._ticked(node, tick, rejected)
+        if (shadow := self.shadows.get(node.name)) and shadow.follows:
+            shadow.ticked(tick, rejected, node.clock(self.now))
+            if shadow.objections:
+                self._object(shadow.objections)
+
+    def _receive(self, node: SimulatedNode, sender: str, frame: bytes) -> None:
+        super()._receive(node, sender, frame)
+        if shadow := self.shadows.get(node.name):
+            shadow.synced()
+
+    def _restart(self, node: SimulatedNode, disk_lost: bool) -> None:
+        if disk_lost and not node.up and node.name in self.shadows:
+            self.shadows[node.name].follows, self._has_lost_disk = False, True
+        super()._restart(node, disk_lost)
+
+    def _object(self, objections: list[Objection]) -> None:
+        """Make violations of some objections, and empty their list."""
+        found = [Violation(*one[:4], self.now, one.text) for one in objections]
+        objections.clear()
+        self.violations += found
+        self.record_violations(found)
+
+    # ------------------------------------------------------------------ at rest
+
+    def judge_at_rest(self) -> None:
+        """Let a healed world go on until nothing is missing.  Object to what stays missing.
+
+        A lost disk or a node that never returns may lose anything, also in the original.
+        """
+        if not self.shadows:
+            return
+        nodes = self.nodes.values()
+        is_whole = not self._has_lost_disk and all(n.up and not n.stopped for n in nodes)
+        lasting = self._lasting() if is_whole else []
+        for shadow in self.shadows.values():
+            shadow.finish()
+            self._object([*shadow.objections, *skipped_events(shadow)])
+            shadow.objections.clear()
+            self.was_compared |= bool(shadow.passed)
+        self._object(lasting)
+
+    def _lasting(self) -> list[Objection]:
+        """Return the objections that stand during the whole second half of `PATIENCE`."""
+        start, last_tick, pause = self.now, self.ticks + MOST_TICKS, SECOND // 8
+        lasting: list[Objection] = []
+        while self.ticks < last_tick:
+            found = list(self._open())
+            if not found or any(not shadow.follows for shadow in self._compared()):
+                return []
+            if self.now - start <= PATIENCE // 2:
+                lasting = found
+            else:
+                keys = {one[:4] for one in lasting}
+                lasting = [one for one in found if one[:4] in keys]
+            if self.now - start >= PATIENCE:
+                return lasting
+            self.run(self.now + pause, last_tick - self.ticks)
+            pause = min(2 * pause, 2 * SECOND + SECOND // 7)  # out of step with timers
+        return []
+
+    def _compared(self) -> Iterator[Shadow]:
+        return (one for one in self.shadows.values() if not one.role.has_own_log)
+
+    def _open(self) -> Iterator[Objection]:
+        """Yield what would be wrong if the run ended now."""
+        is_calm = not self.lost and all(node.incarnation == 1 for node in self.nodes.values())
+        sealed = SealedResults(self.shadows)
+        self.was_compared |= sealed.has_rows
+        ledger = Ledger(self.shadows, self._inserted, sealed.sent, is_calm)
+        yield from ledger.missing()
+        yield from ledger.too_many()
+        yield from sealed.objections(self.outputs)
+        for role, rounds in self._rounds.items():
+            shadows = [self.shadows[node] for node in self.cluster.rosters[role]]
+            yield from _behind(shadows, rounds)
+            yield from unequal_replicas(shadows, self.outputs, is_calm)
+
+
+def _behind(shadows: Sequence[Shadow], rounds: Rounds) -> Iterator[Objection]:
+    """Yield the replicas that have not applied a round which another one has applied."""
+    for shadow in shadows:
+        for log, position in rounds:
+            if shadow.applied.get(log, -1) < position:
+                text = "it never applies a round of the log that another replica has applied"
+                yield Objection("lost:", shadow.node.name, log.rstrip("."), (position,), text)
+                break

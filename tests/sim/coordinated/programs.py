@@ -1,0 +1,391 @@
+"""Composes ordinary programs for `coordinate`: roles, messages between them, and their effects.
+
+There are no templates of whole programs.  A program grows step by step.  Each step takes an event
+that some role has already, and sends it on, filters it, stores it or hands it out.  Whether a role
+ends up as shards, replicas or both follows from the routes that were drawn.
+
+Every event has the same columns: `who` is the node at which the request began, `id` names the
+request, and `key` and `n` are its values.
+"""
+
+from __future__ import annotations
+
+import random
+from dataclasses import dataclass, field
+
+HEAD = """from bloomish import *
+from bloomish import _
+
+to, who, i, k, n, m, p, t = variables("to who i k n m p t")
+"""
+KINDS = {"plain": "", "durable": ", durable=True", "fifo": ", fifo=True"}
+LARGE = 2**53
+"""From here on, two ints may be one float."""
+
+
+@dataclass
+class Event:
+    """A collection whose rows last for one tick.  `atom` binds `who`, `i`, `k` and `n`."""
+
+    role: Role
+    atom: str
+    depth: int = 0
+    is_used: bool = False
+
+
+@dataclass
+class Table:
+    """`atom` binds `k` and `m`.  `of_key` asks for any row with the key `k`."""
+
+    name: str
+    atom: str
+    of_key: str
+    is_keyed: bool = False
+
+
+@dataclass
+class Role:
+    name: str
+    size: int
+    lines: list[str] = field(default_factory=list)
+    rules: list[str] = field(default_factory=list)
+    tables: list[Table] = field(default_factory=list)
+
+    def declare(self, line):
+        if line not in self.lines:
+            self.lines.append(line)
+
+
+@dataclass
+class Generated:
+    """The text of a program, the options of `coordinate`, and the features that were drawn."""
+
+    text: str
+    mechanism: str
+    shards: int
+    features: frozenset[str]
+    keys: tuple[int, ...]
+    """The keys that clients should use."""
+
+
+def generated(seed):
+    return _Composer(random.Random(f"coordinated/{seed}")).compose()
+
+
+class _Composer:
+    def __init__(self, chance):
+        self.chance, self.count = chance, 0
+        self.channels, self.events, self.features = [], [], set()
+        self.client = Role("client", chance.choice((1, 2)))
+        names = ("alpha", "beta")[: chance.choice((1, 1, 2))]
+        self.servers = [Role(name, chance.choice((1, 2, 3, 3, 3))) for name in names]
+        # Each program favours one route and one kind of channel, or else nearly all were mixed.
+        self.usual_route = chance.choice(("all", "all", "all", "by key", "by key", "pair"))
+        self.usual_kind = chance.choice(("plain", "plain", "durable", "durable", "fifo"))
+        self.is_batch = chance.random() < 0.15
+        """Whether the program collects rows and asks for totals, as seals need it."""
+
+    def pick(self, **weights):
+        (name,) = self.chance.choices([*weights], [*weights.values()])
+        self.features.add(name)
+        return name
+
+    def maybe(self, share):
+        return self.chance.random() < share
+
+    def name(self, stem):
+        self.count += 1
+        return f"{stem}{self.count}"
+
+    def compose(self):
+        chance = self.chance
+        for _ in range(chance.choice((1, 1, 2))):
+            self.send(self.input(self.client), self.servers[0])
+        if self.maybe(0.12):
+            self.features.add("local input")
+            self.input(self.servers[0])
+        for _ in range(chance.randint(1, 4)):
+            self.step(chance.choice([one for one in self.events if one.role is not self.client]))
+        for server in self.servers[1:]:
+            if not any(one.role is server for one in self.events):
+                self.send(chance.choice([one for one in self.events if one.depth < 2]), server)
+        for role in self.servers:
+            if role.tables and not self.is_batch and self.maybe(0.2):
+                getattr(self, self.pick(publish=2, sweep=1))(role, chance.choice(role.tables))
+        while unused := [one for one in self.events if not one.is_used]:
+            (self.show if unused[0].role is self.client else self.store)(unused[0])
+        for role in self.servers:
+            if role.tables and (self.is_batch or self.maybe(0.25)):
+                self.view(role, chance.choice(role.tables))
+        mechanism = "" if self.is_batch else chance.choice(("",) * 8 + ("paxos", "2pc"))
+        shards = 2 if self.maybe(0.2) else 1
+        keys = (LARGE, LARGE + 1, 1) if "float key" in self.features else (0, 1, 2)
+        return Generated(self.text(), mechanism, shards, frozenset(self.features), keys)
+
+    def text(self):
+        roles = [*self.servers, self.client]
+        classes = [("Wire(Program)", self.channels)]
+        classes += [(f"{one.name.title()}(Wire)", [*one.lines, "", *one.rules]) for one in roles]
+        parts = [
+            f"class {head}:\n" + "".join(f"    {line}".rstrip() + "\n" for line in lines)
+            for head, lines in classes
+        ]
+        sizes = ", ".join(f"{one.name}={one.name.title()} * {one.size}" for one in roles)
+        return "\n\n".join([HEAD, *parts, f"cluster = Cluster({sizes})\n"])
+
+    # ------------------------------------------------------------------ events
+
+    def event(self, role, atom, depth=0):
+        self.events.append(Event(role, atom, depth))
+        return self.events[-1]
+
+    def input(self, role):
+        name = self.name("ask")
+        role.declare(f"{name} = input(id=int, key=int, n=int)")
+        return self.event(role, f"{name}(i, k, n)")
+
+    def body(self, event, guarded=0.0):
+        """Return a body that reads an event, and perhaps tests the state of its node."""
+        event.is_used = True
+        if not (event.role.tables and self.maybe(guarded)) or self.is_batch:
+            return event.atom
+        table = self.chance.choice(event.role.tables)
+        tests = (f"notin({table.of_key})", table.of_key, f"{table.atom} & (m <= n)")
+        return f"{event.atom} & {self.chance.choice(tests)}"
+
+    @staticmethod
+    def who(event):
+        return "who" if "who" in event.atom else "here"
+
+    def step(self, event):
+        deep, plain = event.depth >= 2, not self.is_batch
+        step = self.pick(
+            store=5, show=2 * plain, answer=2 * plain, filter=plain, send=0 if deep else 2
+        )
+        if step == "send":
+            self.send(event, self.chance.choice(self.servers[self.servers.index(event.role) :]))
+        else:
+            getattr(self, step)(event)
+
+    def filter(self, event):
+        role, name = event.role, self.name("step")
+        role.declare(f"{name} = scratch(who=Address, id=int, key=int, n=int)")
+        op = "<+" if self.pick(at_once=3, next_tick=1) == "next_tick" else "<="
+        role.rules.append(f"{name}({self.who(event)}, i, k, n) {op} {self.body(event, 0.9)}")
+        self.event(role, f"{name}(who, i, k, n)", event.depth)
+
+    def show(self, event):
+        role, name = event.role, self.name("shown")
+        role.declare(f"{name} = output(id=int, n=int)")
+        body = self.body(event, 0.7)
+        role.rules.append(f"{name}(i, {'m' if 'm <= n' in body else 'n'}) <= {body}")
+
+    # ------------------------------------------------------------------ messages
+
+    def channel(self):
+        name = self.name("say")
+        kind = self.usual_kind if self.maybe(0.7) else self.chance.choice([*KINDS])
+        self.features.add(kind)
+        columns = "to=Address, who=Address, id=int, key=int, n=int"
+        self.channels.append(f"{name} = channel({columns}{KINDS[kind]})")
+        return f"Wire.{name}"
+
+    @staticmethod
+    def nodes(role, of):
+        role.declare(f'{of.name}s = roster("{of.name}")')
+        return f"{of.name}s"
+
+    def place(self, role, of):
+        name, nodes = f"{of.name}_place", self.nodes(role, of)
+        role.declare(f"{name} = scratch(place=Key(int), node=Address)")
+        if (rule := f"{name}(index(to), to) <= {nodes}(to)") not in role.rules:
+            role.rules.append(rule)
+        return name
+
+    def address(self, route, role, target):
+        """Return the literals that bind `to` to some nodes of the target."""
+        if route in ("all", "others"):
+            return f"{self.nodes(role, target)}(to)" + " & (to != here)" * (route == "others")
+        place = self.place(role, target)
+        if route == "next":
+            return f"{place}(p, here) & {place}(p + 1, to)"
+        number = {"by key": f"k % {target.size}", "by value": f"n % {target.size}", "first": "0"}
+        return f"{place}({number[route]}, to)"
+
+    def send(self, event, target):
+        role = event.role
+        if role is target:
+            route = self.chance.choice(("others", "others", "next", "first"))
+        elif self.maybe(0.75):
+            route = self.usual_route
+        else:
+            route = self.chance.choice(("all", "by key", "by value", "first", "pair"))
+        if route == "pair" and self.is_batch:
+            route = "by key"
+        self.features.add(route)
+        body = self.body(event, 0.4)
+        for one in ("by key", "by value") if route == "pair" else (route,):
+            channel, to = self.channel(), self.address(one, role, target)
+            role.rules.append(f"{channel}(to, {self.who(event)}, i, k, n) <~ {body} & {to}")
+            arrived = self.event(target, f"{channel}(_, who, i, k, n)", event.depth + 1)
+            if route == "pair":
+                self.change(arrived, "debit" if one == "by key" else self.pick(add=3, debit=1))
+
+    def answer(self, event):
+        """Send a value to the clients, or back to the node at which the request began."""
+        role, channel, body = event.role, self.channel(), self.body(event, 0.8)
+        value = "m" if "m <= n" in body else "n"
+        if "who" in event.atom and self.maybe(0.7):
+            role.rules.append(f"{channel}(who, here, i, k, {value}) <~ {body}")
+        else:
+            to = self.address("all", role, self.client)
+            role.rules.append(f"{channel}(to, here, i, k, {value}) <~ {body} & {to}")
+        self.event(self.client, f"{channel}(_, who, i, k, n)", event.depth + 1)
+
+    # ------------------------------------------------------------------ tables
+
+    def table(self, role, columns, atom, of_key, is_keyed=False):
+        name = self.name("rows")
+        is_durable = self.pick(durable_table=4, volatile_table=1) == "durable_table"
+        role.declare(f"{name} = table({columns}{', durable=True' * is_durable})")
+        role.tables.append(Table(name, f"{name}({atom})", f"{name}({of_key})", is_keyed))
+        return name
+
+    def keyed(self, role):
+        """Return a table with one number for each key: mostly one that other rules write, too."""
+        known = [one.name for one in role.tables if one.is_keyed]
+        if known and self.maybe(0.7):
+            return self.chance.choice(known)
+        name = self.table(role, "key=Key(int), n=int", "k, m", "k, _", is_keyed=True)
+        if "pair" in self.features or self.maybe(0.3):
+            role.rules.append(f"{name} <= [(0, 6), (1, 6), (2, 6)]")
+        return name
+
+    def store(self, event):
+        if self.is_batch:
+            return self.collect(event)
+        how = self.pick(
+            overwrite=4, first_wins=4, add=2, debit=1, delete=1, collect=2, greatest=1, receipt=1,
+            journal=1, lease=1.5, draw=0.4, divide=0.6, signed=0.7, chosen=0.5, float_key=0.5,
+        )  # fmt: skip
+        if how in ("overwrite", "first_wins", "add", "debit", "delete", "divide"):
+            return self.change(event, how)
+        return getattr(self, how)(event)
+
+    def change(self, event, how):
+        rows, body = self.keyed(event.role), self.body(event)
+        event.role.rules += {
+            "overwrite": [f"{rows}(k, n) <+- {body}"],
+            "first_wins": [f"{rows}(k, n) <+ {body} & notin({rows}(k, _))"],
+            "add": [
+                f"{rows}(k, m + n) <+- {body} & {rows}(k, m)",
+                f"{rows}(k, n) <+ {body} & notin({rows}(k, _))",
+            ],
+            "debit": [f"{rows}(k, m - n) <+- {body} & {rows}(k, m) & (m >= n)"],
+            "delete": [f"{rows}(k, m) <- {body} & {rows}(k, m)"],
+            "divide": [f"{rows}(k, 12 // (n - 1)) <+- {body}"],
+        }[how]
+        if how == "add" and "pair" in self.features and self.maybe(0.3):
+            self.features.add("receipt")
+            self.receipt(event)
+
+    def collect(self, event):
+        body = self.body(event, 0.3)
+        rows = self.table(event.role, "key=int, id=int, n=int", "k, _, m", "k, _, _")
+        event.role.rules.append(f"{rows}(k, i, n) <= {body}")
+
+    def greatest(self, event):
+        body = self.body(event, 0.3)
+        rows = self.table(event.role, "key=Key(int), n=Max(int)", "k, m", "k, _")
+        event.role.rules.append(f"{rows}(k, n) <= {body}")
+
+    def receipt(self, event):
+        """Store a row whose key conflicts if a client uses an id twice."""
+        rows = self.table(event.role, "id=Key(int), key=int, n=int", "_, k, m", "_, k, _")
+        event.role.rules.append(f"{rows}(i, k, n) <= {self.body(event)}")
+
+    def journal(self, event):
+        role, last, body = event.role, self.name("last"), self.body(event)
+        rows = self.table(role, "place=Key(int), key=int, n=int", "_, k, m", "_, k, _")
+        role.declare(f"{last} = table(one=Key(int), place=int, durable=True)")
+        role.rules += [
+            f"{last} <= [(0, 0)]",
+            f"{last}(0, p + 1) <+- {body} & {last}(0, p)",
+            f"{rows}(p, k, n) <+ {body} & {last}(0, p)",
+        ]
+
+    def lease(self, event):
+        role = event.role
+        rows = self.table(role, "key=Key(int), n=int, until=float", "k, m, _", "k, _, _")
+        role.rules.append(f"{rows}(k, n, now() + 1) <+ {self.body(event)} & notin({rows}(k, _, _))")
+        if self.maybe(0.6):
+            role.rules.append(f"{rows}(k, m, t) <- {rows}(k, m, t) & (t < now())")
+
+    def draw(self, event):
+        rows = self.table(event.role, "key=Key(int), n=int, lot=float", "k, m, _", "k, _, _")
+        event.role.rules.append(f"{rows}(k, n, random()) <+- {self.body(event)}")
+
+    def signed(self, event):
+        rows = self.table(event.role, "key=Key(int), n=int, node=Address", "k, m, _", "k, _, _")
+        event.role.rules.append(f"{rows}(k, n, here) <+- {self.body(event)}")
+
+    def chosen(self, event):
+        """Let `choose` pick a stored value, in a view that also has the node's address."""
+        role, view = event.role, self.name("picked")
+        self.collect(event)
+        offers = role.tables[-1].atom
+        rows = self.table(role, "key=Key(int), n=int", "k, m", "k, _")
+        role.declare(f"{view} = scratch(node=Address, key=int, n=int)")
+        read = event.atom.replace("(_, ", "(to, ")
+        node = "to" if "(to, " in read else "here"
+        role.rules += [
+            f"{view}({node}, k, choose(m)) <= {read} & {offers}",
+            f"{rows}(k, m) <+- {view}(_, k, m)",
+        ]
+
+    def float_key(self, event):
+        role, view = event.role, self.name("asked")
+        self.features.add("float key")
+        rows = self.name("owners")
+        role.declare(f"{rows} = table(key=float, n=int, durable=True)")
+        role.declare(f"{view} = scratch(key=float, n=int)")
+        role.rules += [
+            f"{view}(k, n) <= {self.body(event)}",
+            f"{rows}(t, n) <+ {view}(t, n) & notin({rows}(t, _))",
+        ]
+
+    def publish(self, role, table):
+        """Send the rows of a table for as long as they are there."""
+        later = self.servers[self.servers.index(role) + 1 :]
+        target, channel = self.chance.choice([*later, self.client]), self.channel()
+        to = self.address(self.chance.choice(("all", "first")), role, target)
+        role.rules.append(f"{channel}(to, here, 0, k, m) <~ {table.atom} & {to}")
+        self.collect(self.event(target, f"{channel}(_, who, i, k, n)", 2))
+
+    def sweep(self, role, table):
+        """Let a timer delete the large values of a table."""
+        if table.is_keyed:
+            timer = self.name("timer")
+            role.declare(f"{timer} = periodic(1.1)")
+            role.rules.append(f"{table.atom} <- {timer}(_) & {table.atom} & (m > 3)")
+
+    def view(self, role, table):
+        """Show a table or its totals, or send the totals to the clients."""
+        name = self.name("view")
+        if self.is_batch:
+            how = self.pick(final=3, sent_total=2)
+        else:
+            how = self.pick(rows=3, total=2, failing_view=1)
+        total = self.chance.choice(("count()", "sum_(m)", "max_(m)"))
+        if how == "sent_total":
+            channel, to = self.channel(), self.address("first", role, self.client)
+            role.declare(f"{name} = scratch(key=Key(int), n=int)")
+            role.rules += [
+                f"{name}(k, {total}) <= {table.atom}",
+                f"{channel}(to, here, 0, k, n) <~ {name}(k, n) & {to}",
+            ]
+            self.collect(self.event(self.client, f"{channel}(_, who, i, k, n)"))
+        else:
+            value = {"rows": "m", "failing_view": "12 // (m - 2)"}.get(how, total)
+            role.declare(f"{name} = output(key=int, n=int{', final=True' * (how == 'final')})")
+            role.rules.append(f"{name}(k, {value}) <= {table.atom}")
