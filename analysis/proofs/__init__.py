@@ -2,9 +2,9 @@
 
 `kernel` checks each step of a proof.  The steps are in `facts`, `keys`, `logs`, `seals`,
 `replicas`, `obligations` and `rest`.  They read the normal form (`normal`, `forms`, `sequences`),
-the promises (`promises`), the forms of rules (`core`, `casts`) and their formulas (`origins`,
-`ticks`).  `prover`, `search`, `proof`, `words` and `refutations` look for proofs, and are not
-trusted.
+the promises (`promises`), the forms of rules (`core`, `casts`, `snapshots`) and their formulas
+(`origins`, `ticks`).  `prover`, `search`, `proof`, `words` and `refutations` look for proofs, and
+are not trusted.
 
 The docstring of each step has its premises, and the reason why it is sound.  Several steps share
 these arguments:

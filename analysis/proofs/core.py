@@ -22,7 +22,7 @@ from bloomish.checks.expression_types import Clash
 from bloomish.checks.type_relations import ANY, BOOL, NUMBERS
 from bloomish.ir.binding import assigned, is_positive, ranged
 from bloomish.ir.errors import ProgramError
-from bloomish.ir.walk import atoms_of, group_of, mentions, variables_of, walk
+from bloomish.ir.walk import atoms_of, chooses, group_of, mentions, variables_of, walk
 from bloomish.lattices.methods import NoSuchMethod, method_of
 from bloomish.lattices.structure import expand, has_any
 
@@ -167,9 +167,8 @@ def is_ignored(rule: ir.Rule, arg: ir.Expr) -> bool:
 def to_all(role: Role, rule: ir.Rule) -> str:
     """Return the role whose roster gives a rule an address that it uses for nothing else."""
     to = rule.args[0]
-    picks = any(isinstance(arg, ir.Aggregate) and arg.name == "choose" for arg in rule.args)
     alone = isinstance(to, ir.Var) and [*walk(rule)].count(to) == 2
-    if not alone or picks or mentions(rule, ir.Random):
+    if not alone or chooses(rule) or mentions(rule, ir.Random):
         return ""
     named = (role.places[a.collection] for a in rule.body if is_positive(a) and a.args == (to,))
     return next((one.collection.role for one in named if one.kind == "roster"), "")

@@ -27,6 +27,7 @@ from bloomish.ir.binding import is_positive
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.lattices.structure import expand, has_any, leaves
+from bloomish.notation.layout import INSERTED
 
 REMOVING = ("<-", "<+-")
 
@@ -403,8 +404,16 @@ def interference(promised: Place, entry: str = "") -> str:
     def inner(place: Place) -> list[bool]:
         """Return for each rule of a place whether it belongs to the protocol."""
         rules, role = place.makers + place.cut_off, place.role
-        is_far = shipped and role is not promised.role
-        return [(is_far and in_library(r.span.file)) or role.is_inner(r, guard) for r in rules]
+        is_far = role is not promised.role
+        if not shipped:
+            return [role.is_inner(rule, guard) for rule in rules]
+        # A class can extend a promise to its own rules, but these were never model-checked.
+        return [
+            (is_far or role.is_inner(rule, guard))
+            if in_library(rule.span.file)
+            else role.is_inner(rule, guard) and rule.origin.startswith(INSERTED)
+            for rule in rules
+        ]
 
     def behind(place: Place) -> Iterable[Place]:
         """Return what feeds a place, unless the program fills it."""

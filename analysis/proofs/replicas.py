@@ -5,17 +5,19 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from bloomish import ir
+from bloomish.analysis.library import in_library
 from bloomish.analysis.proofs.core import is_ignored, to_all
 from bloomish.analysis.proofs.facts import Sources, ends_empty
 from bloomish.analysis.proofs.growth import Reads, rising
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.keys import accepts
 from bloomish.analysis.proofs.logs import busy_of, keeps_awake
-from bloomish.analysis.proofs.normal import Place, reach, slice_of
-from bloomish.analysis.proofs.promises import BUSY, INSTALLED, ONE_SLOT, SAVED, is_shipped, under
+from bloomish.analysis.proofs.normal import Place, entry_of, reach, slice_of
+from bloomish.analysis.proofs.promises import BUSY, INSTALLED, ONE_SLOT, STEERING, is_shipped, under
+from bloomish.analysis.proofs.snapshots import is_replaced
 from bloomish.checks.behind_logs import behind_logs
 from bloomish.checks.ephemeral import is_volatile
-from bloomish.ir.walk import atoms_of, mentions, walk
+from bloomish.ir.walk import atoms_of, chooses, mentions, walk
 from bloomish.programs.log.interface import LOCAL_ORDER
 
 SKIPPED = "a replica that catches up by snapshot skips some of its events"
@@ -42,7 +44,7 @@ def same(place: Place, shared: Sources) -> Premises:
     require(own.kind == "channel" or not any(one is own for one, _ in addressed or ()))
     for one in places:
         if _is_agreed(one):
-            require(_snapshots_fit(one, places))
+            require(_snapshots_fit(one, places) and not _is_steered(one))
             yield from _stalls_alike(normal.own(one))
             yield one.promise
         elif one.is_fifo_log:
@@ -72,6 +74,13 @@ def _is_agreed(log: Place) -> bool:
     if any(one.scope == guard.scope and LOCAL_ORDER in one.by for one in log.role.written.guards):
         return is_shipped(guard) and _follows_one_sender(log.role.places[under(guard, "submit")])
     return not (is_shipped(guard) and ONE_SLOT in guard.by) or under(guard, BUSY) in log.role.places
+
+
+def _is_steered(log: Place) -> bool:
+    """Return whether a rule of the program changes which commands a shipped log delivers."""
+    entries = filter(None, (entry_of(log, name) for name in STEERING))
+    rules = (rule for one in entries for rule in one.makers + one.cut_off)
+    return not all(in_library(rule.span.file) for rule in rules)
 
 
 def _follows_one_sender(queued: Place) -> bool:
@@ -126,17 +135,17 @@ def _may_skip(log: Place) -> bool:
 
 
 def _snapshots_fit(log: Place, places: Sequence[Place]) -> bool:
-    """Return whether snapshots carry each table that a log feeds, and only these tables read them.
+    """Return whether snapshots replace each table that a log feeds, and only these read them.
 
     A replica that is far behind gets a snapshot instead of the commands.  Not every node gets one.
     """
     guard, named = log.promise, log.role.places
     if guard is None or not is_shipped(guard) or under(guard, INSTALLED) not in named:
         return True
-    snapshots, saved = named[under(guard, INSTALLED)], named[under(guard, SAVED)].reads()
+    snapshots = named[under(guard, INSTALLED)]
     restored = {one for one in places if snapshots in one.reads()}
     fed = {one for one in places if one.table and log in slice_of(one)}
-    return fed <= restored and all(one.table and one in saved for one in restored)
+    return fed <= restored and all(one.table and is_replaced(one, log) for one in restored)
 
 
 def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
@@ -144,7 +153,8 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
 
     A message has the address of its node, and so may any other column, in all of its rows.  Rules
     may only copy such a column into another one.  The other columns are then the same at two nodes
-    that get the same rows, and so are the key conflicts.
+    that get the same rows, and so are the key conflicts.  But `choose` picks by all values of its
+    group, and so by the address.
     """
     own = {(one, 0) for one in places if one.kind == "channel"}
     rules = [(one, rule) for one in places for rule in one.rules]
@@ -164,6 +174,8 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
     for head, rule in rules:
         columns = {column for column in own if column[0] is head}
         if columns != copies(head, rule) or (columns and (head.facts or head.arrives)):
+            return None
+        if columns and chooses(rule):
             return None
         parts, read = [*walk(rule)], addresses(head, rule)
         copied = [rule.args[i] for _, i in columns]

@@ -73,6 +73,11 @@ def _are_shards(places: Sequence[Place]) -> bool:
     )
 
 
+def shards_of(log: Place) -> set[int | None]:
+    """Return the numbers of the shards whose commands a log gets; None for any commands."""
+    return {route and route.shard for route in _routes(log)}
+
+
 def _routes(log: Place) -> Iterator[_Route | None]:
     """Yield the route of each rule that submits to a log, and None for what has no route."""
     if log.promise is None or not is_shipped(log.promise) or _is_bypassed(log):

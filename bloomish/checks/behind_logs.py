@@ -18,7 +18,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
 from bloomish.ir.once import once_per_program
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, chooses, walk
 
 ORDERED, SEEN = ".ordered_", ".at_"
 """After the path of a log: the views with its commands for this node, and with those for any."""
@@ -244,6 +244,8 @@ def _asks_the_address(rule: ir.Rule, addresses: Mapping[str, set[int]]) -> bool:
     """Return whether a rule does more with the address of its node than to copy it."""
     read, parts = _read_addresses(rule, addresses), [*walk(rule)]
     if not all(isinstance(arg, ir.Var | ir.Here) for arg in read):
+        return True
+    if chooses(rule) and not {ir.Here(), *read}.isdisjoint(rule.args):
         return True
     copied = [*read, *rule.args]
     return any(parts.count(name) > copied.count(name) for name in (ir.Here(), *read))

@@ -112,3 +112,8 @@ def group_of(args: Sequence[ir.HeadArg]) -> tuple[int, ...]:
             per = arg.by.items if isinstance(arg.by, ir.TupleExpr) else (arg.by,)
             group = [place for place in group if args[place] in per]
     return tuple(group)
+
+
+def chooses(rule: ir.Rule) -> bool:
+    """Return whether a rule has `choose`, whose result depends on all values of its group."""
+    return any(isinstance(arg, ir.Aggregate) and arg.name == "choose" for arg in rule.args)

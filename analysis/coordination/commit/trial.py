@@ -30,7 +30,7 @@ from bloomish.analysis.services.compiler.views import computes
 from bloomish.checks.ephemeral import SOURCES, VIEWS
 from bloomish.checks.late import checks_late
 from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, chooses
 
 TICKET = ir.TupleOf((ir.Plain("int"), ir.Plain("int")))
 STAGED = {"<+": "added", "<+-": "replaced", "<-": "deleted"}
@@ -133,7 +133,7 @@ class Trial:
     def why_not(self) -> str:
         """Return why the trial does not cover all that can fail because of these rows, or ""."""
         for rule in self.tried:
-            if any(isinstance(x, ir.Aggregate) and x.name == "choose" for x in rule.args):
+            if chooses(rule):
                 return (
                     f"{rule.name} may choose another row after the vote than for it, and that row "
                     "may make the tick fail: use `min_` or `max_`"

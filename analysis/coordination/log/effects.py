@@ -15,7 +15,9 @@ from bloomish.analysis.coordination.log.row_keys import Key, of_row
 from bloomish.analysis.graph import MONITORS, Unit, Use
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import CONST, SEQ
+from bloomish.analysis.proofs.casts import is_unchanged
 from bloomish.analysis.properties.contracts import within
+from bloomish.checks.types import RuleChecker
 
 COMMAND = ir.Var("command")
 """The command, in its keys."""
@@ -155,7 +157,7 @@ class Effects:
             for unit in self.units:
                 if unit.head in self.kinds and self._passes_on(unit) and self.causes(unit):
                     args, known = unit.rule.args, self.items[unit.head]
-                    kept = {place for place in known if self.follows(unit, args[place])}
+                    kept = {place for place in known if self.keeps(unit, unit.head, args, place)}
                     again |= kept < known
                     self.items[unit.head] = kept
 
@@ -183,6 +185,21 @@ class Effects:
     def follows(self, unit: Unit, arg: ir.HeadArg) -> bool:
         """Return whether a value in a rule follows from the command alone."""
         return not isinstance(arg, ir.Aggregate) and self.caused(unit, Key((arg,))) is not None
+
+    def is_exact(self, unit: Unit, node: str, args: Sequence[ir.HeadArg], place: int) -> bool:
+        """Return whether a column has an argument as it is.  Two ints may become one float."""
+        if isinstance(arg := args[place], (ir.Aggregate, ir.Wild)):
+            return False
+        type_ = self._checker.expr(arg, self._checker.rule(unit.rule))
+        return is_unchanged(type_, self.system.nodes[node].columns[place].type)
+
+    @cached_property
+    def _checker(self) -> RuleChecker:
+        return RuleChecker(self.system.program(self.role))
+
+    def keeps(self, unit: Unit, node: str, args: Sequence[ir.HeadArg], place: int) -> bool:
+        """Return whether a column has a value that follows from the command, as it is."""
+        return self.follows(unit, args[place]) and self.is_exact(unit, node, args, place)
 
     def caused(self, unit: Unit, key: Key) -> tuple[str, Key] | None:
         """Return a key of a rule as one of the rows that prompt it, and their collection."""

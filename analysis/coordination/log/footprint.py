@@ -7,7 +7,7 @@ for all that it touches: here the account.
 Follow the rules from the delivered command on.  They must meet these conditions:
 
 - Each table has key columns, and every atom on it has values of the command there.  So a command
-  reads and writes only rows with its own keys.
+  reads and writes only rows with its own keys.  No column converts such a value.
 - Rows of two commands never meet.  A rule that joins or aggregates rows of commands does so by
   values of the command, and these become keys of it.
 - Results can be told apart: what a command sends or shows contains values of the command.  These
@@ -164,12 +164,16 @@ class _Keys:
                 sides = self.effects.state(unit)
                 if self.effects.causes(unit):
                     fits = [
-                        {i for i in self.places[n] if self.effects.follows(unit, a[i])}
+                        {i for i in self.places[n] if self.effects.keeps(unit, n, a, i)}
                         for n, a in sides
                     ]
                 else:
                     common = self._common(unit, sides)
-                    fits = [{i for i in self.places[n] if a[i] in common} for n, a in sides]
+                    exact = self.effects.is_exact
+                    fits = [
+                        {i for i in self.places[n] if a[i] in common and exact(unit, n, a, i)}
+                        for n, a in sides
+                    ]
                 for (node, _), places in zip(sides, fits, strict=True):
                     if not places:
                         raise self._fail(unit)
@@ -204,8 +208,9 @@ class _Keys:
             self._demand(unit, [arg for arg in group if self.effects.follows(unit, arg)])
         key = self._merged_by(unit.head)
         if unit.aggregates or self.effects.leaves(unit) or key is not None:
-            args = [unit.rule.args[place] for place in key] if key is not None else unit.rule.args
-            named = [arg for arg in args if self.effects.follows(unit, arg)]
+            args = unit.rule.args
+            places = range(len(args)) if key is None else key
+            named = [args[i] for i in places if self.effects.keeps(unit, unit.head, args, i)]
             self._demand(unit, [arg for arg in named if variables_of(arg)])
 
     def _merged_by(self, node: str) -> tuple[int, ...] | None:

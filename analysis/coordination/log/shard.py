@@ -9,9 +9,12 @@ locks.  Source: Helland, "Life beyond Distributed Transactions" (CIDR 2007).
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from itertools import permutations
 from operator import itemgetter
 
 from bloomish import ir
+from bloomish.analysis.proofs.casts import is_unchanged
+from bloomish.checks.type_relations import ANY, plain
 from bloomish.ir.walk import atoms_of
 
 FREE = ("const", "roster")
@@ -109,6 +112,15 @@ class _Keys:
                 stored = name in self.cluster and self.kinds[name] == "table"
                 if (stored or name in self.entries) and name not in self.keys:
                     return f"{rule.name} uses {name}, whose rows no rule ties to this key"
+        types = {
+            plain(c.columns[self.keys[c.name]].type): c.name
+            for c in self.program.collections
+            if c.name in self.keys
+        }
+        types.pop(ANY, None)
+        for (one, name), (other, _) in permutations(types.items(), 2):
+            if not is_unchanged(other, one):
+                return f"{name} has the key with another type, which may make two keys one"
         return ""
 
     def _misfit(self, rule: ir.Rule) -> str:

@@ -153,9 +153,13 @@ class Server(Program):
     latest(field(c, 0, int), field(c, 1, int)) <+- order.deliver(_, c)
     order.part(("latest", k, v)) <= order.copying(_) & latest(k, v)
     latest(k, v) <- order.installed(_, _) & latest(k, v)
+    latest(field(n, 1, int), field(n, 2, int)) <+ (
+        order.installed(_, m) & each(n, m) & (field(n, 0, str) == "latest"))
     shown = output(k=int, v=int); shown(k, v) <= latest(k, v)
 cluster = Cluster(server=Server * 3)
 """
+DELETES = "latest(k, v) <- order.deliver(_, c) & latest(k, v) & (v == field(c, 0, int))"
+PER_NODE = "ordered, per node"
 
 
 @pytest.mark.slow
@@ -165,10 +169,59 @@ cluster = Cluster(server=Server * 3)
         ("", "ordered"),
         ("order.part( => # ", "ordered, per node"),
         ("latest(k, v) <- => # ", "ordered, per node"),
+        (("latest(k, v) <- => # ", "<+ ( => <+- ("), "ordered"),
+        (("latest(k, v) <- => # ", "<+- order => <+ order"), "ordered"),
+        (("latest(k, v) <- => # ", "<+ ( => <+- (", f"shown = => {DELETES}; shown ="), PER_NODE),
+        ('("latest", k, v) => ("latest", v, k)', PER_NODE),
+        ('("latest", k, v) => ("newest", k, v)', PER_NODE),
+        ("copying(_) & latest(k, v) => copying(_) & latest(k, v) & (v > 0)", PER_NODE),
+        ("installed(_, _) & latest(k, v) => installed(_, _) & latest(k, v) & (v > 0)", PER_NODE),
+        ("each(n, m) => each(n, m) & (field(n, 2, int) > 0)", PER_NODE),
+        ('shown = => order.part(("latest", 0, 0)) <= order.copying(_); shown =', PER_NODE),
+        (
+            "shown = => put = input(k=int); order.inserted_command((k, k)) <= put(k); shown =",
+            PER_NODE,
+        ),
     ],
 )
 def test_replicas_are_equal_only_if_snapshots_carry_their_tables(edit, expected):
-    assert word(built(SNAPSHOTS, edit), "shown") == expected
+    edits = [edit] if isinstance(edit, str) else edit
+    assert word(built(SNAPSHOTS, *edits), "shown") == expected
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "rule",
+    ["deliver(0, (k, k)) <=", "due(0, (k, k)) <=", "log.applied(k) <+", "installed(k, ()) <="],
+)
+def test_no_class_extends_the_promise_of_a_log_to_a_rule_that_changes_it(rule):
+    promise = 'protocol(by="one slot per tick", ordered=order.deliver, path="order")'
+    extended = built(SNAPSHOTS, f"shown = => {promise}; shown =")
+    changed = f"shown = => {promise}; put = input(k=int); order.{rule} put(k); shown ="
+    assert word(extended, "shown") == "ordered"
+    assert word(built(SNAPSHOTS, changed), "shown") == FLAGGED
+
+
+CHOOSING = """
+class Wire(Program):
+    enter = channel(to=Address, k=int, durable=True)
+class Client(Wire):
+    servers, put = roster("server"), input(k=int)
+    Wire.enter(to, k) <~ put(k) & servers(to)
+class Server(Wire):
+    players, picked = table(node=Address, k=int), scratch(node=Address, k=int)
+    players(to, k) <= Wire.enter(to, k)
+    picked(to, min_(k)) <= players(to, k)
+    winner = output(k=int); winner(k) <= picked(_, k)
+cluster = Cluster(server=Server * 3, client=Client)
+"""
+
+
+def test_choose_beside_the_address_differs_between_replicas():
+    assert word(built(CHOOSING), "winner") == "eventual"
+    assert word(built(CHOOSING, "min_ => choose"), "winner") == "eventual, per node"
+    alone = "picked(to, min_(k)) <= players(to, k) => picked('', choose(k)) <= players(_, k)"
+    assert word(built(CHOOSING, alone), "winner") == "eventual"
 
 
 SEAL = """

@@ -1,0 +1,103 @@
+"""The exact form of the rules with which a snapshot of a log replaces a table.
+
+    part(("items", k, v)) <= copying(_) & items(k, v)
+    items(k, v) <- installed(_, _) & items(k, v)
+    items(field(row, 1), field(row, 2)) <+ (
+        installed(_, parts) & each(row, parts) & (field(row, 0) == "items")
+    )
+
+Afterwards the table has the rows that it had at the replica which made the snapshot.  The deletion
+may be missing if the commands that the snapshot replaces cannot have removed a row.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bloomish import ir
+from bloomish.analysis.proofs.forms import are_names
+from bloomish.analysis.proofs.normal import Place
+from bloomish.analysis.proofs.promises import COPYING, INSTALLED, SAVED, under
+from bloomish.analysis.proofs.sequences import shards_of
+from bloomish.ir import transform
+from bloomish.ir.walk import atoms_of
+
+Tests = frozenset[ir.Expr]
+"""The conditions of a rule, with the number of each column in place of its variable."""
+
+
+def is_replaced(table: Place, log: Place) -> bool:
+    """Return whether the snapshots of a shipped log carry a table whole, and replace it."""
+    guard, rules = log.promise, table.role.written.rules
+    assert guard is not None
+    installed, copying = under(guard, INSTALLED), under(guard, COPYING)
+    own = [rule for rule in rules if rule.head == table.name]
+    restoring = [rule for rule in own if any(a.collection == installed for a in atoms_of(rule))]
+    adding = [rule for rule in restoring if rule.op != "<-"]
+    if len(adding) != 1 or (label := _loaded_label(adding[0], installed)) is None:
+        return False
+    parts = [rule for rule in rules if rule.head == under(guard, SAVED)]
+    saving = [rule for rule in parts if _saved_label(rule) in (label, None)]
+    if len(saving) != 1 or not (found := _all_rows(saving[0], copying, table)):
+        return False
+    row, tests = found
+    if not _carries(saving[0], adding[0], row) or not _is_its_share(tests, log):
+        return False
+    deleting = [rule for rule in restoring if rule.op == "<-"]
+    if not deleting:
+        removing = {rule.op for rule in own if rule is not adding[0]} & {"<-", "<+-"}
+        return removing <= {adding[0].op}
+    gone = [(rule, _all_rows(rule, installed, table)) for rule in deleting]
+    return all(found == (rule.args, tests) for rule, found in gone)
+
+
+def _loaded_label(rule: ir.Rule, installed: str) -> str | None:
+    """Return the name of the parts that a rule loads, if it loads each of them."""
+    match sorted(rule.body, key=lambda literal: type(literal).__name__):
+        case [
+            ir.Atom(name, (ir.Wild(), ir.Var() as parts), False, None),
+            ir.Condition(ir.Binary("==", ir.Field(named, 0), ir.Const(str(label)))),
+            ir.Each((ir.Var() as row,), source),
+        ] if (name, source, named) == (installed, parts, row) and row != parts:
+            fields = all(isinstance(x, ir.Field) and x.of == row for x in rule.args)
+            return label if fields and rule.op != "<=" else None
+    return None
+
+
+def _saved_label(rule: ir.Rule) -> object:
+    """Return the name with which the parts of a rule begin, or None if that is not known."""
+    match rule.args:
+        case (ir.TupleExpr((ir.Const(label), *_)),):
+            return label
+    return None
+
+
+def _all_rows(rule: ir.Rule, signal: str, table: Place) -> tuple[Sequence[ir.Expr], Tests] | None:
+    """Return the variables with which a rule reads each row at a signal, and its conditions."""
+    atoms = sorted(atoms_of(rule), key=lambda atom: atom.collection != signal)
+    if [atom.collection for atom in atoms] != [signal, table.name]:
+        return None
+    when, rows = atoms
+    tests = [literal.test for literal in rule.body if isinstance(literal, ir.Condition)]
+    is_plain = len(tests) + 2 == len(rule.body) and not any(a.negated or a.at for a in atoms)
+    if not is_plain or not are_names(rows.args) or {*when.args} != {ir.Wild()}:
+        return None
+    columns: dict[ir.Expr, ir.Expr] = {x: ir.Var(str(i)) for i, x in enumerate(rows.args)}
+    return rows.args, frozenset(transform.expr(test, columns.get) for test in tests)
+
+
+def _carries(saving: ir.Rule, adding: ir.Rule, row: Sequence[ir.Expr]) -> bool:
+    """Return whether each column is loaded from the field into which it was saved."""
+    match saving.args:
+        case (ir.TupleExpr(items),) if saving.op == "<=" and _saved_label(saving) is not None:
+            places = (arg.place for arg in adding.args if isinstance(arg, ir.Field))
+            return [items[place : place + 1] for place in places] == [(x,) for x in row]
+    return False
+
+
+def _is_its_share(tests: Tests, log: Place) -> bool:
+    """Return whether conditions leave out no rows, or only those of the other shards of a log."""
+    match [*tests]:
+        case [ir.Binary("==", ir.Call("shard_of"), ir.Const(shard))]:
+            return shards_of(log) == {shard}
+    return not tests
