@@ -117,6 +117,7 @@ __all__ = [
     "random",
     "reference",
     "remember",
+    "retire_migrations",
     "roster",
     "scratch",
     "simulate",
@@ -211,6 +212,7 @@ if TYPE_CHECKING:
         partition,
         query,
         remember,
+        retire_migrations,
         task,
         time_limit,
         timer,
@@ -302,7 +304,8 @@ _WORDS = {
     ),
     "bloomish.notation.program": "Program Service compile",
     "bloomish.notation.service": (
-        "change_feed counter migration operation partition query remember task time_limit timer"
+        "change_feed counter migration operation partition query remember retire_migrations task "
+        "time_limit timer"
     ),
     "bloomish.notation.promises": "assume converged ghost protocol",
     "bloomish.notation.references": "reference",

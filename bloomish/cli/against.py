@@ -27,11 +27,17 @@ def check_against(target: TargetSpec, old: str, form: str) -> int:
 
 def _lines(found: Preview) -> Iterator[str]:
     fix = "help: put back the old function, and give the new one another name"
+    retire = (
+        "help: keep each in the source. If these rules are right for the migrated rows, write "
+        f"`retire_migrations({', '.join(map(json.dumps, found.missing_migrations))})`"
+    )
     sections = {
         "tables": found.tables,
         "calls": found.calls,
         "classes": found.classes,
         "migrations that run": found.migrations,
+        "migrations that have run, and that this version lacks": [*found.missing_migrations, retire]
+        * bool(found.missing_migrations),
         "rows afterwards": [f"{name}: {count:,}" for name, count in found.rows.items()],
         "notes": found.notes,
         "refused": found.refused,

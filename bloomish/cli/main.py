@@ -44,6 +44,7 @@ TASKS = {
         "exec": "Change rows of a running service, with SQL or with a rule.",
         "backup": "Write the state of a running cluster to a file.",
         "restore": "Make the data folders of a new cluster from a backup.",
+        "accept-version": "Accept that the running version of a service lacks a migration.",
         "reset-time": "Set the agreed time of a service back to the clocks.",
         "repair": "Give all replicas the rows of one, if no majority agrees.",
         "give-up": "Let a log go on without a command that never ends.",

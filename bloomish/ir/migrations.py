@@ -16,6 +16,10 @@ CLOSING, OUTCOME = f"{SERVING}.migration_closing", f"{SERVING}.migration_outcome
 """The tables with the attempt for which a group is closed, and with the ends of all attempts."""
 VOID = f"{SERVING}.void_base"
 """The table that has a row while a replica lacks its tables, because it has missed a migration."""
+PAST, ACCEPTED = f"{SERVING}.past_version", f"{SERVING}.accepted_version"
+"""The tables with the versions that have run, and with those that may lack a migration."""
+RETIRED = ""
+"""The mark of a migration that was retired before the cluster began."""
 
 
 def migrations_of(program: ir.Program) -> tuple[ir.Migration, ...]:
@@ -23,9 +27,19 @@ def migrations_of(program: ir.Program) -> tuple[ir.Migration, ...]:
     return program.service.migrations if program.service else ()
 
 
+def retired_names(program: ir.Program) -> set[str]:
+    """Return the migrations that a program has retired."""
+    return set(program.service.retired if program.service else ())
+
+
+def declared_names(program: ir.Program) -> set[str]:
+    """Return the migrations that a program has, or has retired."""
+    return {one.name for one in migrations_of(program)} | retired_names(program)
+
+
 def new_migrations(old: ir.Program, new: ir.Program) -> list[ir.Migration]:
     """Return the migrations that only the new version declares."""
-    known = {one.name for one in migrations_of(old)}
+    known = declared_names(old)
     return [one for one in migrations_of(new) if one.name not in known]
 
 
@@ -45,6 +59,26 @@ def mark_of(migration: ir.Migration) -> str:
                 texts.add(to_json(replace(rule, name=""), spans=False))
                 sources += {rule.head}.intersection(scratches).difference(sources)
     return blake2b(repr(sorted((*names, *texts))).encode(), digest_size=8).hexdigest()
+
+
+def rules_mark(program: ir.Program) -> str:
+    """Return a hash of what the user wrote in a service, without its migrations; else "".
+
+    Stores keep it, so each release must give the same hash for the same source.  It therefore
+    leaves out the protocol, the rules that bloomish derives, and the code of functions.
+    """
+    if program.service is None:
+        return ""
+    source = program.service.source or program
+    rules = (replace(one, name="") for one in source.rules if not one.origin)
+    tables = (one for one in source.collections if one.kind in ("table", "const", "input"))
+    parts = [to_json(one, spans=False) for one in (*rules, *source.facts)]
+    parts += [f"{one.name} {to_json(one.columns)}" for one in tables]
+    parts += [
+        repr((one.name, one.kind, one.late, one.ordered, one.first, one.by, one.descending))
+        for one in (source.service or program.service).operations
+    ]
+    return blake2b("\n".join(sorted(parts)).encode(), digest_size=8).hexdigest()
 
 
 def stored_name(table: str) -> str:

@@ -611,6 +611,8 @@ class Service:
     feed_hours: float = 0.0
     public: tuple[str, ...] = ()
     """The invariants whose rows a refusal may show to any caller."""
+    retired: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
+    """The migrations that all its rows have been through, and that it declares no more."""
 
 
 @frozen

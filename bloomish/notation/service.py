@@ -48,6 +48,7 @@ _PARTS = {
     FAILED: "only a task with a number of attempts has it: `task(...).limits(attempts=5)`",
 }
 _REMEMBER, _PARTITION = "_bloomish_remember", "_bloomish_partition"
+_RETIRED = "_bloomish_retired"
 _TIME_LIMIT, _FEED = "_bloomish_time_limit", "_bloomish_change_feed"
 MOST_GROUPS = 256
 MOST_CONCURRENCY = 1000
@@ -323,6 +324,23 @@ def migration(*args: Any, **tables: Any) -> Migration:
     return Migration(tables)
 
 
+def retire_migrations(*names: str) -> None:
+    """Say that all rows have been through these migrations, which the service declares no more."""
+    inside = scope.required("`retire_migrations`")
+    if not names or not all(isinstance(one, str) and one.isidentifier() for one in names):
+        fail(
+            "SRV30",
+            "`retire_migrations` takes the names of migrations",
+            'delete the migration and its rules, and write `retire_migrations("to_cents")`',
+        )
+    inside[_RETIRED] = {**inside.get(_RETIRED, {}), **dict.fromkeys(names, span_at(user_frame()))}
+
+
+def _retired(cls: type[Any]) -> dict[str, ir.Span]:
+    """Return the migrations that a class or its bases retire, each with the place that says so."""
+    return {name: at for base in cls.__mro__ for name, at in vars(base).get(_RETIRED, {}).items()}
+
+
 def remember(*, hours: float = 24, ids: int = 10_000_000) -> None:
     """Say how long a service remembers the idempotency keys that callers give, and how many."""
     inside = scope.required("`remember`")
@@ -406,6 +424,7 @@ def service_of(cls: type[Any]) -> ir.Service:
     feed, hours, _ = getattr(cls, _FEED, ((), 0.0, None))
     public = tuple(one.name for one in declared if _is_public(one))
     service = replace(service, feed=feed, feed_hours=hours, public=public)
+    service = replace(service, retired=tuple(sorted(_retired(cls))))
     return replace(service, partition=split, seconds=seconds, stale=stale)
 
 
@@ -468,6 +487,15 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
     ):
         what = f"`change_feed` names `{name}`, which is no table of {cls.__name__}"
         raise ProgramError(feed_span, what, "name only its own tables", code="SRV06")
+    for name, retired_at in _retired(cls).items():
+        if not is_service:
+            what = f"`retire_migrations` belongs in a service, but {cls.__name__} is a Program"
+            fix = f"write `class {cls.__name__}(Service):`"
+            raise ProgramError(retired_at, what, fix, code="SRV08")
+        if any(isinstance(one, Migration) and one.name == name for one in declared):
+            what = f"the migration `{name}` is retired, but still declared"
+            fix = "delete the migration and its rules; a new migration needs a new name"
+            raise ProgramError(retired_at, what, fix, code="SRV30")
     if not is_service:
         for rule in (rule for rule in result.program.rules if READS_CALLER in rule.body):
             what = f"`caller()` belongs in a service, but {cls.__name__} is a Program"

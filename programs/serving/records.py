@@ -36,6 +36,8 @@ TIME, SET_BACK = "time", "set back"
 """The kinds of commands that only move the agreed time forward, and back."""
 MIGRATE, MIGRATED = "migrate", "migrated"
 """The kinds of commands that close a group for a migration, and that end the attempt."""
+ACCEPT = "accept"
+"""The kind of command with which an operator accepts a version that lacks a migration."""
 SPEND = "serving.spend"
 """Begins the write of a pending call that says which escrow rights it spends."""
 BARRIER, DECIDED, AUDIT = "serving.barrier", "serving.decided", "serving.audit"
@@ -189,6 +191,13 @@ class MigrationOutcome(NamedTuple):
     attempt: int
     mark: str
     problem: str
+
+
+class Acceptance(NamedTuple):
+    """Says that the version with these rules may lack a migration."""
+
+    rules: str
+    migration: str
 
 
 class Failure(NamedTuple):

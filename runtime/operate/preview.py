@@ -21,7 +21,7 @@ from bloomish import ir
 from bloomish.analysis.load import load_target
 from bloomish.ir.differences import broken_clients, changed_calls, changed_classes, changed_tables
 from bloomish.ir.errors import BloomishError
-from bloomish.ir.migrations import new_migrations
+from bloomish.ir.migrations import declared_names, new_migrations, retired_names
 from bloomish.ir.service import SERVING, Written, services_of
 from bloomish.ir.signatures import changed_signatures, forgotten_keys
 from bloomish.ir.walk import atoms_of
@@ -34,6 +34,7 @@ from bloomish.runtime.node.replica.versions import OURS, Version, version_of, wi
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import ANSWER, SQLITE, ZIP, copied_store, without_warnings
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.history import misread_rows, missing_migrations
 from bloomish.runtime.store.migrations import migrated
 from bloomish.runtime.store.shapes import UpgradeRefused
 from bloomish.runtime.store.store import Store
@@ -60,6 +61,8 @@ class Preview:
     calls: list[str] = field(default_factory=list)
     classes: list[str] = field(default_factory=list)
     migrations: list[str] = field(default_factory=list)
+    missing_migrations: list[str] = field(default_factory=list)
+    """Those that the rows have been through, and that the new version lacks."""
     refused: list[str] = field(default_factory=list)
     functions: list[str] = field(default_factory=list)
     """Those that were changed in place."""
@@ -75,7 +78,14 @@ class Preview:
     @property
     def is_safe(self) -> bool:
         """Whether the upgrade would succeed, and harm nobody."""
-        return not (self.refused or self.functions or self.clients or self.violations)
+        harm = (
+            self.refused,
+            self.missing_migrations,
+            self.functions,
+            self.clients,
+            self.violations,
+        )
+        return not any(harm)
 
 
 def preview(target: TargetSpec, old: str) -> Preview:
@@ -170,6 +180,10 @@ def _compare(found: Preview, old: ir.Program, version: Version, is_source: bool)
         _extend(found.notes, [note] * change.is_recalled)
     if is_source:  # nobody knows whether callers give keys
         _extend(found.refused, forgotten_keys(old, new))
+        _extend(found.missing_migrations, missing_migrations(old, new, {}))
+        for name in sorted(retired_names(new) - declared_names(old)):
+            note = f"a node refuses this version unless its rows have been through `{name}`"
+            _extend(found.notes, [note])
     try:
         check_upgrade(old, new, Path())
     except UpgradeRefused as refusal:
@@ -201,6 +215,8 @@ def _changed_functions(old: ir.Program, new: Version, is_source: bool) -> Iterat
 def _try(found: Preview, old: ir.Program, new: Version, tables: Mapping[str, list[Row]]) -> None:
     """Upgrade the rows of one store in memory."""
     found.has_tried = True
+    _extend(found.missing_migrations, missing_migrations(old, new.program, tables))
+    _extend(found.refused, misread_rows(old, new.program, tables))
     _extend(found.refused, unfit_rows(old, new.program, tables))
     try:
         between, moved = migrated(old, new.program, tables, new.externals)

@@ -17,6 +17,7 @@ from bloomish.ir.migrations import (
     CLOSING,
     FINISHED,
     OUTCOME,
+    RETIRED,
     VOID,
     mark_of,
     migrations_of,
@@ -85,8 +86,9 @@ def migrated(
         return old, dict(tables)
     finished = {row[0]: row[1] for row in tables.get(FINISHED, ())}
     marks = {one.name: mark_of(one) for one in wanted}
-    for name in (name for name, mark in marks.items() if finished.get(name, mark) != mark):
-        raise UpgradeRefused(_has_run(name))
+    for name, mark in marks.items():
+        if finished.get(name, mark) not in (mark, RETIRED):
+            raise UpgradeRefused(has_run(name))
     state = _Migrating(old, new, tables, externals, is_backup)
     state.run([one for one in wanted if one.name not in finished])
     if old.service and not state.changed.isdisjoint(old.service.feed):
@@ -120,7 +122,7 @@ def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
             or any(any(misfits(was[name], declared[name])) for name in was)
             or (mark_of(before) != mark_of(after) and tables(before) <= tables(after))
         ):
-            yield _has_run(after.name)
+            yield has_run(after.name)
 
 
 def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
@@ -135,7 +137,7 @@ def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
     ran = [one.name for one in migrations_of(old)]
     order = [*ran, *(one.name for one in new_migrations(old, new))]
-    for first, second in combinations(migrations_of(new), 2):
+    for first, second in combinations((m for m in migrations_of(new) if m.name in order), 2):
         if order.index(first.name) > order.index(second.name) and tables(first) & tables(second):
             yield (
                 f"the migration `{first.name}` follows `{second.name}`, but a restore would run it "
@@ -147,14 +149,15 @@ def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
             yield (
                 f"the migration `{migration.name}` declares an earlier table {name}, whose rows a "
                 "restore would put into the new one\n  help: give the new table another name, or "
-                f"delete `{migration.name}`"
+                f"retire `{migration.name}`"
             )
 
 
-def _has_run(name: str) -> str:
+def has_run(name: str) -> str:
+    """Return the refusal of a migration that has the name of an earlier one."""
     return (
         f"another migration with the name `{name}` has run already, so this one would not\n"
-        "  help: to run it, give it a new name. Otherwise keep it as it was, or delete it"
+        "  help: to run it, give it a new name. Otherwise keep it as it was, or retire it"
     )
 
 

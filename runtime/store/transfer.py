@@ -27,6 +27,7 @@ from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.records import json_records
 from bloomish.runtime.store.format2 import read_format_2
+from bloomish.runtime.store.history import misread_rows
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.shapes import first_rows
 from bloomish.runtime.store.store import Store
@@ -112,6 +113,8 @@ def import_rows(
             "wrote it, and upgrade afterwards; or restore a file of `bloomish backup`"
         )
     if any(rows.values()):
+        if problems := "\n".join(misread_rows(None, program, rows)):
+            raise BadRows(problems)
         rows |= _added_tables(program, values, rows)
     for name, change in changes.items():
         rows[name] = [change(row) for row in rows.get(name, ())]

@@ -32,6 +32,7 @@ from bloomish.runtime.store.database import FORMAT, META, NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.disk import sync_folder
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
 from bloomish.runtime.store.format2 import read_format_2
+from bloomish.runtime.store.history import misread_rows, with_past_version
 from bloomish.runtime.store.migrations import (
     Tables,
     edited_migrations,
@@ -163,11 +164,12 @@ def converter(
     """Return what makes the tables of a new program from those of a store."""
 
     def convert(tables: Tables) -> Tables:
+        past = with_past_version(old, new, tables)
         between, moved = migrate(old, tables) if migrate else (old, tables)
         if migrate and CLOSING not in durable_tables(old):  # its log has switched without a trial
             for problem in rounded_rows(between, new, moved):
                 log.warning("%s: the new version rounds numbers: %s", path, problem.split("\n")[0])
-        return upgraded(between, new, moved, values, path)
+        return {**upgraded(between, new, moved, values, path), **past}
 
     return convert
 
@@ -372,12 +374,17 @@ def check_rows(old: ir.Program, new: ir.Program, store: Store) -> None:
     _refuse([*unfit_rows(old, new, store.lazy_rows())], store.path)
 
 
+def check_history(old: ir.Program, new: ir.Program, store: Store) -> None:
+    """Raise UpgradeRefused if a migration makes the rows mean something else to the new program."""
+    _refuse([*misread_rows(old, new, store.lazy_rows())], store.path)
+
+
 def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
     """Raise UpgradeRefused if the rows of a backup would mean something else to a program.
 
     Many versions may lie between the two, and no old client is left.  So names may differ.
     """
-    problems = [*misread_state(old, new, _has_keys(tables))]
+    problems = [*misread_rows(old, new, tables), *misread_state(old, new, _has_keys(tables))]
     problems += moved_answers(old, new) if _has_keys(tables) else ()
     try:
         problems += moved_rows(migrated_program(old, new, is_backup=True), new)

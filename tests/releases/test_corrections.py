@@ -1,5 +1,6 @@
 """Data that release 0.6.0 wrote gets the corrections of later releases."""
 
+import shutil
 import subprocess
 import sys
 from contextlib import contextmanager
@@ -14,6 +15,16 @@ from tests.edits.sites import site_of
 from tests.releases.record import check_out
 from tests.services.programs import box_office
 from tests.services.test_calls import until
+from tests.services.test_history import (
+    CENTS,
+    EUROS,
+    RAN_BEFORE,
+    RETIRING,
+    UNDECLARED,
+    WARNING,
+    bank_of,
+    runs_its_newest,
+)
 
 COMMIT = "0e9b53a9"
 
@@ -39,11 +50,6 @@ def old_node(site, name, environment):
             process.terminate()
 
 
-def has_switched(node):
-    (log,) = node.status()["logs"]
-    return log["version"] == log["newest"]
-
-
 def stopping_helpers(store):
     rules = saved_program(store).rules
     return [rule.name for rule in rules if rule.stop_after and ".wanted" in rule.head]
@@ -61,6 +67,40 @@ def test_a_store_whose_helpers_stop_early_gets_the_right_rules(tmp_path, release
         assert stopping_helpers(store) and stored_text(from_json(text)) == text
         site.start("office-0")
         node = site.nodes["office-0"]
-        until(lambda: has_switched(node))
+        until(lambda: runs_its_newest(node))
         assert [node.ask("buy", "x", "bob").rows for _ in range(3)] == [[(1,)], [(2,)], [(3,)]]
     assert not stopping_helpers(store)
+
+
+def write_old_store(bank, released, *sources):
+    for source in sources:
+        bank.write(source)
+        with old_node(bank.site, "bank-0", released) as node:
+            until(lambda: runs_its_newest(node))
+            node.ask("pay", f"tea {sources.index(source)}", 4, timeout=60)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_the_version_in_an_old_store_or_backup_is_remembered_at_a_migration(tmp_path, released):
+    with bank_of(tmp_path, EUROS, begins=False) as bank:
+        write_old_store(bank, released, EUROS)
+        assert bank.restore(CENTS, tmp_path / "bank-0" / "bank-0.sqlite")[0] == 0
+        bank.install(CENTS, "bank-0")
+        assert bank.site.rows("paid") == [("tea 0", 400)]
+        assert RAN_BEFORE in bank.refusal(EUROS)
+        shutil.rmtree(tmp_path / "bank-0")
+        (tmp_path / "restored").rename(tmp_path / "bank-0")
+        assert RAN_BEFORE in bank.refusal(EUROS)
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+def test_an_old_store_that_has_lost_its_migration_opens_with_a_warning(tmp_path, released):
+    with bank_of(tmp_path, EUROS, begins=False) as bank:
+        write_old_store(bank, released, EUROS, CENTS, UNDECLARED)
+        bank.install(UNDECLARED, "bank-0")
+        assert WARNING in bank.site.run("status")[1]
+        bank.install(RETIRING)
+        assert WARNING not in bank.site.run("status")[1]
+        assert bank.site.rows("paid") == [(f"tea {n}", 400) for n in range(3)]

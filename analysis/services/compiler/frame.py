@@ -27,7 +27,7 @@ from bloomish.ir.embedding import embedded
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.json import to_json
-from bloomish.ir.migrations import mark_of
+from bloomish.ir.migrations import RETIRED, declared_names, mark_of, rules_mark
 from bloomish.ir.service import (
     ANSWER,
     BUDGET,
@@ -198,6 +198,9 @@ def add_facts(
         if one.attempts:
             out.state("attempt_limit", (name, one.attempts, part(name, FAILED)))
     out.state("finished_migration", *((m.name, mark_of(m)) for m in service.service.migrations))
+    out.state("finished_migration", *((name, RETIRED) for name in service.service.retired))
+    out.state("declared_migration", *((name,) for name in sorted(declared_names(service.program))))
+    out.state("rules_mark", (rules_mark(service.program),))
     out.state("lifetime", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
     # The rest of a tick's limit is for the copies of the writes: see `runtime/evaluate/budget.py`.

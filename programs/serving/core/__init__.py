@@ -20,5 +20,6 @@
 | `draining.py` | ends early answers before an upgrade, a removal or an edit |
 | `edits.py` | lets an operator load and repair rows |
 | `migrations.py` | tries a migration before the version changes |
+| `history.py` | remembers past versions, and notices a migration that this one lacks |
 | `feeds.py` | keeps the changes of tables for clients; only services with a feed have it |
 """

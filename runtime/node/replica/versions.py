@@ -35,6 +35,7 @@ from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import (
     OFFERED,
     Migrate,
+    check_history,
     check_restore,
     check_rows,
     check_upgrade,
@@ -152,12 +153,14 @@ def open_version(
     if unfinished:
         finish_rewrite(*opening)
     store = open_store(*opening)
-    if newest.name not in offered:  # later, the log may have decided the switch
-        try:
+    try:
+        if version is not newest:  # an offer from before a migration does not hold after it
+            check_history(version.program, newest.program, store)
+        if newest.name not in offered:  # later, the log may have decided the switch
             check_rows(version.program, newest.program, store)
-        except UpgradeRefused:
-            store.close()
-            raise
+    except UpgradeRefused:
+        store.close()
+        raise
     store.set_note(FUNCTIONS, json.dumps(ours | _our_digests(newest)))
     store.set_note(OFFERED, json.dumps({**offered, newest.name: newest.text}))
     return version, store

@@ -250,6 +250,15 @@ def _of_migrations(up: Mapping[str, Status]) -> Iterator[Finding]:
             "correct the migration or the rows, and restart each replica in turn",
             is_warning=True,
         )
+    missing = {name for one in services.values() for name in one.get("missing_migrations", ())}
+    for name in sorted(missing):
+        yield Finding(
+            f"the rows have been through the migration `{name}`, which the running version lacks, "
+            "so they may mean something else to it",
+            f"install a version that has `{name}`. If the rules are right for these rows, run "
+            f'`bloomish accept-version`, or write `retire_migrations("{name}")` in the service',
+            is_warning=True,
+        )
 
 
 def _of_node(name: str, status: Status | str) -> Iterator[tuple[str, str]]:

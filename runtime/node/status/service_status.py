@@ -54,6 +54,9 @@ def service_status(
         "rights": rights,
         "commits": commits,
         "migrating": bool(serving_rows(evaluator, "migration_closing")),
+        "missing_migrations": sorted(
+            one for (one,) in serving_rows(evaluator, "missing_migration")
+        ),
         "migration_problem": min(
             (one for (one,) in serving_rows(evaluator, "migration_problem")), default=None
         ),

@@ -1,0 +1,80 @@
+"""`bloomish accept-version`: ends the warning about a version that lacks a migration."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+import click
+
+from bloomish.cli.options import PATIENCE_FOR_A_CHANGE
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.service import SERVING
+from bloomish.runtime.client.client import RequestFailed, connect
+from bloomish.runtime.cluster.statuses import answering
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import role_name
+
+REQUEST, RULES, MISSING = (
+    f"{SERVING}.{name}" for name in ("acceptance_request", "rules_mark", "missing_migration")
+)
+POLL = 0.1
+"""Seconds between two looks at the log."""
+
+
+@click.command("accept-version")
+@click.option("--cluster", "cluster_file", required=True, metavar="FILE", help="The cluster file.")
+@PATIENCE_FOR_A_CHANGE
+def accept_version(cluster_file: str, patience: float) -> int:
+    """Accept that the running version of a service lacks a migration.
+
+    \b
+    Examples:
+        bloomish accept-version --cluster cluster.toml
+
+    Use it when `bloomish status` warns of such a migration, and the running rules are right for the
+    migrated rows. It holds for this version of the rules only. To accept all later versions, too,
+    write `retire_migrations("name")` in the service.
+
+    Exit status: 0 if nothing is left to accept, 1 if this was not reached in time.
+    """
+    try:
+        asyncio.run(asyncio.wait_for(_run(ClusterFile.read(cluster_file)), patience))
+    except TimeoutError:
+        click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
+        return 1
+    except RequestFailed as fault:
+        raise BloomishError(str(fault)) from fault
+    return 0
+
+
+async def _run(file: ClusterFile) -> None:
+    statuses = await answering(file)
+    replicas = {name: one for name, one in statuses.items() if one.get("service")}
+    ready = {role_name(name): name for name, one in replicas.items() if not one["why_not_ready"]}
+    if not ready:
+        raise BloomishError("no replica of a service is ready\n  help: see `bloomish status`")
+    # A role of which no node answers may be a group of the service.
+    silent = {*map(role_name, file.nodes)}.difference(map(role_name, statuses))
+    if absent := sorted(silent.union(map(role_name, replicas)).difference(ready)):
+        raise BloomishError(
+            f"no node of {', '.join(absent)} is ready\n  help: see `bloomish status`"
+        )
+    for role, name in ready.items():
+        accepted = ", ".join(f"`{one}`" for one in await _accept(file, name))
+        outcome = f"this version may lack {accepted}" if accepted else "there is nothing to accept"
+        click.echo(f"{role}: {outcome}")
+
+
+async def _accept(file: ClusterFile, name: str) -> list[str]:
+    """Let the log of a replica accept its version.  Return the migrations that this lacks."""
+    async with connect(name, cluster=file.path) as node:
+        if REQUEST not in node.collections:  # the rules of an older release do not warn
+            return []
+        ((rules,),) = await node.contents(RULES)
+        missing: list[Any] = await node.contents(MISSING)
+        while {*missing} & {*await node.contents(MISSING)}:
+            # The request is repeated, in case the node crashes.
+            await node.insert(REQUEST, [(rules, one) for (one,) in missing])
+            await asyncio.sleep(POLL)
+    return sorted(one for (one,) in missing)

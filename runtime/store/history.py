@@ -1,0 +1,81 @@
+"""Keeps a version of a service from running on rows that mean something else to it.
+
+A migration may change what a value means, and keep its type: euros become cents.  So a service
+remembers each version of the user's rules, with the migrations that had run before it.  That table
+is a function of the log, so snapshots, backups and exports carry it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.migrations import (
+    ACCEPTED,
+    FINISHED,
+    PAST,
+    RETIRED,
+    declared_names,
+    mark_of,
+    migrations_of,
+    retired_names,
+    rules_mark,
+)
+from bloomish.runtime.evaluator import Row
+from bloomish.runtime.store.migrations import Tables, has_run
+from bloomish.runtime.store.shapes import durable_tables
+
+
+def applied_migrations(writer: ir.Program | None, tables: Tables) -> set[str]:
+    """Return the migrations that the rows of a version have been through.
+
+    A replica that has missed a migration lacks its row until it has a snapshot.
+    """
+    finished = {str(row[0]) for row in tables.get(FINISHED, ())}
+    return finished | (declared_names(writer) if writer else set())
+
+
+def with_past_version(old: ir.Program, new: ir.Program, tables: Tables) -> dict[str, list[Row]]:
+    """Return the table of past versions after an upgrade.  `tables` are those before it."""
+    if PAST not in durable_tables(new) or old == new or not (mark := rules_mark(old)):
+        return {}
+    past = {row[0]: row[1] for row in tables.get(PAST, ())}
+    past.setdefault(mark, tuple(sorted(applied_migrations(old, tables))))
+    return {PAST: [*past.items()]}
+
+
+def misread_rows(writer: ir.Program | None, new: ir.Program, tables: Tables) -> Iterator[str]:
+    """Yield why the rows of a version would mean something else to a new one.
+
+    An export does not say which version has written it.
+    """
+    if not (mark := rules_mark(new)):
+        return
+    applied = applied_migrations(writer, tables)
+    past: dict[Any, Any] = {row[0]: row[1] for row in tables.get(PAST, ())}
+    for name in sorted(applied.difference(declared_names(new), past.get(mark, applied))):
+        yield (
+            f"this version ran before the migration `{name}`, so the rows may mean something else "
+            f"to it\n  help: use a version that has `{name}`. To go back, restore an older backup, "
+            f'or add a migration that undoes `{name}`, and `retire_migrations("{name}")`. If these '
+            "rules are right for the rows as they are, add only that line"
+        )
+    for name in sorted(retired_names(new) - applied):
+        yield (
+            f"this version retires the migration `{name}`, which the rows have not been through\n"
+            f"  help: first use a version that has `{name}`. If these rows need no change, declare "
+            f"`{name}` there with one of their tables, and without rules"
+        )
+    finished = {row[0]: row[1] for row in tables.get(FINISHED, ())}
+    for one in migrations_of(new):
+        is_revived = writer is not None and one.name in retired_names(writer)
+        if is_revived and finished.get(one.name, RETIRED) not in (RETIRED, mark_of(one)):
+            yield has_run(one.name)
+
+
+def missing_migrations(writer: ir.Program, new: ir.Program, tables: Tables) -> list[str]:
+    """Return the applied migrations that a version lacks, unless an operator has accepted that."""
+    mark = rules_mark(new)
+    accepted = (name for rules, name in tables.get(ACCEPTED, ()) if rules == mark)
+    return sorted(applied_migrations(writer, tables).difference(declared_names(new), accepted))
