@@ -6,6 +6,7 @@ The translation need not say when an expression fails, because a tick that fails
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from copy import copy
 
 from bloomish import ir
 from bloomish.analysis.induction.functions import body_of
@@ -27,12 +28,15 @@ from bloomish.analysis.induction.values import (
 from bloomish.analysis.logic.formulas import Term, and_, apply, compare, implies, not_, number, or_
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.text import expr_text, type_text
+from bloomish.lattices.structure import has_any
 from bloomish.notation.elaborate import Compiled
 
 Bindings = Mapping[str, Value]
 COMPARING_METHODS = {"gt": ">", "gt_eq": ">=", "lt": "<", "lt_eq": "<="}
 UNCONVERTED = ("int", "str", "Address", "bool", "Any")
 """The types to which no value of another type is converted."""
+EXACT = 2**50
+"""Each proof assumes that the ints which are divided with `/` are below this."""
 
 
 class Expressions:
@@ -46,6 +50,10 @@ class Expressions:
         self._source = source
         self._rule = rule
         self._here = here
+        self._is_python = False
+        """Whether the expressions are the body of a function."""
+        self._divisors: dict[Term, int] = {}
+        """The quotients to which nothing has been added."""
 
     def test(self, expr: ir.Expr, bound: Bindings) -> Term:
         """Return a condition as a formula."""
@@ -110,7 +118,9 @@ class Expressions:
     def _call(self, name: str, arguments: Sequence[Value]) -> Value:
         declared = next(one for one in self._source.program.functions if one.name == name)
         parameters, body = body_of(declared, self._source.externals.functions[name])
-        result = self.value(body, dict(zip(parameters, arguments, strict=True)))
+        inside = copy(self)
+        inside._is_python = True
+        result = inside.value(body, dict(zip(parameters, arguments, strict=True)))
         return self._unconverted(result, declared.result)
 
     def _binary(self, op: str, left: Value, right: Value) -> Value:
@@ -127,22 +137,45 @@ class Expressions:
             return values.less(left, right, op == "<=")
         if op in (">", ">="):
             return values.less(right, left, op == ">=")
-        if any(isinstance(one, Term) and "Any" in values.kind(one) for one in (left, right)):
+        if self._has_loose_equality(left) or self._has_loose_equality(right):
             raise Untranslatable("`==` on values of type Any")  # 1 == 1.0, but they are two values
         return values.equal(left, right) if op == "==" else not_(values.equal(left, right))
 
+    def _has_loose_equality(self, value: Value) -> bool:
+        """Return whether `==` may hold between a value and another one.
+
+        Rules compare the items of tuples as values, but Python compares them with `==`.
+        """
+        if isinstance(value, list):
+            return self._is_python and any(map(self._has_loose_equality, value))
+        return isinstance(value, Term) and "Any" in self._values.kind(value)
+
+    def _may_round(self, quotient: Term, other: Value) -> bool:
+        """Return whether rounding may change how the sum of a quotient and an int compares.
+
+        Take `x / c + k`, with `x` and `k * c` below 2**50.  It is an int, and then exact, or at
+        least `1 / c` away from each int.  Its two roundings together are less than half of that.
+        """
+        if quotient not in self._divisors or not isinstance(other, Constant):
+            return True
+        return bool(abs(other.value) * self._divisors[quotient] >= EXACT)
+
     def _arithmetic(self, op: str, left: Value, right: Value) -> Value:
-        """Return linear arithmetic on ints.  An int may also be added to a quotient."""
+        """Return linear arithmetic on ints.  A small constant may also be added to a quotient."""
         first, second = self._values.number(left), self._values.number(right)
         quotients = [one for one in (first, second) if one.sort == "Real"]
         if op in ("+", "-") and len(quotients) == 1:
+            if self._may_round(quotients[0], right if first.sort == "Real" else left):
+                raise Untranslatable(f"`{op}` on a quotient of `/`, which may round")
             return apply(op, _real(first), _real(second), sort="Real")
         if not quotients:
             if op in ("+", "-") or op == "*" and Constant in (type(left), type(right)):
                 return apply(op, first, second, sort="Int")
             if isinstance(right, Constant) and right.value > 0:
                 if op == "/":
-                    return apply("/", _real(first), number(right.value), sort="Real")
+                    quotient = apply("/", _real(first), number(right.value), sort="Real")
+                    self._divisors[quotient] = right.value
+                    return quotient
                 if op in ("//", "%"):
                     return apply("div" if op == "//" else "mod", first, second, sort="Int")
         raise Untranslatable(f"`{op}` on these operands")
@@ -155,6 +188,8 @@ class Expressions:
     def _method(self, expr: ir.Method, receiver: Value, arguments: Sequence[Value]) -> Value:
         checker = RuleChecker(self._source.program)
         type_ = checker.expr(expr.receiver, checker.rule(self._rule))
+        if has_any(type_):  # the methods of a set take 1 for 1.0
+            raise Untranslatable(f"the method `{expr.name}` on values of type Any")
         match type_.name if isinstance(type_, ir.Lattice) else "", expr.name, arguments:
             case "Max" | "Min" | "Bool", "value" | "when_true", []:
                 return receiver

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 
 from bloomish import ir
 from bloomish.analysis.induction.expressions import Expressions
@@ -25,7 +26,7 @@ from bloomish.analysis.induction.values import (
     terms_in,
 )
 from bloomish.analysis.logic.formulas import Sort, Term, and_, equal, implies, not_
-from bloomish.ir.binding import assigned, order
+from bloomish.ir.binding import Names, assigned, order, ranged
 from bloomish.notation.elaborate import Compiled
 
 
@@ -41,6 +42,12 @@ def any_rows(relations: Relations, layout: Layout, gap: Gap) -> Rows:
 
 def _is_chain(column: Column) -> bool:
     return isinstance(column.declared.type, ir.Lattice) and column.form in ("plain", "chain")
+
+
+def _rows_first(body: Sequence[ir.Literal], place: int, bound: Names) -> bool:
+    """Rank an equality last if a row binds its variable.  That row may have 1.0 for 1."""
+    assignment = assigned(body[place], bound)
+    return assignment is None or not any(assignment[0] in ranged(one) for one in body)
 
 
 class Matches:
@@ -76,7 +83,7 @@ class Matches:
         """Return the rows of the head.  `also` are further literals of the body."""
         try:
             body = (*self._rule.body, *also)
-            for place in order(body):
+            for place in order(body, partial(_rows_first, body)):
                 self._literal(body[place])
             if any(isinstance(arg, ir.Aggregate) for arg in self._rule.args):
                 return self._aggregated(layout)

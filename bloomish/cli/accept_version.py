@@ -11,9 +11,9 @@ from bloomish.cli.options import PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
 from bloomish.runtime.client.client import RequestFailed, connect
-from bloomish.runtime.cluster.statuses import answering
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.operate.cluster.statuses import answering
 
 REQUEST, RULES, MISSING = (
     f"{SERVING}.{name}" for name in ("acceptance_request", "rules_mark", "missing_migration")

@@ -22,7 +22,7 @@ from bloomish.ir.migrations import (
     retired_names,
     rules_mark,
 )
-from bloomish.runtime.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.store.migrations import Tables, has_run
 from bloomish.runtime.store.shapes import durable_tables
 

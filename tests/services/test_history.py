@@ -12,8 +12,8 @@ from bloomish.cli.main import run
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.migrations import FINISHED, PAST, RETIRED, mark_of, new_migrations, rules_mark
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.replica.versions import open_version
 from bloomish.runtime.node.start import node_program
-from bloomish.runtime.node.versions import open_version
 from bloomish.runtime.store.history import misread_rows
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
 from tests.edits.sites import site_of

@@ -48,6 +48,7 @@ def keeps(folder: Path, rules: str, claims: str = "") -> str:
         ("kept(n) <+ put(n); kept(n) <- kept(n) & (n > 5)", "broken"),
         ("kept <= [(6,)]", "broken"),
         ("kept(n) <= put(n) & (n <= 5) & (odd(n) == 1) & (now() > 3)", "proved"),
+        ("kept(n) <= put(n) & (n <= n / 2 + 2)", "proved"),
         ("kept(odd(n) * 0) <= put(n) & (n < 3)", "unknown"),
         ("kept(n) <= put(n) & (n < 9) & (odd(n) == 2)", "unknown"),
     ],

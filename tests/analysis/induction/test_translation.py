@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 
 from bloomish import ProgramError
+from bloomish.analysis.induction import expressions, matches
 from bloomish.analysis.induction.counterexamples import Search
+from bloomish.analysis.induction.expressions import Expressions
 from bloomish.analysis.induction.quantifiers import every
 from bloomish.analysis.induction.relations import Relation
 from bloomish.analysis.induction.result import Candidate, Step
@@ -20,7 +22,7 @@ from bloomish.analysis.logic.formulas import Term, and_, equal, implies, not_, n
 from bloomish.analysis.logic.quantified import refute
 from bloomish.runtime.simulation.claims.proving import replay
 from bloomish.targets.load import load
-from tests.analysis.induction import generated
+from tests.analysis.induction import conditions, generated
 from tests.analysis.induction.generated import NODES
 
 STEPS = 3_000_000
@@ -33,8 +35,13 @@ def exactly(transition: Transition, relation: Relation, rows) -> Term:
     places = [place for place, column in enumerate(relation.layout) if column.form != "hidden"]
     plain = [place for place in places if relation.layout[place].form == "plain"]
 
+    def is_value(term, value) -> Term:
+        if isinstance(term, Term) and values.kind(term) == "Any":  # its text tells 1 from 1.0
+            return equal(term, transition.theory.literal(repr(value), term.sort))
+        return values.equal(term, constant(value))
+
     def is_row(row, places) -> Term:
-        return and_(*(values.equal(found.values[at], constant(row[at])) for at in places))
+        return and_(*(is_value(found.values[at], row[at]) for at in places))
 
     only = implies(found.test, or_(*(is_row(row, places) for row in rows)))
     each = (every(found.variables, implies(is_row(row, plain), found.test)) for row in rows)
@@ -60,18 +67,18 @@ def pinned(transition: Transition, candidate: Candidate, after) -> tuple[list[Te
     return given, result
 
 
-def example(seed: int, exact: bool, folder: Path):
+def example(seed: int, exact: bool, folder: Path, generator):
     """Return a program's system and its gaps, and a step that does not fail, with its result."""
     chance = random.Random(seed)
     for _ in range(30):
         path = folder / f"generated_{seed}_{chance.randrange(10**9)}.py"
-        path.write_text(generated.program(chance, exact))
+        path.write_text(generator.program(chance, exact))
         try:
             cluster = load(str(path)).cluster
         except ProgramError as error:
             print(error)
             continue
-        state, arrivals = generated.state(chance)
+        state, arrivals = generator.state(chance)
         step = Step(chance.choice(["tick"] * 10 + ["crash", "start"]), "node")
         candidate = Candidate(step, {"node": NODES}, NODES[0], state, {}, arrivals)
         system = System(cluster, cluster.claims)
@@ -82,15 +89,18 @@ def example(seed: int, exact: bool, folder: Path):
     raise AssertionError("the generator makes no program that runs")
 
 
-def compare(seed: int, folder: Path) -> None:
-    exact = seed % 3 > 0
-    system, candidate, after = example(seed, exact, folder)
-
-    # The formulas of proofs, with all of their axioms, must not exclude the real step.
+def is_excluded(system: System, candidate: Candidate, after) -> bool:
+    """Return whether the formulas of proofs, with all of their axioms, exclude a real step."""
     transition = Transition(system, candidate.step)
     given, result = pinned(transition, candidate, after)
     question = transition.theory.question(result, given, focused=False)
-    assert refute(transition.theory.script(question), STEPS // 6, 0) != "unsat"
+    return refute(transition.theory.script(question), STEPS // 6, 0) == "unsat"
+
+
+def compare(seed: int, folder: Path) -> None:
+    exact = seed % 3 > 0
+    system, candidate, after = example(seed, exact, folder, generated)
+    assert not is_excluded(system, candidate, after)
 
     # With bounds, the solver always decides.
     sorts = system.sorts
@@ -112,3 +122,30 @@ def compare(seed: int, folder: Path) -> None:
 @pytest.mark.parametrize("seed", range(100))
 def test_a_generated_step(seed: int, tmp_path: Path) -> None:
     compare(seed, tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.sample(4)
+@pytest.mark.parametrize("seed", range(100))
+def test_generated_conditions(seed: int, tmp_path: Path) -> None:
+    assert not is_excluded(*example(seed, False, tmp_path, conditions))
+
+
+MISTAKES = {
+    "a function compares tuples as rules do": (
+        Expressions,
+        "_has_loose_equality",
+        lambda self, value: isinstance(value, Term) and "Any" in self._values.kind(value),
+    ),
+    "a sum never rounds": (Expressions, "_may_round", lambda *_: False),
+    "a set tells 1 from 1.0": (expressions, "has_any", lambda _: False),
+    "an equality binds before a row does": (matches, "ranged", lambda _: frozenset()),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_generated_conditions_find_a_mistake(mistake: str, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(*MISTAKES[mistake])
+    assert any(is_excluded(*example(seed, False, tmp_path, conditions)) for seed in range(100))
