@@ -42,10 +42,10 @@ FEATURES = {
         "free.polls:PollRules",
         "free.generations:GenerationRules",
     ),
-    "Escrow": ("free.rights:RightRules", "free.escrow:EscrowRules"),  # needs FreeCalls
+    "Escrow": ("free.rights:RightRules", "free.escrow:EscrowRules"),        # needs FreeCalls
     "Timers": ("scheduled.scans:ScanRules", "scheduled.timers:TimerRules"),
     "Tasks": ("scheduled.scans:ScanRules", "scheduled.tasks:TaskRules"),
-    "Attempts": ("scheduled.attempts:AttemptRules",),  # needs Tasks
+    "Attempts": ("scheduled.attempts:AttemptRules",),                       # needs Tasks
     "Partitions": (
         "partitions.contacts:ContactRules",
         "partitions.debts:DebtRules",

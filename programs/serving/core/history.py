@@ -6,17 +6,7 @@ seen. Such a version runs, and `status` warns until an operator accepts it.
 """
 
 from bloomish import (
-    Any,
-    Key,
-    Program,
-    _,
-    as_record,
-    const,
-    input,
-    notin,
-    scratch,
-    table,
-    variables,
+    Any, Key, Program, _, as_record, const, input, notin, scratch, table, variables,
 )
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.catalog import Catalog
@@ -57,7 +47,7 @@ class HistoryRules(Catalog, History, Migrations, Rounds, LogPort):
     LogPort.new_command(Command(ACCEPT, version, me, 0.0, Acceptance(rules, name))) <= (
         History.acceptance_request(rules, name) & Catalog.version(version) & LogPort.sender(me)
     )
-    accepted_version(body.rules, body.migration) < +(
+    accepted_version(body.rules, body.migration) <+ (
         Rounds.round_command(command, _)
         & (command.kind == ACCEPT)
         & (body == as_record(command.body, Acceptance))
