@@ -92,3 +92,5 @@ class Round(NamedTuple):
 
     commands: Sequence[Row]
     time: float
+    after_suspension: bool
+    """Whether its replica had suspended a view by then.  The original cannot follow from there."""

@@ -95,10 +95,11 @@ class Shadow:
         try:
             self._follow(tick, rejected, now)
         except TickFailed as failure:
-            if self.node.ever_suspended:
+            if self.node.ever_suspended or self._is_ahead:
                 self.follows = False  # the original node would suspend a view, too
             else:
-                self._object("invented:", "", None, f"the original's tick fails: {failure}")
+                text = f"the original's tick fails: {failure.place}: {failure.message}"
+                self._object("invented:", "a tick", None, text)
         self.synced()
 
     def _follow(self, tick: Tick, rejected: Sequence[RejectedRow], now: float) -> None:
@@ -164,7 +165,8 @@ class Shadow:
         due = {log: rows for log in role.logs if (rows := self._rows(log + DUE))}
         for log in due.keys() & role.shared_logs:
             position = self.applied[log] = due[log][0][0]
-            if self._rounds.setdefault((log, position), Round(due[log], now)).commands != due[log]:
+            own = Round(due[log], now, bool(self.node.ever_suspended))
+            if self._rounds.setdefault((log, position), own).commands != own.commands:
                 text = f"another replica has applied other commands at position {position}"
                 self._object("false plan:", log + DELIVER, None, text)
         delivered = [(log, row) for log in due for row in self._rows(log + DELIVER)]
@@ -215,6 +217,7 @@ class Shadow:
         for number in range(self.applied.get(log, -1) + 1, position):
             if (round_ := self._rounds.get((log, number))) is None:
                 continue
+            self.follows &= not round_.after_suspension
             self.applied[log], time = number, round_.time if self.role.agreed_time else now
             for command in round_.commands:
                 given = self._decoded([(log, command)])
