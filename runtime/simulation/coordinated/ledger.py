@@ -132,7 +132,7 @@ class Ledger:
                 continue
             role, name = found[0].role, found[1].name
             sent = len(senders)
-            if not role.is_durable(name) and name not in role.voted_on:
+            if name not in role.never_lost:
                 sent = self._is_calm and any(entry.what == "sent" for _, entry in senders)
             elif not role.is_durable(name) or message.wire in self._repeated:
                 sent = 1

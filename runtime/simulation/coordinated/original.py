@@ -204,6 +204,13 @@ class ChangedRole:
         modules = tuple(self._modules(DELIVER, DECLINED))
         return {name for name in self.redirected if self.stand_ins[name].startswith(modules)}
 
+    @cached_property
+    def never_lost(self) -> Set[str]:
+        """The channels that are durable, or whose senders submit their rows as transactions."""
+        travelling = set[str]().union(*map(_reads, self.after.rules))
+        channels = (name for name, one in self.declared.items() if one.kind == "channel")
+        return {name for name in channels if self.is_durable(name)} | (self.voted_on - travelling)
+
     # ------------------------------------------------------------------ seals
 
     @cached_property

@@ -62,11 +62,7 @@ def unequal_replicas(
 
 def _cannot_be_lost(role: ChangedRole, sources: set[str]) -> bool:
     """Return whether the messages behind a collection arrive, whatever the network loses."""
-    safe = (
-        role.through(role.shared_logs)
-        | role.voted_on
-        | {name for name in role.declared if role.is_durable(name)}
-    )
+    safe = role.through(role.shared_logs) | role.never_lost
     return role.has_own_log or all(
         name in safe for name in sources if role.declared[name].kind == "channel"
     )
