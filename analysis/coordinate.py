@@ -8,7 +8,8 @@
     coordinated.after.status        # 0: no rule is flagged any more
 
 `check` flags the rules behind each verdict that has no proof.  For these, a mechanism is inserted:
-a durable channel, a seal, a log or atomic commit.  The cheapest one that leads to a proof is taken.
+a durable channel, a wait for windows or rounds, a seal, a log or atomic commit.  The cheapest
+one that leads to a proof is taken.
 
 Source: Hellerstein and Alvaro, "Keeping CALM" (CACM 2020).
 """
@@ -23,10 +24,13 @@ from bloomish.analysis.coordination.choose import FORCED
 from bloomish.analysis.coordination.log.order import with_unproved_tables
 from bloomish.analysis.coordination.plan import LogKind, Plan, Unproved
 from bloomish.analysis.coordination.search import (
+    Analysed,
+    Attempt,
     Request,
     analysed,
     best_attempt,
 )
+from bloomish.analysis.coordination.streams import with_streams
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.replicated import replicated, target_of
@@ -82,12 +86,7 @@ def coordinate(
             f"{start.report.name}: coordination cannot be planned without the solver\n"
             "  help: pip install z3-solver"
         )
-    best = best_attempt(start, request)
-    if start.report.races.status and _is_racy(best.result.report):
-        # No plan has a proof.  One that removes every known race is better than none.
-        races = replace(start, report=start.report.races)
-        second = best_attempt(races, replace(request, proved=False))
-        best = best if second.unguarded else second
+    best = with_streams(start, request, _best)
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
     gaps = (one for one in after.verdicts if one.collection in after.only_unproved)
@@ -100,6 +99,16 @@ def coordinate(
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
     return Coordinated(plan, deployed, start.report, after)
+
+
+def _best(start: Analysed, request: Request) -> Attempt:
+    best = best_attempt(start, request)
+    if start.report.races.status and _is_racy(best.result.report):
+        # No plan has a proof.  One that removes every known race is better than none.
+        races = replace(start, report=start.report.races)
+        second = best_attempt(races, replace(request, proved=False))
+        best = best if second.unguarded else second
+    return best
 
 
 def _is_racy(report: Report) -> bool:

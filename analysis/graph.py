@@ -20,6 +20,7 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.ghosts import without_ghosts
+from bloomish.analysis.streams.batch import as_batch
 from bloomish.checks.ephemeral import output_views
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import group_of
@@ -121,7 +122,7 @@ class System:
     """All collections and rules of a program or deployment, and the graph between them."""
 
     def __init__(self, target: Target, given: frozenset[str] = frozenset()) -> None:
-        target = without_ghosts(target)
+        target = without_ghosts(as_batch(target))
         self.name = target.name
         self.target = target
         self.given = given

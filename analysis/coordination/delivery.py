@@ -6,13 +6,12 @@ a channel that does not forget.  `bloomish.runtime.node.step.durable_delivery` i
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence, Set
+from collections.abc import Sequence
 from dataclasses import replace
 
-from bloomish import ir
 from bloomish.analysis.coordination.cut import Rates
 from bloomish.analysis.coordination.plan import Inserted, Insertion, Price
-from bloomish.analysis.coordination.splice import label_of
+from bloomish.analysis.coordination.splice import label_of, with_channels
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.result import Point, Report
 from bloomish.notation.cluster import CompiledCluster
@@ -49,17 +48,3 @@ def insert_deliveries(
     wires = {label_of(system.nodes[channel].collection) for _, channel in rules}
     durable = with_channels(before, wires, lambda channel: replace(channel, durable=True))
     return Inserted(durable, insertions)
-
-
-def with_channels(
-    deployed: CompiledCluster, wires: Set[str], change: Callable[[ir.Collection], ir.Collection]
-) -> CompiledCluster:
-    """Change the declarations of these channels in all roles."""
-    roles = []
-    for role in deployed.deployment.roles:
-        collections = tuple(
-            change(c) if c.kind == "channel" and label_of(c) in wires else c
-            for c in role.program.collections
-        )
-        roles.append(replace(role, program=replace(role.program, collections=collections)))
-    return replace(deployed, deployment=replace(deployed.deployment, roles=tuple(roles)))

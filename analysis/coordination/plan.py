@@ -8,7 +8,16 @@ from typing import Literal as OneOf
 from bloomish import ir
 from bloomish.notation.cluster import CompiledCluster
 
-Mechanism = OneOf["rewrite", "delivery", "seal", "local order", "consensus", "atomic commit"]
+Mechanism = OneOf[
+    "rewrite",
+    "delivery",
+    "watermark",
+    "rounds",
+    "seal",
+    "local order",
+    "consensus",
+    "atomic commit",
+]
 LogKind = OneOf["paxos", "sequencer", "contract"]
 """How several nodes keep a log.
 
@@ -70,6 +79,13 @@ class Insertion:
     why_layout: str = ""
     only_sender: str = ""
     """The role of one node that sends all writes, if FIFO channels could replace this log."""
+    reclaimed: tuple[str, ...] = ()
+    """The tables that lose the rows of closed windows."""
+    growing: tuple[str, ...] = ()
+    """The other tables and final outputs of a stream."""
+    checked_keys: tuple[str, ...] = ()
+    """The collections whose `Key` has become an invariant."""
+    warning: str = ""
 
 
 @dataclass(frozen=True, slots=True)

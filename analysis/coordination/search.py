@@ -14,7 +14,7 @@ So the search tries several strategies and keeps the attempt with the best score
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from operator import attrgetter
@@ -45,6 +45,7 @@ from bloomish.analysis.verdicts.verdict import Judge
 from bloomish.ir.walk import mentions
 from bloomish.notation.cluster import CompiledCluster
 
+IN_A_STREAM = "its rows wait for their window, so no log can order them"
 Pass = Callable[[CompiledCluster, Inference, Report, Sequence[Point]], Inserted]
 """Inserts one mechanism for the points of order that it is given."""
 
@@ -61,6 +62,8 @@ class Request:
     """Whether a missing proof counts, also if no race is known."""
     agreed: bool = False
     """Whether `now()` and `random()` behind a log get agreed values."""
+    refused: Mapping[tuple[str, str], str] = field(default_factory=dict)
+    """(role, rule) -> why nothing may be inserted for it; "" if it feeds a waiting rule."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,7 +217,10 @@ def attempt(start: Analysed, request: Request, strategy: Strategy) -> Attempt:
     """Insert one mechanism after the other until nothing is flagged or nothing helps."""
     state = Attempt(start)
     passes = _passes(request, strategy)
-    given_up: set[tuple[str, str]] = set()
+    given_up = set(request.refused)
+    for point in (one for one in state.unguarded if (one.role, one.rule) in given_up):
+        why = request.refused[point.role, point.rule] or f"{IN_A_STREAM}: {point.why}"
+        state.refusals[point.role, point.rule] = Refusal(point.id, point.rule, point.span, why)
     best, inserted = start, 0  # what the result falls back to if too much stays flagged
     while points := [p for p in state.unguarded if (p.role, p.rule) not in given_up]:
         now = state.result

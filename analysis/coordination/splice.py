@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 import importlib
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping, Set
 from dataclasses import replace
 from itertools import chain, count
 
 from bloomish import ir
-from bloomish.analysis.inference import Inference
-from bloomish.analysis.modes import SEQ
 from bloomish.ir.embedding import Columns, embedded, merged, union
 from bloomish.ir.externals import Externals
 from bloomish.notation.cluster import CompiledCluster
@@ -128,15 +126,6 @@ def reading(rule: ir.Rule, names: Mapping[str, str]) -> ir.Rule:
     return rule if body == rule.body else replace(rule, body=body)
 
 
-def tables_of_the_log(inference: Inference, role: str) -> set[str]:
-    """Return the tables of a role whose content depends only on the decided log."""
-    return {
-        c.name
-        for c in inference.system.program(role).collections
-        if c.kind == "table" and inference.modes[inference.system.id(role, c.name)] is SEQ
-    }
-
-
 def with_durable(deployed: CompiledCluster, role: str, names: Container[str]) -> CompiledCluster:
     """Make some tables of a role durable."""
     program = role_of(deployed, role).program
@@ -145,6 +134,25 @@ def with_durable(deployed: CompiledCluster, role: str, names: Container[str]) ->
     )
     program = replace(program, collections=collections)
     return with_role(deployed, role, program, deployed.externals[role])
+
+
+def with_channels(
+    deployed: CompiledCluster, wires: Set[str], change: Callable[[ir.Collection], ir.Collection]
+) -> CompiledCluster:
+    """Change the declarations of these channels in all roles."""
+    roles = []
+    for role in deployed.deployment.roles:
+        collections = tuple(
+            change(c) if c.kind == "channel" and label_of(c) in wires else c
+            for c in role.program.collections
+        )
+        roles.append(replace(role, program=replace(role.program, collections=collections)))
+    return replace(deployed, deployment=replace(deployed.deployment, roles=tuple(roles)))
+
+
+def with_fifo(deployed: CompiledCluster, wires: Set[str]) -> CompiledCluster:
+    """Make these channels FIFO in all roles."""
+    return with_channels(deployed, wires, lambda one: replace(one, durable=True, fifo=True))
 
 
 def new_rules(before: CompiledCluster, after: CompiledCluster) -> list[str]:

@@ -10,7 +10,7 @@ from bloomish.analysis.proofs.forms import are_names, head_of
 from bloomish.analysis.proofs.growth import Reads, rising, standing
 from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.keys import accepts
-from bloomish.analysis.proofs.normal import Place, in_one_tick, reach, slice_of, upstream
+from bloomish.analysis.proofs.normal import Place, Role, in_one_tick, reach, slice_of, upstream
 from bloomish.analysis.proofs.sequences import is_ordered
 from bloomish.checks.ephemeral import is_ephemeral, is_volatile
 
@@ -90,7 +90,8 @@ def composed(place: Place, shared: Sources | None = None) -> Premises:
     """Conclude that a place has one end, because each node is a function of its arrivals.
 
     Premises: the place and all that is sent to it are FUNCTIONs.  What feeds a cursor, queue or
-    seal is one too, and KEEPS its rows.  A seal gets its rows IN TIME.  No conflict loses an
+    seal is one too, and KEEPS its rows.  A seal gets its rows IN TIME.  A view whose
+    windows are closed is a FUNCTION.  No conflict loses an
     arrival.  For FOLLOWS, the `shared` places count as inputs, and must be SHARED.
     Reason: no send is taken back, so each node's function is monotone.  At rest the messages are
     the least fixed point of these functions (Kahn, 1974).
@@ -113,8 +114,18 @@ def _functions(place: Place, places: list[Place]) -> Premises:
         if one.arrives or one.mixes:
             yield from (one.promise, one.collection if one.mixes else None)
             yield from map(Fact.FUNCTION, (*([] if one.given else one.senders), *one.needs))
-            yield from (Fact.KEEPS(other) for other in one.needs if not other.passing)
+            growing = () if one.is_result else one.needs
+            yield from (Fact.KEEPS(other) for other in growing if not other.passing)
+            yield from _watermarks(one.role) if one.is_result else ()
             yield from map(Fact.IN_TIME, one.needs if one.promise else ())
+
+
+def _watermarks(role: Role) -> Premises:
+    """Yield the promises of the clients that no row comes behind a watermark."""
+    programs = role.normal.programs.values()
+    yield from (
+        one for program in programs for one in program.assumptions if one.kind == "watermark"
+    )
 
 
 @proves(Fact.FUNCTION, method="cursor")

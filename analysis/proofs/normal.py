@@ -63,6 +63,8 @@ class Place:
     """Why nothing is proved about its end."""
     is_fifo_log: bool = False
     """Whether it is a FIFO channel that counts as a log.  A slot may have any number of rows."""
+    is_result: bool = False
+    """Whether it gets the rows of closed windows: those that its `needs` would have in the end."""
     is_cursor: bool = False
     is_copy: bool = False
     """Whether it is made up, to have all rows that a buffer or queue ever gets."""
@@ -173,6 +175,9 @@ class Role:
         normal.rewrite(self)
         collections = tuple(place.collection for place in self.places.values())
         self.checker = RuleChecker(replace(program, collections=collections))
+        for one in (one for one in program.assumptions if one.kind == "final"):
+            result = self.places[one.collection]
+            result.is_result, result.needs = True, [self.places[name] for name in one.value]
         for guard in program.guards:
             self._declare(guard)
         for guard in program.guards:

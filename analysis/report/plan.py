@@ -105,7 +105,7 @@ def _insertion(insertion: Insertion, points: Sequence[Point]) -> Iterator[str]:
     for reason in dict.fromkeys(reasons.get(rule, "") for rule in insertion.rules):
         rules = [rule for rule in insertion.rules if reasons.get(rule, "") == reason]
         yield from _field("rules", ", ".join(rules) + reason)
-    yield from _field("channels", ", ".join(insertion.entries))
+    yield from _field("channels", ", ".join(insertion.entries)) if insertion.entries else ()
     for entry, reason in zip(insertion.entries, insertion.reasons, strict=False):
         yield from _field("because", f"{entry}: {reason}")
     if insertion.gate:
@@ -128,6 +128,13 @@ def _insertion(insertion: Insertion, points: Sequence[Point]) -> Iterator[str]:
             f"{names}: rows for some of the nodes change only these; send them to all nodes if "
             "all have to hold the same",
         )
+    for name, tables in (("reclaims", insertion.reclaimed), ("grows", insertion.growing)):
+        yield from _field(name, ", ".join(tables)) if tables else ()
+    if insertion.checked_keys:
+        names = ", ".join(insertion.checked_keys)
+        yield from _field("keys", f"{names}: two rows with one key now break an invariant")
+    if insertion.warning:
+        yield from _field("warning", insertion.warning)
     price = insertion.price
     trips = "1 round trip" if price.round_trips == 1 else f"{price.round_trips:g} round trips"
     cost = f"{price.messages:g} messages per operation ({price.formula}), {trips}"

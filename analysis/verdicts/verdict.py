@@ -21,6 +21,7 @@ from bloomish.analysis.proofs.replicas import SKIPPED
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Derivation, Flag, Invariance, Point, Report, Verdict, Word
 from bloomish.analysis.rules.case import Proved
+from bloomish.analysis.streams.splice import is_inserted
 from bloomish.analysis.verdicts.blame import Blame
 from bloomish.analysis.verdicts.deliveries import Deliveries
 from bloomish.analysis.verdicts.evidence import (
@@ -53,6 +54,7 @@ ADVICE: dict[Word, str] = {
 }
 LIVE = "live: rows may be taken back; ends the same in every order"
 """The advice on an eventual output, whose readers see each change."""
+RECLAIMED = "loses the rows of closed windows; ends the same in every order"
 LOSSY = "depends on rows that a crash can lose"
 REJECTED = "misses the messages that a key conflict rejects"
 OWN = "depends on the decided log, and on what each node has of its own"
@@ -109,7 +111,10 @@ class Judge:
         self._guards = cache(lambda unit: guards(self.inference, self.system.units[unit]))
 
     def report(self) -> Report:
-        verdicts = tuple(map(self.verdict, counted("judging", self.system.sinks)))
+        sinks = [
+            id for id in self.system.sinks if not is_inserted(self.system.nodes[id].collection.name)
+        ]
+        verdicts = tuple(map(self.verdict, counted("judging", sinks)))
         flagged = (one for one in verdicts if one.word == FLAGGED)
         return Report(
             self.system.name,
@@ -223,7 +228,17 @@ class Judge:
         )
         if word == FLAGGED:
             return replace(verdict, proof=gap_text(gap) if gap else f"not proved: it {LOSSY}")
+        if word == "monotone" and self._is_reclaimed(id):
+            verdict = replace(verdict, word="eventual", mode=FLUX.word, advice=RECLAIMED)
+            found = found._replace(facts=tuple(one for one in found.facts if one != "KEEPS"))
         return self._with_evidence(verdict, found)
+
+    def _is_reclaimed(self, id: str) -> bool:
+        node = self.system.nodes[id]
+        stated = self.system.program(node.role).assumptions if node.role else ()
+        return any(
+            (one.kind, one.collection) == ("reclaimed", node.collection.name) for one in stated
+        )
 
     def _judged(self, id: str, guess: Guess) -> Judgement:
         """Return the best word that is proved for a collection."""

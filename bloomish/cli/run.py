@@ -10,6 +10,7 @@ import time
 from collections.abc import Container, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass, field
+from itertools import starmap
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, get_args
 
@@ -22,6 +23,7 @@ from bloomish.cli.web import web_server
 from bloomish.deprecated.running import directory_option
 from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
+from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.evaluators import chosen
 from bloomish.runtime.input.end_of_input import EndOfInput
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
@@ -33,6 +35,7 @@ from bloomish.runtime.operate.cluster.cluster import (
     roles_to_launch,
 )
 from bloomish.runtime.operate.cluster.launcher import Launcher, LocalProcesses, StartFailed
+from bloomish.runtime.operate.feed_marks import FeedMarks
 from bloomish.runtime.operate.feeds import BadOption, Feed, Selection, feed, parse_feed, select
 from bloomish.targets.roles import Roles
 from bloomish.targets.spec import TargetSpec
@@ -57,6 +60,13 @@ class _Command(click.Command):
 @click.command(cls=_Command)
 @TARGET
 @FEEDS
+@click.option(
+    "--lateness",
+    type=Seconds(),
+    metavar="NUMBER",
+    help="Let --feed insert watermarks, this far behind the latest time of its rows: in the unit "
+    "of that column, or in seconds for dates. Without it, windows close when the feeds end.",
+)
 @click.option(
     "--watch",
     "watches",
@@ -147,6 +157,7 @@ class _Command(click.Command):
 def run(
     target: TargetSpec,
     feeds: Sequence[str],
+    lateness: float | None,
     watches: Sequence[str],
     no_watch: bool,
     seconds: float | None,
@@ -189,6 +200,7 @@ def run(
         parsed = [parse_feed(text, declared, progress) for text in feeds]
     if sum(one.source == "-" for one in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
+    marks = FeedMarks(declared, parsed, lateness)
     watched = _watched(watches, no_watch, declared)
     _check_files(declared, trace=trace, cluster=cluster_file, data=data, tls=tls)
     launcher = _ray(trace, tls, insecure) if on else LocalProcesses()
@@ -213,7 +225,7 @@ def run(
         log_rows=True,  # for the developer, who has written them
         launcher=launcher,
     )
-    session = _Session(declared, parsed, watched, seconds, until_quiet, output, web)
+    session = _Session(declared, parsed, marks, watched, seconds, until_quiet, output, web)
     return asyncio.run(session.run(cluster, keeps_data=data is not None))
 
 
@@ -278,6 +290,7 @@ class _Session:
 
     declared: Roles
     feeds: Sequence[Feed]
+    marks: FeedMarks
     watched: Sequence[tuple[str, str]]
     seconds: float | None
     until_quiet: bool
@@ -390,16 +403,22 @@ class _Session:
             {node: role.program for role in self.declared.roles for node in role.nodes}
         )
 
-        async def one_feed(one: Feed) -> bool:
+        async def mark(number: int, rows: Sequence[Row]) -> None:
+            risen = self.marks.after(number, rows)
+            await asyncio.gather(*(nodes[name].insert(input, [row]) for name, input, row in risen))
+
+        async def one_feed(number: int, one: Feed) -> bool:
             try:
                 async for rows in feed(one, nodes, self.output.problem, ends):
-                    self.fed += rows
+                    self.fed += len(rows)
+                    await mark(number, rows)
+                await mark(number, ())
             except RequestFailed as fault:
                 self.output.problem(str(fault))
                 return False
             return True
 
-        if all(await asyncio.gather(*map(one_feed, self.feeds))):
+        if all(await asyncio.gather(*starmap(one_feed, enumerate(self.feeds)))):
             await self._end_input(ends, nodes)
 
     async def _end_input(self, ends: EndOfInput, nodes: dict[str, RemoteNode]) -> None:

@@ -97,7 +97,12 @@ def status(
     console = Console(file=unfiltered(sys.stdout), highlight=False, markup=False, emoji=False)
     console.width = 10_000  # a narrow table would cut off the ends that tell names apart
     console.print(_table(statuses))
-    for held in (*_rights(statuses), *_commits(statuses), *_scheduled(statuses)):
+    for held in (
+        *_rights(statuses),
+        *_frontiers(statuses),
+        *_commits(statuses),
+        *_scheduled(statuses),
+    ):
         print(visible(held))
     for warning in found.warnings:
         print(f"warning: {warning}")
@@ -131,6 +136,13 @@ def _rights(statuses: Statuses) -> Iterator[str]:
         if more := held["keys"] - len(keys):
             keys.append(f"and {counted(more, 'more key')}: {held['amount']} in all")
         yield f"rights: {held['replica']} holds {', '.join(keys)}"
+
+
+def _frontiers(statuses: Statuses) -> Iterator[str]:
+    for name, one in statuses.items():
+        for stream in () if isinstance(one, str) else one.get("frontiers", ()):
+            reached = f"has reached {stream['time']}" if stream["time"] else "has no frontier yet"
+            yield f"{name}: {stream['stream']} {reached}, held by {', '.join(stream['held_by'])}"
 
 
 def _commits(statuses: Statuses) -> Iterator[str]:

@@ -475,11 +475,16 @@ class Assume:
     - "injective": different `key` columns have different `value` columns.
     - "sealed": the rows of each `key` are complete when a rule reads them.
     - "ends": a row of this input says that the node's client has no more rows for that `key`.
+    - "watermark": a row of this input says the same of all rows below a time, in the column `key`.
     - "converged": at rest, all nodes of the role hold the same rows.
     - "ghost": only tests need the collection, and only other ghosts read it.
+
+    Only the analysis states the last two kinds: see `analysis/streams/batch.py`.
     """
 
-    kind: OneOf["fd", "sealed", "injective", "ends", "converged", "ghost"]
+    kind: OneOf[
+        "fd", "sealed", "injective", "ends", "watermark", "converged", "ghost", "final", "reclaimed"
+    ]
     collection: str
     key: tuple[str, ...]
     value: tuple[str, ...] = ()

@@ -177,6 +177,9 @@ class _File(Names):
                 return self._protocol(item)
             case ir.Assume("converged" | "ghost" as word, collection):
                 return [f"{self.word(word)}({self.collection(collection)})"]
+            case ir.Assume("watermark", collection, (below,)):
+                written = f'"ends", {self.collection(collection)}, below={self.value(below)}'
+                return [f"{self.word('assume')}({written})"]
             case ir.Assume(kind, collection, key, value):
                 written = f'"{kind}", {self.collection(collection)}'
                 written += f', key="{" ".join(key)}"' if key else ""

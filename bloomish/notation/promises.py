@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal
 
 from bloomish import ir
+from bloomish.checks.watermarks import is_time
 from bloomish.deprecated.notation import sealed_as_third
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
@@ -100,7 +101,7 @@ def _sealed(sealed: Any) -> tuple[tuple[Collection, Collection], ...]:
     return pairs
 
 
-def assume(kind: Any, collection: Any, key: Any = (), value: Any = ()) -> None:
+def assume(kind: Any, collection: Any, key: Any = (), value: Any = (), *, below: str = "") -> None:
     """State a dependency that the analyzer may use.
 
     - `assume("fd", put, key="request", value="client value")`: the key determines the value.
@@ -108,6 +109,8 @@ def assume(kind: Any, collection: Any, key: Any = (), value: Any = ()) -> None:
     - `assume("sealed", item, key="batch")`: a rule that reads a batch finds all of its rows.
     - `assume("ends", closed, key="day")`: a row of this input says that the client has no more
       rows for the day.
+    - `assume("ends", watermark, below="time")`: a row of this input says that the client has no
+      more rows with a smaller `time`, in any input that has such a column.
     """
     inside = scope.required("`assume`")
     if kind not in KINDS:
@@ -126,7 +129,10 @@ def assume(kind: Any, collection: Any, key: Any = (), value: Any = ()) -> None:
         )
     collection._needs_name()
     keys, values = _columns(collection, key), _columns(collection, value)
-    if kind == "ends":
+    if below:
+        _check_watermark(kind, collection, below, bool(keys or values))
+        kind, keys = "watermark", (below,)
+    elif kind == "ends":
         if collection._data.kind != "input" or values:
             fail(
                 "PRO05",
@@ -144,6 +150,22 @@ def assume(kind: Any, collection: Any, key: Any = (), value: Any = ()) -> None:
     span = span_at(user_frame())
     assumption = ir.Assume(kind, collection.name, keys, values, span)
     inside.statements.boundaries.append(Boundary(assumption, frozenset({collection}), span))
+
+
+def _check_watermark(kind: str, collection: Collection, below: Any, has_more: bool) -> None:
+    columns = collection._data.columns
+    example = 'write `watermark = input(time=int)` and `assume("ends", watermark, below="time")`'
+    if kind != "ends" or collection._data.kind != "input" or has_more or not isinstance(below, str):
+        fail(
+            "PRO05", '`below` belongs to `assume("ends", ...)` of an input, without a key', example
+        )
+    named = [one for one in columns if one.name == below or len(columns) == 1]
+    if not named or not is_time(named[0].type):
+        fail(
+            "PRO05",
+            f"the watermark `{collection.name}` has no column `{below}` with numbers or dates",
+            example,
+        )
 
 
 def converged(*collections: Any) -> None:

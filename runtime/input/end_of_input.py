@@ -4,21 +4,26 @@ Some rules can answer only when they know that no more rows will come.  For them
 declares an input with `assume("ends", ...)`: a row of it says that one part of the input,
 such as one job, is complete.  `--feed` and the simulator know when they have inserted all
 rows.  `EndOfInput` then returns the rows that say so: one for each part that has occurred,
-for each node that has such an input.
+for each node that has such an input.  A watermark gets a time far beyond all that have occurred.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import date, timedelta
 from typing import Any
 
 from bloomish import ir
+from bloomish.checks.watermarks import Watermark, watermarks
 from bloomish.ir.order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 
 FILLING: dict[str, object] = {"bool": True, "int": 0, "float": 0.0, "str": ""}
 """Values for the columns that do not name the part that is complete."""
+CENTURY, FAR, LAST_TIME = timedelta(days=36_525), 1 << 40, 1 << 62
+"""How far the last watermark is ahead: for dates, at least for numbers, and where numbers end."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +32,8 @@ class EndInput:
 
     collection: ir.Collection
     key: tuple[ir.Column, ...]
+    watermark: Watermark | None = None
+    """If the input is one, its only key is the column with the time."""
 
     def row(self, part: Row) -> Row | None:
         """Return the row that ends a part, or None if some column's value cannot be made up."""
@@ -56,7 +63,19 @@ def end_inputs(program: ir.Program) -> tuple[EndInput, ...]:
             collection = declared[assumption.collection]
             columns = {column.name: column for column in collection.columns}
             inputs.append(EndInput(collection, tuple(columns[name] for name in assumption.key)))
+    for one in watermarks(program):
+        collection = declared[one.input]
+        inputs.append(EndInput(collection, (collection.columns[one.place],), one))
     return tuple(inputs)
+
+
+def beyond(time: Any) -> Any:
+    """Return a time behind every window that this one can lie in, and far from any overflow."""
+    if isinstance(time, date | timedelta):
+        with suppress(OverflowError):
+            return time + CENTURY
+        return time
+    return time + min(max(abs(time), FAR), LAST_TIME - min(time, LAST_TIME))
 
 
 @dataclass
@@ -69,6 +88,8 @@ class EndOfInput:
     """The parts that have occurred, by the types of their key."""
     ended: set[tuple[str, str]] = field(default_factory=set)
     """Nodes and end inputs that somebody has filled already."""
+    latest: dict[ir.Type, Any] = field(default_factory=dict)
+    """The greatest time that has occurred in an input with a watermark, by its type."""
 
     def __post_init__(self) -> None:
         self._end_inputs = {node: end_inputs(program) for node, program in self.programs.items()}
@@ -87,6 +108,12 @@ class EndOfInput:
         for end in self._end_inputs[node]:
             if end.collection.name == collection:
                 self.ended.add((node, collection))
+            elif end.watermark is not None:
+                if (place := end.watermark.covered.get(collection)) is not None:
+                    known = self.latest.get(end.watermark.type)
+                    times: list[Any] = [row[place] for row in rows]
+                    times += [] if known is None else [known]
+                    self.latest |= {end.watermark.type: max(times)} if times else {}
             elif all(column.name in columns for column in end.key):
                 places = [columns.index(column.name) for column in end.key]
                 parts = self.parts.setdefault(end.types, {})
@@ -103,7 +130,10 @@ class EndOfInput:
                 if (node, name) in self.ended:
                     continue
                 known = self.parts.get(end.types, {})
-                parts = [known[key] for key in sorted(known)] if end.key else [()]
+                parts: list[Row] = [known[key] for key in sorted(known)] if end.key else [()]
+                if end.watermark is not None:
+                    latest = self.latest.get(end.watermark.type)
+                    parts = [] if latest is None else [(beyond(latest),)]
                 rows = tuple(row for row in map(end.row, parts) if row is not None)
                 if rows:
                     result.append((node, name, rows))

@@ -154,8 +154,8 @@ def parse_feed(
 
 async def feed(
     option: Feed, nodes: dict[str, RemoteNode], report: Callable[[str], None], ends: EndOfInput
-) -> AsyncIterator[int]:
-    """Insert the rows of a feed.  Yield the number of rows of each batch.
+) -> AsyncIterator[Sequence[Row]]:
+    """Insert the rows of a feed.  Yield each batch when the nodes have it.
 
     Invalid lines of the standard input, and rows that a node rejects, are reported and skipped.
     """
@@ -179,7 +179,7 @@ async def feed(
                 report(str(outcome))
             elif isinstance(outcome, BaseException):
                 raise outcome
-        yield len(batch)
+        yield batch
 
 
 async def _batches(option: Feed, report: Callable[[str], None]) -> AsyncIterator[Sequence[Row]]:

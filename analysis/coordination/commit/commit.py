@@ -28,6 +28,7 @@ from bloomish.analysis.coordination.commit.submit import Submissions
 from bloomish.analysis.coordination.commit.trial import Trial
 from bloomish.analysis.coordination.commit.vote import Voting
 from bloomish.analysis.coordination.cut import by_a_timer, is_private, placement, still_open
+from bloomish.analysis.coordination.log.behind import tables_of_the_log
 from bloomish.analysis.coordination.log.shard import key_columns
 from bloomish.analysis.coordination.plan import Inserted, Insertion, LogKind, Price, Refusal
 from bloomish.analysis.coordination.splice import (
@@ -38,7 +39,6 @@ from bloomish.analysis.coordination.splice import (
     reading,
     replace_rules,
     role_of,
-    tables_of_the_log,
     with_durable,
 )
 from bloomish.analysis.coordination.template import filled, insert

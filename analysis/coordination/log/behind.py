@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from bloomish.analysis.graph import MONITORS, STAGED, System, Unit
 from bloomish.analysis.inference import Inference
+from bloomish.analysis.modes import SEQ
 from bloomish.analysis.properties.contracts import within
 
 
@@ -35,6 +36,15 @@ def rules_behind(system: System, role: str, commands: Iterable[str]) -> list[Uni
                 found[unit.id] = unit
                 queue += (use.node for use in unit.uses)
     return [found[id] for id in sorted(found)]
+
+
+def tables_of_the_log(inference: Inference, role: str) -> set[str]:
+    """Return the tables of a role whose content depends only on the decided log."""
+    return {
+        c.name
+        for c in inference.system.program(role).collections
+        if c.kind == "table" and inference.modes[inference.system.id(role, c.name)] is SEQ
+    }
 
 
 def goes_on(after: Inference, role: str) -> list[Unit]:

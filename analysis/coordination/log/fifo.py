@@ -7,12 +7,10 @@ channel becomes FIFO.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Set
-from dataclasses import replace
+from collections.abc import Iterable
 
-from bloomish.analysis.coordination.delivery import with_channels
 from bloomish.analysis.coordination.plan import Inserted, Insertion, Price
-from bloomish.analysis.coordination.splice import label_of
+from bloomish.analysis.coordination.splice import label_of, with_fifo
 from bloomish.analysis.graph import System, Unit
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.programs.log.interface import LOCAL_ORDER
@@ -46,11 +44,6 @@ def senders_behind(system: System, orders: Iterable[str], channel: str) -> list[
     behind = system.downstream(orders, lambda unit: unit.op != "<~")
     sending = (unit for unit in system.producers[channel] if unit.op == "<~")
     return [unit for unit in sending if any(use.node in behind for use in unit.uses)]
-
-
-def with_fifo(deployed: CompiledCluster, wires: Set[str]) -> CompiledCluster:
-    """Make these channels FIFO in all roles."""
-    return with_channels(deployed, wires, lambda one: replace(one, durable=True, fifo=True))
 
 
 def between_local_orders(deployed: CompiledCluster) -> Inserted:

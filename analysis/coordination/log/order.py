@@ -27,13 +27,12 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.coordination.cut import is_private, nearest, placement, still_open
-from bloomish.analysis.coordination.delivery import with_channels
 from bloomish.analysis.coordination.log.agreed import Agreement, agreement, with_agreed_values
+from bloomish.analysis.coordination.log.behind import tables_of_the_log
 from bloomish.analysis.coordination.log.fifo import (
     between_local_orders,
     local_orders,
     senders_behind,
-    with_fifo,
 )
 from bloomish.analysis.coordination.log.keys import Shard, key_of
 from bloomish.analysis.coordination.log.kinds import CONTRACT, FOLLOWERS, QUEUES, Log, log_for
@@ -68,8 +67,9 @@ from bloomish.analysis.coordination.splice import (
     reading,
     replace_rules,
     role_of,
-    tables_of_the_log,
+    with_channels,
     with_durable,
+    with_fifo,
     with_function,
     with_role,
 )

@@ -22,6 +22,7 @@ from bloomish.runtime.node.clients.requests import ClientRequests, Host
 from bloomish.runtime.node.replica.peers import why_unreachable
 from bloomish.runtime.node.replica.repairs import RepairFiles
 from bloomish.runtime.node.status.clocks import clock_status
+from bloomish.runtime.node.status.frontiers import frontiers, late_rows
 from bloomish.runtime.node.status.recorder import Recorder
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.node.step.loop import Loop
@@ -101,6 +102,8 @@ class Administration:
             "why_not_ready": self._node.why_not_ready(),
             "logs": [asdict(log) for log in core.logs.states()],
             "undecided_seconds": core.logs.waited(self._loop.now()),
+            "frontiers": frontiers(self._program, evaluator),
+            "late_rows": late_rows(self._program, evaluator),
             "suspended": sorted(core.suspended.views),
             "checksums": core.checksums.sums,
             "checksum_seconds": self.checksum_seconds,

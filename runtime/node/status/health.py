@@ -343,6 +343,12 @@ def _warnings_of(status: Status, running: Collection[str]) -> Iterator[tuple[str
     """Yield each warning about one node, with its cure."""
     if warning := expiry_warning(status.get("certificate_days")):
         yield warning, RENEW
+    for input, rows in status.get("late_rows", {}).items():
+        yield (
+            f"has refused {counted(rows, 'row')} of {input} that came behind the watermark",
+            f"the output stream_late.{input.replace('.', '_')} shows such rows. To accept them in "
+            "future, keep the watermark further behind",
+        )
     if copied := sorted({one for log in status["logs"] for one in log.get("copied_tables", ())}):
         yield lost_rows_warning(copied)
     for log in status["logs"]:

@@ -111,6 +111,17 @@ class HttpServer:
             for log in status["logs"]:
                 family.add_metric([log["path"]], log[name])
             yield family
+        frontier = GaugeMetricFamily("bloomish_frontier", "Closed so far", labels=["stream"])
+        held = GaugeMetricFamily("bloomish_frontier_held", "1: by", labels=["stream", "producer"])
+        for one in status["frontiers"]:
+            if one["number"] is not None:
+                frontier.add_metric([one["stream"]], one["number"])
+            for producer in one["held_by"]:
+                held.add_metric([one["stream"], producer], 1)
+        late = GaugeMetricFamily("bloomish_late_rows", "Behind the watermark", labels=["input"])
+        for name, count in status["late_rows"].items():
+            late.add_metric([name], count)
+        yield from (frontier, held, late)
         sizes = GaugeMetricFamily("bloomish_table_rows", "Rows of a table", labels=["table"])
         for name, count in self._in_loop(self._node.administration.table_sizes).items():
             sizes.add_metric([name], count)

@@ -61,10 +61,13 @@ def judged(
 ) -> SimulatedCluster:
     """Return the nodes of a deployment that claims to be the coordinated form of a target."""
     from bloomish.analysis.coordinate import deployed_of  # takes half a second to import
+    from bloomish.analysis.streams.splice import is_inserted
 
     cluster = cluster_of_target(target_of(spec, after), nodes)
     if any(member.program.service for member in cluster.members):
         return cluster
+    if any(is_inserted(one.name) for m in cluster.members for one in m.program.collections):
+        return cluster  # windows and rounds have no tick-by-tick original
     promises: dict[str, dict[str, Promise]] = {}
     for role, name, word, per_node in verdicts:
         promises.setdefault(role, {})[name] = Promise(word, per_node)

@@ -1,0 +1,158 @@
+"""Chooses the waits for windows and rounds, and says in a plan what they do.
+
+`analysis/streams` inserts them.  A program with a watermark always gets its waits, before any other
+mechanism.  Rounds are a last resort, because they wait for the end of all input.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
+
+from bloomish.analysis.coordination.plan import Insertion, Price
+from bloomish.analysis.coordination.search import Analysed, Attempt, Request, analysed
+from bloomish.analysis.coordination.splice import new_rules
+from bloomish.analysis.graph import System
+from bloomish.analysis.streams.checked_keys import with_checked_keys
+from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.rounds import with_rounds
+from bloomish.analysis.streams.splice import Waiting, is_inserted
+from bloomish.analysis.streams.survey import Column, Survey
+from bloomish.analysis.streams.watermarks import survey_of, with_watermarks
+from bloomish.checks.watermarks import is_time
+from bloomish.ir.text import type_text
+
+Search = Callable[[Analysed, Request], Attempt]
+
+
+def with_streams(start: Analysed, request: Request, search: Search) -> Attempt:
+    """Return the best attempt.  `search` inserts all mechanisms but windows and rounds."""
+    roles = start.deployed.deployment.roles
+    if any(is_inserted(one.name) for role in roles for one in role.program.collections):
+        return search(start, request)  # it has its waits
+    if waiting := with_watermarks(start.deployed):
+        return _after(start, waiting, request, search)
+    best = search(start, request)
+    if best.result.whole.status and request.mechanism is None:
+        for waiting, keys in _rounds(start):
+            rounds = _after(start, waiting, request, search, keys)
+            best = rounds if _left(rounds) < _left(best) else best
+            if not best.result.whole.status:
+                break
+    best.insertions = [_with_warning(one, start) for one in best.insertions]
+    return best
+
+
+def _left(attempt: Attempt) -> tuple[int, int]:
+    """Count the known races that an attempt leaves, and all flagged rules."""
+    whole = attempt.result.whole
+    return len(whole.races.unguarded), len(whole.unguarded)
+
+
+def _rounds(start: Analysed) -> Iterator[tuple[Waiting, list[Name]]]:
+    """Yield the program in rounds: as it is, and with invariants in place of its inner keys."""
+    if waiting := with_rounds(start.deployed):
+        yield waiting, []
+        deployed, keys = with_checked_keys(start.deployed, waiting)
+        if keys and (waiting := with_rounds(deployed)):
+            yield waiting, keys
+
+
+def _after(
+    start: Analysed,
+    waiting: Waiting,
+    request: Request,
+    search: Search,
+    keys: list[Name] | None = None,
+) -> Attempt:
+    """Return the attempt that begins with some waits."""
+    feeding = (*waiting.feeding, *(wait.stated for wait in waiting.waits))
+    refused = {(role, rule.name): "" for role, rule in feeding}
+    refused |= {(role, rule.name): why for (role, rule), why in waiting.hindrances.items()}
+    if not waiting.waits:
+        return search(start, replace(request, refused=refused))
+    best = search(analysed(waiting.deployed), replace(request, refused=refused))
+    best.insertions.insert(0, _insertion(start, waiting, keys or []))
+    return best
+
+
+def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion:
+    system = start.inference.system
+    stated = [(wait.stated.role, wait.stated.rule.name) for wait in waiting.waits]
+    points = (one.id for one in start.report.unguarded if (one.role, one.rule) in stated)
+    rules = tuple(dict.fromkeys(rule for _, rule in stated))
+    who = f"{', '.join(rules)} {'waits' if len(rules) == 1 else 'wait'}"
+    ends = " and ".join(f"{role}:{name}" for role, name in waiting.ends)
+    flow = Flow(start.deployed.deployment)
+
+    def named(names: Iterable[Name]) -> tuple[str, ...]:
+        return tuple(_id(system, flow, name) for name in names)
+
+    if waiting.is_rounds:
+        nodes = sum(system.sizes[role] for role in {role for role, _ in waiting.feeding})
+        what = f"{who} until all nodes have finished the round before"
+        what += f"; the first round waits until a client inserts {ends}" if ends else ""
+        formula = "2 * nodes * nodes per round; the rows themselves are acknowledged"
+        price = Price(2.0 * nodes * nodes, formula, 0.5, "all rounds, while one node is down")
+    else:
+        what = f"{who} until each window is behind {ends} at all nodes"
+        pairs = sum(_pairs(system, flow, channel) for channel in waiting.channels)
+        formula = "2 * producers * consumers per mark; the rows themselves are acknowledged"
+        stops = "all later windows, while a producer is down or inserts no watermark"
+        price = Price(2.0 * pairs, formula, 0.5 * bool(pairs), stops)
+    return Insertion(
+        "rounds" if waiting.is_rounds else "watermark",
+        ", ".join(dict.fromkeys(role for role, _ in stated)),
+        tuple(points),
+        rules,
+        named(waiting.channels),
+        (),
+        what,
+        price,
+        tuple(dict.fromkeys(new_rules(start.deployed, waiting.deployed))),
+        reclaimed=named(waiting.reclaimed),
+        growing=named(waiting.growing),
+        checked_keys=named(keys),
+    )
+
+
+def _id(system: System, flow: Flow, name: Name) -> str:
+    """Return the name that a collection has in reports."""
+    role = name.role or flow.makers[name][0].role
+    own = (one.name for one in flow.programs[role].collections if flow.name(role, one.name) == name)
+    return system.id(role, next(own))
+
+
+def _pairs(system: System, flow: Flow, channel: Name) -> int:
+    """Count the pairs of a producer and a consumer of a channel."""
+    sides = (flow.makers[channel], flow.readers[channel])
+    producers, consumers = (sum(system.sizes[r] for r in {one.role for one in s}) for s in sides)
+    return producers * consumers
+
+
+def _with_warning(insertion: Insertion, start: Analysed) -> Insertion:
+    """Warn if a seal waits for the end of all input, and name a column that could end it sooner."""
+    if insertion.mechanism != "seal" or not insertion.entries or insertion.gate:
+        return insertion
+    warning = "it waits for the end of all input, so it gives no result while a stream goes on"
+    flow = Flow(start.deployed.deployment)
+    inputs = {name: one for name, one in flow.declared.items() if one.kind == "input"}
+    columns = [(Column(n, i), c) for n, one in inputs.items() for i, c in enumerate(one.columns)]
+    for column in dict.fromkeys(replace(c, key=False) for _, c in columns if is_time(c.type)):
+        marked = [at for at, one in columns if replace(one, key=False) == column]
+        if _has_windows(survey_of(flow, marked), insertion):
+            warning += (
+                f". If the rows come roughly in the order of `{column.name}`, declare `watermark = "
+                f'input({column.name}={type_text(column.type)})` and `assume("ends", watermark, '
+                f'below="{column.name}")`: then each window ends on its own'
+            )
+            break
+    return replace(insertion, warning=warning)
+
+
+def _has_windows(survey: Survey, seal: Insertion) -> bool:
+    """Return whether the rules of a seal could wait for windows, or some table has windows."""
+    if {wait.stated.rule.name for wait in survey.waits()} >= {*seal.rules}:
+        return True
+    stored = (one for one in survey.timed if survey.flow.kind(one.of) == "table")
+    return any(feeder.rise.shift is None for one in stored for feeder in survey.feeders(one))

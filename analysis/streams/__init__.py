@@ -1,0 +1,17 @@
+"""Waits for the windows of an endless stream, and for the rounds of an iteration.
+
+A rule *waits* if it hands out, stores or sends what it derives from a stream's tables.  It then
+emits the rows of each window once, when no row can change that window any more.
+
+| file | what it answers |
+|---|---|
+| `flow.py` | which rule derives and reads which collection, in all roles? |
+| `expressions.py` | is a value a non-decreasing function of a time? |
+| `survey.py` | which columns follow the time, which rules wait, and which rows can go? |
+| `splice.py` | inserts the wait of one rule, and the deletions |
+| `watermarks.py` | inserts marks and frontiers for `assume("ends", ..., below=...)` |
+| `rounds.py` | inserts a barrier for a cycle of messages that counts its rounds |
+| `batch.py` | recognises all that, and gives the prover the same program over finished windows |
+
+A green verdict on such a program trusts these files, and the modules in `programs/streams.py`.
+"""

@@ -1,0 +1,152 @@
+"""Gives the analysis a program with waits as one over finished windows.
+
+A waiting rule emits the rows of a window when that window can no longer change.  So its results are
+rows that the rule would have at the end of all input, whatever the order of arrival.  The *batch
+form* of a program says just that:
+
+- It has the user's rules, without marks and deletions.
+- A waiting rule derives a view, `open`.  Its head reads an input, `final`, instead.
+- By an assumption "final", that input is the same in all runs if the end of `open` is.
+- An assumption "reclaimed" names each collection that in truth loses the rows of closed windows.
+
+The waits are not taken on trust.  They are taken out, inserted anew, and compared with what was
+there.  A program that differs, such as an edited file of `coordinate -o`, is judged as it is.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from functools import lru_cache
+
+from bloomish import ir
+from bloomish.analysis.coordination.splice import reading
+from bloomish.analysis.streams.flow import Flow
+from bloomish.analysis.streams.rounds import PATH, with_rounds
+from bloomish.analysis.streams.splice import (
+    MODULES,
+    TIMELY,
+    Waiting,
+    atom,
+    cells,
+    is_inserted,
+    path_of,
+)
+from bloomish.analysis.streams.survey import Wait
+from bloomish.analysis.streams.watermarks import with_watermarks
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.ir.walk import atoms_of, group_of, mentions
+from bloomish.notation.cluster import CompiledCluster
+
+OPEN, FINAL = "open", "final"
+
+
+def as_batch(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
+    """Return the batch form of a target, or the target if it has no waits as they are inserted."""
+    if isinstance(target, ir.Deployment):
+        modules = (one for role in target.roles for one in role.program.modules)
+        if any(one.source == f"{MODULES}:Closing" for one in modules):
+            return _verified(target) or target
+    return target
+
+
+@lru_cache(8)
+def _verified(target: ir.Deployment) -> ir.Deployment | None:
+    roles = tuple(replace(role, program=without_waits(role.program)) for role in target.roles)
+    bare = replace(target, roles=roles)
+    has_rounds = any(one.path == PATH for role in target.roles for one in role.program.modules)
+    insert = with_rounds if has_rounds else with_watermarks
+    try:
+        again = insert(CompiledCluster(bare, {role.name: Externals() for role in roles}))
+    except (BloomishError, KeyError):  # an edit has left a rule that reads an inserted collection
+        return None
+    if again is None or _content(again.deployed.deployment) != _content(target):
+        return None
+    return _batch_of(bare, again)
+
+
+def _content(deployment: ir.Deployment) -> list[object]:
+    """Return what decides how a deployment runs, whatever the order and the names of its rules."""
+    return [
+        (
+            {replace(one, doc="") for one in program.collections},
+            Counter((rule.head, rule.op, rule.args, rule.body) for rule in program.rules),
+            {(facts.collection, facts.at, row) for facts in program.facts for row in facts.rows},
+        )
+        for program in (role.program for role in deployment.roles)
+    ]
+
+
+def without_waits(program: ir.Program) -> ir.Program:
+    """Return the rules that the user wrote."""
+    inserted = {rule.head: rule for rule in program.rules if is_inserted(rule.head)}
+    inputs = {
+        name: atoms[0].collection
+        for name, rule in inserted.items()
+        if name.startswith(TIMELY) and (atoms := atoms_of(rule))
+    }
+    rules = []
+    for rule in (rule for rule in program.rules if not is_inserted(rule.head)):
+        paths = [
+            a.collection.partition(".")[0] for a in atoms_of(rule) if is_inserted(a.collection)
+        ]
+        if paths and (opened := inserted.get(f"{paths[0]}.{OPEN}")):
+            rule = replace(rule, args=opened.args[1:], body=opened.body)
+        elif paths and rule.op == "<-":
+            continue
+        rules.append(reading(rule, inputs))
+    return replace(
+        program,
+        collections=tuple(one for one in program.collections if not is_inserted(one.name)),
+        rules=tuple(rules),
+        facts=tuple(one for one in program.facts if not is_inserted(one.collection)),
+        assumptions=tuple(one for one in program.assumptions if not is_inserted(one.collection)),
+        modules=tuple(one for one in program.modules if not is_inserted(f"{one.path}.")),
+    )
+
+
+def _batch_of(bare: ir.Deployment, waiting: Waiting) -> ir.Deployment:
+    flow = Flow(bare)
+    programs = dict(flow.programs)
+    for wait in waiting.waits:
+        programs[wait.stated.role] = _with_results(programs[wait.stated.role], wait, flow)
+    views = flow.downstream(waiting.reclaimed, lambda one: flow.kind(flow.head(one)) == "scratch")
+    for role, name in sorted(views):
+        stated = (*programs[role].assumptions, ir.Assume("reclaimed", name, ()))
+        programs[role] = replace(programs[role], assumptions=stated)
+    roles = (replace(role, program=programs[role.name]) for role in bare.roles)
+    return replace(bare, roles=tuple(roles))
+
+
+def _with_results(program: ir.Program, wait: Wait, flow: Flow) -> ir.Program:
+    """Let the head of a waiting rule read its final rows, which a table keeps."""
+    rule, path = wait.stated.rule, path_of(wait)
+    head = flow.declared[flow.head(wait.stated)]
+    keys = [one.key for one in head.columns]
+    if mentions(rule, ir.Aggregate) and not any(
+        getattr(a, "name", "") == "index" for a in rule.args
+    ):
+        keys = [place in group_of(rule.args) for place in range(len(keys))]
+    columns = tuple(
+        ir.Column(c.name, c.type, key) for c, key in zip(head.columns, keys, strict=True)
+    )
+    opened, final, kept = (f"{path}.{name}" for name in (OPEN, FINAL, "kept"))
+    row = cells(head)
+    added = (
+        ir.Collection(opened, "scratch", columns, span=head.span),
+        ir.Collection(final, "input", columns, span=head.span),
+        ir.Collection(kept, "table", columns, durable=True, span=head.span),
+    )
+    rules = (
+        replace(rule, name=f"{opened}_1", head=opened, op="<="),
+        replace(rule, name=f"{kept}_1", head=kept, op="<=", args=row, body=(atom(final, *row),)),
+        replace(rule, args=row, body=(atom(kept, *row),)),
+    )
+    others = (one for one in program.rules if one.name != rule.name)
+    return replace(
+        program,
+        collections=(*program.collections, *added),
+        rules=(*others, *rules),
+        assumptions=(*program.assumptions, ir.Assume("final", final, (), (opened,))),
+    )

@@ -1,0 +1,73 @@
+"""Turns the keys inside an iteration into invariants.
+
+`got = table(round=Key(int), source=Key(int), target=Key(int), value=float)` has one row for each
+key, because each page lives at one node.  The prover cannot see that, and a conflict would reject
+whichever row came second.  Without the key, the order of arrival decides nothing.  An invariant
+then reports the two rows, in every run that has them.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.coordination.splice import with_role
+from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.splice import (
+    INT,
+    Splice,
+    Waiting,
+    atom,
+    cells,
+    flat,
+    test,
+    unkeyed,
+)
+from bloomish.notation.cluster import CompiledCluster
+
+
+def with_checked_keys(
+    deployed: CompiledCluster, waiting: Waiting
+) -> tuple[CompiledCluster, list[Name]]:
+    """Return the deployment without the keys that feed its waits, and what had these keys."""
+    flow = Flow(deployed.deployment)
+    heads = sorted({flow.head(one) for one in waiting.feeding})
+    keyed = [name for name in heads if _can_conflict(flow.declared[name])]
+    for role, program in flow.programs.items():
+        collections = tuple(
+            replace(one, columns=unkeyed(one.columns))
+            if flow.name(role, one.name) in keyed
+            else one
+            for one in program.collections
+        )
+        program = replace(program, collections=collections)
+        deployed = with_role(deployed, role, program, deployed.externals[role])
+    splice = Splice(deployed, flow)
+    for name in (name for name in keyed if name.role):  # the rows of a channel go on into a table
+        _check(splice, name)
+    return splice.deployed, keyed
+
+
+def _can_conflict(collection: ir.Collection) -> bool:
+    """Return whether a collection has a key and other columns, and merges none of these."""
+    columns = collection.columns
+    has_lattices = any(isinstance(one.type, ir.Lattice) for one in columns)
+    return not has_lattices and 0 < sum(one.key for one in columns) < len(columns)
+
+
+def _check(splice: Splice, name: Name) -> None:
+    """Add an invariant with each key that has several rows.  Only tests and operators read it."""
+    declared = splice.flow.declared[name]
+    row, rows = cells(declared), ir.Var("rows")
+    key = [cell for cell, column in zip(row, declared.columns, strict=True) if column.key]
+    columns = tuple(
+        ir.Column(cell.name, c.type) for cell, c in zip(row, declared.columns, strict=True) if c.key
+    )
+    counted, broken = (f"{flat(name.name)}_{suffix}" for suffix in ("rows_per_key", "key_conflict"))
+    splice.scratch(name.role, counted, *columns, ir.Column("rows", INT))
+    splice.declare(name.role, ir.Collection(broken, "invariant", columns))
+    splice.rule(name.role, counted, [*key, ir.Aggregate("count")], atom(name.name, *row))
+    splice.rule(name.role, broken, key, atom(counted, *key, rows), test(rows, ">", ir.Const(1)))
+    splice.state(
+        name.role, assumptions=tuple(ir.Assume("ghost", one, ()) for one in (counted, broken))
+    )

@@ -1,0 +1,161 @@
+"""Finds out whether a value in a rule is a non-decreasing function of another one.
+
+    views(id, time // 60 - back) <= viewed(_, id, time) & each(back, (0, 1, 2))
+
+The window is `TIME // 60 - back`, for one of three constant *choices* of `back`.  So no row whose
+time is at least `t` changes a window below `t // 60 - 2`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import timedelta
+from decimal import Decimal
+from itertools import count
+
+from bloomish import ir
+from bloomish.ir import transform
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import conjuncts, mentions, variables_of, walk
+
+TIME = ir.Var("-time")
+"""The argument of a `Rise`.  No variable of a program has its name."""
+MOST_FORMS = 32
+"""How many equal forms of an expression are tried."""
+
+
+@dataclass(frozen=True, slots=True)
+class Rise:
+    """A non-decreasing function of `TIME`.  Constant literals bind its other variables."""
+
+    value: ir.Expr = TIME
+    choices: tuple[ir.Literal, ...] = ()
+
+    def at(self, time: ir.Expr, names: Iterator[str]) -> Rise:
+        """Return the function with an expression for `TIME`, and new names for its choices."""
+        own = {x for one in self.choices for x in variables_of(one)}
+        new: dict[ir.Expr, ir.Expr] = {ir.Var(name): ir.Var(next(names)) for name in sorted(own)}
+        choices = tuple(transform.literal(one, new.get) for one in self.choices)
+        return Rise(transform.expr(self.value, {**new, TIME: time}.get), choices)
+
+    def after(self, inner: Rise) -> Rise:
+        """Return this function of the value of another one."""
+        names = choice_names()
+        first = inner.at(TIME, names)
+        second = self.at(first.value, names)
+        return Rise(second.value, (*first.choices, *second.choices))
+
+    @property
+    def shift(self) -> int | None:
+        """The constant that the function adds, or None if it does anything else."""
+        return None if self.choices else _shift(self.value)
+
+
+def choice_names() -> Iterator[str]:
+    return (f"choice_{number}" for number in count(1))
+
+
+def rise_of(
+    rule: ir.Rule, value: ir.Expr, time: ir.Expr, is_constant: Callable[[ir.Atom], bool]
+) -> Rise | None:
+    """Return a value of a rule as a non-decreasing function of the argument `time` of an atom."""
+    if mentions(time, ir.Wild):
+        return None
+    equal = [pair for one in rule.body for pair in _equalities(one)]
+    known: dict[ir.Expr, ir.Expr] = {}
+    for form in _forms(time, equal):
+        known[form] = TIME
+        match form:  # `t + 1` is known, so `t` is
+            case ir.Binary("+" | "-" as op, ir.Var() as moved, ir.Const(int()) as by):
+                known.setdefault(moved, ir.Binary("-" if op == "+" else "+", TIME, by))
+    for form in _forms(value, equal):
+        function = transform.expr(form, known.get) if form not in known else known[form]
+        if _has_time(function) and _rises(function):
+            free = variables_of(function) - {TIME.name}
+            if (choices := _choices(rule, free, is_constant)) is not None:
+                return Rise(function, choices).at(TIME, choice_names())
+    return None
+
+
+def _equalities(literal: ir.Literal) -> Iterator[tuple[ir.Expr, ir.Expr]]:
+    for test in conjuncts(literal.test) if isinstance(literal, ir.Condition) else ():
+        if isinstance(test, ir.Binary) and test.op == "==":
+            yield from ((test.left, test.right), (test.right, test.left))
+
+
+def _forms(value: ir.Expr, equal: Sequence[tuple[ir.Expr, ir.Expr]]) -> list[ir.Expr]:
+    """Return an expression, and others that are equal to it in each match of a rule."""
+    forms = [value]
+    for form in forms:
+        others = (
+            transform.expr(form, {one: other}.get) for one, other in equal if variables_of(one)
+        )
+        forms += [new for new in dict.fromkeys(others) if new not in forms][
+            : MOST_FORMS - len(forms)
+        ]
+    return forms
+
+
+def _has_time(value: ir.Expr) -> bool:
+    return TIME in walk(value)
+
+
+def _is_positive(value: ir.Expr) -> bool:
+    if not isinstance(value, ir.Const):
+        return False
+    if isinstance(value.value, timedelta):
+        return value.value > timedelta()
+    return isinstance(value.value, int | float | Decimal) and value.value > 0
+
+
+def _rises(value: ir.Expr) -> bool:
+    """Return whether an expression never falls while `TIME` rises."""
+    if value == TIME or not _has_time(value):
+        return not mentions(value, ir.Here, ir.Now, ir.Random, ir.TickNumber)
+    match value:
+        case ir.Binary("+", left, right):
+            return _rises(left) and _rises(right)
+        case ir.Binary("-", left, ir.Binary("%", offset, size)) if _has_time(offset):
+            # `t - t % 60`, or `t - (t - start) % 60`: the beginning of the window
+            is_moved = isinstance(offset, ir.Binary) and offset.op in ("+", "-")
+            is_moved = is_moved and offset.left == left and isinstance(offset.right, ir.Const)  # type: ignore[union-attr]
+            return _rises(left) and (offset == left or is_moved) and _is_positive(size)
+        case ir.Binary("-", left, right):
+            return _rises(left) and not _has_time(right) and _rises(right)
+        case ir.Binary("*", left, right) if _is_positive(left):
+            return _rises(right)
+        case ir.Binary("*" | "/" | "//" | "div", left, right):
+            return _rises(left) and _is_positive(right)
+    return False
+
+
+def _shift(value: ir.Expr) -> int | None:
+    match value:
+        case ir.Binary("+", ir.Const(int(by)), inner) | ir.Binary("+", inner, ir.Const(int(by))):
+            return None if (rest := _shift(inner)) is None else rest + by
+        case ir.Binary("-", inner, ir.Const(int(by))):
+            return None if (rest := _shift(inner)) is None else rest - by
+    return 0 if value == TIME else None
+
+
+def _choices(
+    rule: ir.Rule, free: frozenset[str], is_constant: Callable[[ir.Atom], bool]
+) -> tuple[ir.Literal, ...] | None:
+    """Return constant literals that give these variables at least all values of the rule's."""
+    choices: list[ir.Literal] = []
+    unbound = set(free)
+    for one in rule.body:
+        if is_positive(one) and is_constant(one):
+            kept = [
+                x if isinstance(x, ir.Var) and x.name in unbound else ir.Wild() for x in one.args
+            ]
+            one = replace(one, args=tuple(kept))
+        elif not (isinstance(one, ir.Each) and isinstance(one.source, ir.Const | ir.TupleExpr)):
+            continue
+        elif variables_of(one.source) or not all(isinstance(x, ir.Var) for x in one.items):
+            continue
+        if bound := variables_of(one) & unbound:
+            choices.append(one)
+            unbound -= bound
+    return None if unbound else tuple(choices)

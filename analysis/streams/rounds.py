@@ -1,0 +1,250 @@
+"""Inserts a barrier for a cycle of messages that counts its rounds, as in Pregel.
+
+    share(to, round, page, value) <~ rank(round, source, value) & link(source, page) & ...
+    got(round, source, page, value) <= share(_, round, page, value)
+    rank(round + 1, page, sum_(value)) <= got(round, _, page, value)
+
+Round r + 1 depends on round r alone, so all nodes can close one round after the other.  Each round
+of each waiting rule gets a *stamp*, which is greater than the stamps of all that it depends on.
+`Rounds` in `programs/streams.py` closes the stamps in their order.
+
+Inputs must have ended before the first round.  Rules that work on them wait for stamps below those
+of all rounds.  Rules that read all rounds wait for stamps above them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.analysis.streams.flow import Flow, Name, Stated
+from bloomish.analysis.streams.splice import (
+    INT,
+    PREFIX,
+    WILD,
+    Splice,
+    Waiting,
+    atom,
+    cast,
+    finished,
+    path_of,
+)
+from bloomish.analysis.streams.survey import WHOLE, Column, Path, Survey, Untimed, Wait
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.notation.cluster import CompiledCluster
+
+PATH = f"{PREFIX}rounds"
+FIRST, LAST = -(1 << 60), 1 << 60
+"""As in `programs/streams.py`: the stamps of all rounds lie between these."""
+START = "start"
+"""A node from which the search for offsets reaches each rule."""
+
+
+@dataclass(frozen=True)
+class _Stamps:
+    """Round r of a waiting rule has the stamp r * `width` + its offset."""
+
+    width: int
+    offsets: Mapping[Wait, int]
+    steps: Mapping[Wait, int]
+    """For each rule that feeds others: the least distance from its stamp to one that it feeds."""
+
+
+def with_rounds(deployed: CompiledCluster) -> Waiting | None:
+    """Let the rules in and behind a cycle of messages wait for their rounds, if they can."""
+    flow = Flow(deployed.deployment)
+    if any(program.guards for program in flow.programs.values()):
+        return None
+    cycle = sorted(name for name in flow.declared if not name.role and _is_in_cycle(flow, name))
+    stream = flow.downstream(cycle)
+    settled = flow.upstream(stream) - stream
+    widest = Survey(flow, stream, settled=settled)
+    for seed in sorted(one for one in widest.timed if one.of in cycle):
+        survey = Survey(flow, stream, settled=settled, allowed=_following(widest, seed))
+        try:
+            return _Rounds(deployed, survey, cycle).insert()
+        except Untimed:
+            continue
+    return None
+
+
+def _is_in_cycle(flow: Flow, channel: Name) -> bool:
+    return channel in flow.downstream(map(flow.head, flow.readers[channel]))
+
+
+def _following(survey: Survey, seed: Column) -> set[Column]:
+    """Return the timed columns that count the same rounds as one of them."""
+    graph = nx.DiGraph()
+    graph.add_node(seed)
+    for column in survey.timed:
+        for feeder in survey.feeders(column):
+            source = feeder.source
+            sources = (
+                [path.column for path in source.paths] if isinstance(source, Wait) else [source]
+            )
+            graph.add_edges_from((one, column) for one in sources)
+    return {seed, *nx.descendants(graph, seed)}
+
+
+class _Rounds:
+    def __init__(self, deployed: CompiledCluster, survey: Survey, cycle: Sequence[Name]) -> None:
+        self._survey, self._flow = survey, survey.flow
+        self._splice = Splice(deployed, survey.flow)
+        self._in_cycle = survey.flow.upstream(cycle) & survey.stream
+
+    def insert(self) -> Waiting:
+        """Return the deployment with its barrier.  Raise Untimed if its rounds cannot be closed."""
+        flow, survey, splice = self._flow, self._survey, self._splice
+        counted = survey.waits()
+        after = [one for one, _ in survey.hindrances() if one in survey.sinks]
+        if not counted or any(flow.head(one) in self._in_cycle for one in after):
+            raise Untimed("a rule of the cycle has no round")
+        read = (name for one in (*(w.stated for w in counted), *after) for name in flow.reads(one))
+        feeding = flow.upstream(read) & flow.changing
+        rules = [one for one in flow.rules if flow.head(one) in feeding]
+        for one in (*rules, *after):
+            self._check(one)
+        before = [
+            one
+            for one in rules
+            if survey.is_sink(one) and one not in survey.sinks
+            if not flow.changing.isdisjoint(flow.reads(one))
+        ]
+        stamps = self._stamps(counted)
+        early, late = self._depths(before, feeding - survey.stream), self._depths(after, set())
+        whole = {Wait(one, WHOLE, ()): FIRST + early[one] for one in before}
+        whole |= {Wait(one, WHOLE, ()): LAST + late[one] for one in after}
+        stamps = replace(stamps, offsets={**stamps.offsets, **whole})
+        waits = [*stamps.offsets]
+        roles = [*dict.fromkeys(one.role for one in (*rules, *(wait.stated for wait in waits)))]
+        inputs = sorted(name for name in feeding if flow.kind(name) == "input")
+        # These stamps are closed in any case, so that the rows under way have arrived after them.
+        always = [FIRST + n for n in range(1, 2 + max(early.values(), default=0))]
+        always += (LAST + n for n in range(1, 1 + max(late.values(), default=0)))
+        for role in roles:
+            splice.embed(role, PATH, "Rounds")
+            splice.list_nodes(role, f"{PATH}.peers", roles)
+            splice.state(role, facts=(ir.Facts(f"{PATH}.always", tuple((n,) for n in always)),))
+        ends = [self._begin(role, [one for one in inputs if one.role == role]) for role in roles]
+        for wait in waits:
+            self._wait(wait, stamps)
+        channels = sorted(name for name in feeding if not name.role)
+        found = finished(splice, survey, waits, channels)
+        found.ends, found.is_rounds = [one for one in ends if one], True
+        return found
+
+    def _check(self, one: Stated) -> None:
+        """Raise Untimed unless a rule derives its rows at once, and takes none back."""
+        flow, rule = self._flow, one.rule
+        self._survey.check(one)
+        is_stored = flow.kind(flow.head(one)) == "table" and flow.is_prompted(one)
+        may_stage = self._survey.is_sink(one) or (is_stored and rule.op == "<+")
+        if is_volatile(rule) or rule.op == "<-" or (rule.op in ("<+", "<+-") and not may_stage):
+            raise Untimed(f"{rule.name} delays or deletes rows")
+        if rule.op == "<+-" and one not in self._survey.sinks:
+            raise Untimed(f"{rule.name} replaces rows")
+        for name in flow.reads(one):
+            from_outside = flow.kind(name) == "channel" and not flow.makers[name]
+            if from_outside or flow.kind(name) in ("periodic", "output"):
+                raise Untimed(f"{rule.name} reads {name}, which never ends")
+        if (
+            rule.op == "<~"
+            and flow.is_prompted(one)
+            and not self._survey.stream.isdisjoint(flow.reads(one))
+        ):
+            raise Untimed(f"{rule.name} passes rows on without storing them")
+
+    def _stamps(self, waits: Sequence[Wait]) -> _Stamps:
+        """Return stamps that rise along each dependence between the rules."""
+        shifts = [*self._shifts(waits)]
+        for width in range(1, len(waits) + 1):
+            graph = nx.MultiDiGraph()
+            graph.add_weighted_edges_from((START, wait, 0) for wait in waits)
+            graph.add_weighted_edges_from((a, b, shift * width - 1) for a, b, shift in shifts)
+            if not nx.negative_edge_cycle(graph):
+                lengths = nx.single_source_bellman_ford_path_length(graph, START)
+                offsets, steps = {wait: -lengths[wait] for wait in waits}, dict[Wait, int]()
+                for source, wait, shift in shifts:
+                    step = shift * width + offsets[wait] - offsets[source]
+                    steps[source] = min(step, steps.get(source, step))
+                return _Stamps(width, offsets, steps)
+        raise Untimed("a cycle does not count its rounds")
+
+    def _shifts(self, waits: Sequence[Wait]) -> Iterator[tuple[Wait, Wait, int]]:
+        """Yield each rule that feeds another, and by how much the round rises on the way."""
+        for wait in waits:
+            if self._flow.type_of(wait.stated, wait.window) != INT:
+                raise Untimed("a round is an int")
+            queue = [*wait.paths]
+            for column, outer in queue:
+                for _, source, inner in self._survey.feeders(column):
+                    rise = outer.after(inner)
+                    if isinstance(source, Column):
+                        queue.append(Path(source, rise))
+                    elif rise.shift is None:
+                        raise Untimed("a round does not rise by a constant")
+                    else:
+                        yield source, wait, rise.shift
+
+    def _depths(self, sinks: Sequence[Stated], region: set[Name]) -> dict[Stated, int]:
+        """Return the number of barriers up to each of these rules, and each send in a region."""
+        flow = self._flow
+        sends = (one for one in flow.rules if one.rule.op == "<~")
+        steps = [*sinks, *(one for one in sends if not region.isdisjoint(flow.reads(one)))]
+        graph = nx.DiGraph()
+        graph.add_nodes_from(steps)
+        for one in steps:
+            fed = flow.downstream([flow.head(one)], lambda r: not region or flow.head(r) in region)
+            graph.add_edges_from((one, r) for r in steps if not fed.isdisjoint(flow.reads(r)))
+        if not nx.is_directed_acyclic_graph(graph):
+            raise Untimed("a rule without a round feeds itself")
+        return {
+            one: n for n, part in enumerate(nx.topological_generations(graph), 1) for one in part
+        }
+
+    def _begin(self, role: str, inputs: Sequence[Name]) -> Name | None:
+        """Let a node begin when its inputs have ended.  Return the input that says so, if any."""
+        splice, yes = self._splice, ir.Const(True)
+        if not inputs:
+            splice.rule(role, f"{PATH}.may_begin", [yes], atom(f"{PATH}.peers", WILD))
+            return None
+        stated = self._flow.programs[role].assumptions
+        end = next((one.collection for one in stated if one.kind == "ends" and not one.key), "")
+        if not end:
+            end = f"{PATH}.end"
+            splice.declare(role, ir.Collection(end, "input", (ir.Column("yes", ir.Plain("bool")),)))
+            splice.state(role, assumptions=(ir.Assume("ends", end, ()),))
+        declared = self._flow.declared.get(Name(role, end))
+        ended, path = (
+            atom(end, *[WILD] * (len(declared.columns) if declared else 1)),
+            f"{PATH}_input",
+        )
+        passed = atom(f"{path}.passed", WILD, WILD)
+        splice.embed(role, path, "Rising")
+        splice.rule(role, f"{path}.given", [WHOLE], ended)
+        splice.rule(role, f"{PATH}.may_begin", [yes], passed)
+        for input in (one for one in inputs if one.name != end):
+            splice.refuse_late(input, passed, None)
+        return Name(role, end)
+
+    def _wait(self, wait: Wait, stamps: _Stamps) -> None:
+        """Let a rule emit each round when its stamp is closed."""
+        splice, role, path = self._splice, wait.stated.role, path_of(wait)
+        round_, stamp = ir.Var("round"), ir.Var("stamp")
+        width, offset = ir.Const(stamps.width), stamps.offsets[wait]
+
+        def stamp_of(value: ir.Expr, later: int = 0) -> ir.Expr:
+            return ir.Binary("+", ir.Binary("*", value, width), ir.Const(offset + later))
+
+        splice.wait(wait)
+        last = ir.Binary("//", ir.Binary("-", stamp, ir.Const(offset)), width)
+        bound = ir.Binary("+", last, ir.Const(1))
+        splice.rule(role, f"{path}.given", [bound], atom(f"{PATH}.closing", stamp))
+        waiting = atom(f"{path}.windows", round_)
+        splice.rule(role, f"{PATH}.pending", [stamp_of(cast(round_, INT))], waiting)
+        if wait in stamps.steps:
+            caused = stamp_of(round_, stamps.steps[wait])
+            splice.rule(role, f"{PATH}.pending", [caused], atom(f"{path}.closed", round_))

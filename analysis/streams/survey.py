@@ -1,0 +1,302 @@
+"""Which columns follow the time of a stream, which rules wait, and which rows can go.
+
+A column is *timed* if each of its values is a non-decreasing function of a timed column in each
+stream row that helps to derive it, or to prevent it.  No rule on the way may delay a row, delete
+one, or read anything else that changes.  Then a bound on the times still to come is a bound on the
+values that can still change.
+
+Rows rest in *bases*: inputs, channels and tables.  Scratches only show the rows of bases.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Set
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.streams.expressions import Rise, rise_of
+from bloomish.analysis.streams.flow import Flow, Name, Stated
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.watermarks import is_time
+from bloomish.ir.text import expr_text
+from bloomish.ir.walk import atoms_of, mentions
+
+NO_TIME, MIXES = "there is no time in ", "it mixes windows: "
+"""How the two least telling reasons begin."""
+WHOLE = ir.Const(0)
+"""The window of a rule that has only one."""
+
+
+class Untimed(Exception):
+    """Why a rule cannot wait for its windows."""
+
+
+class Column(NamedTuple):
+    of: Name
+    place: int
+
+
+class Path(NamedTuple):
+    """A value depends on the rows of a base only through a function of one of its columns."""
+
+    column: Column
+    rise: Rise
+
+
+@dataclass(frozen=True)
+class Wait:
+    """A rule that emits its rows window by window."""
+
+    stated: Stated
+    window: ir.Expr
+    paths: tuple[Path, ...]
+    """How the window follows from the tables that the rule reads; none if it is `WHOLE`."""
+
+
+class Feeder(NamedTuple):
+    """What gives a column its values: an input or a channel, or the window of a waiting rule."""
+
+    role: str
+    source: Column | Wait
+    rise: Rise
+
+
+class Survey:
+    """The stream of a deployment: the collections in `stream`, with the times in `marked` inputs.
+
+    Rules may also read what is `settled`: it does not change while the stream runs.  Only the
+    columns in `allowed` may be timed, if it is given.
+    """
+
+    def __init__(
+        self,
+        flow: Flow,
+        stream: Set[Name],
+        marked: Set[Column] = frozenset(),
+        settled: Set[Name] = frozenset(),
+        allowed: Set[Column] | None = None,
+    ) -> None:
+        self.flow, self.stream, self._settled = flow, stream, settled
+        self._has_watermarks = bool(marked)
+        bases = [name for name in stream if flow.kind(name) in ("table", "channel")]
+        self.timed = set(marked) | {
+            Column(name, place)
+            for name in bases
+            for place, column in enumerate(flow.declared[name].columns)
+            if is_time(column.type) and (allowed is None or Column(name, place) in allowed)
+        }
+        self._why_not: dict[Name, str] = {}
+        """For each base: the most telling reason why one of its columns is not timed."""
+        # A rule's window is among the timed columns, so it is chosen only when the others are gone.
+        while lost := self._untimed(marked, by_window=False) or self._untimed(marked, True):
+            self.timed.difference_update(lost)
+
+    # -- waiting rules
+
+    @cached_property
+    def sinks(self) -> list[Stated]:
+        """The rules that store, send or finally hand out what they derive from stored rows."""
+        return [one for one in self.flow.rules if self.is_sink(one) and self._reads_stream(one)]
+
+    def is_sink(self, one: Stated) -> bool:
+        """Return whether a rule derives rows from state that nobody can take back."""
+        head = self.flow.declared[self.flow.head(one)]
+        lasts = head.kind in ("table", "channel") or head.final
+        return lasts and one.rule.op != "<-" and not self.flow.is_prompted(one)
+
+    def wait(self, one: Stated) -> Wait:
+        """Return how a sink waits.  Raise Untimed if it has no window."""
+        rule, reasons = one.rule, []
+        candidates = [arg for arg in rule.args if not isinstance(arg, ir.Aggregate)]
+        if not mentions(rule, ir.Aggregate):
+            candidates += (arg for atom in atoms_of(rule) if not atom.negated for arg in atom.args)
+        self.check(one)
+        for window in dict.fromkeys(candidates):
+            if not mentions(window, ir.Wild) and is_time(self.flow.type_of(one, window)):
+                try:
+                    return Wait(one, window, self._trace(one, window, ()))
+                except Untimed as why:
+                    reasons.append(why)
+        raise _most_telling(reasons) or Untimed(
+            f"{rule.name} has no window: none of its values or groups is computed from the time"
+        )
+
+    def hindrances(self) -> Iterator[tuple[Stated, str]]:
+        """Yield each rule that would need to wait and cannot, with the reason."""
+        for one in self.flow.rules:
+            try:
+                if one in self.sinks:
+                    self.wait(one)
+                elif self._reads_stream(one) and mentions(one.rule, ir.Aggregate):
+                    self.check(one)
+            except Untimed as why:
+                yield one, str(why)
+
+    def waits(self) -> list[Wait]:
+        """Return the sinks that can wait."""
+        hindered = {one for one, _ in self.hindrances()}
+        return [self.wait(one) for one in self.sinks if one not in hindered]
+
+    # -- timed columns
+
+    def feeders(self, column: Column, by_window: bool = True) -> list[Feeder]:
+        """Return what gives a table or a channel the values of a column.  Raise Untimed.
+
+        Unless it is `by_window`, a sink counts as a rule that does not wait.
+        """
+        flow, found = self.flow, list[Feeder]()
+        declared = flow.declared[column.of]
+        if declared.kind == "channel" and not flow.makers[column.of]:
+            raise Untimed(f"{column.of} comes from outside the cluster, without a watermark")
+        for one in flow.makers[column.of]:
+            rule, is_sink = one.rule, one in self.sinks
+            replaces = rule.op == "<+-" and not (is_sink and declared.columns[column.place].key)
+            if rule.op == "<-" or replaces:
+                raise Untimed(f"{rule.name} deletes or replaces rows of {declared.name}")
+            value = self._head_value(one, column)
+            if is_sink and by_window:
+                wait = self.wait(one)
+                if (rise := self._rise(one, value, wait.window)) is None:
+                    raise self._mixing(one, value, "its window")
+                found.append(Feeder(one.role, wait, rise))
+            else:
+                found += (Feeder(one.role, *path) for path in self._trace(one, value, ()))
+        silent = {one.role for one in flow.makers[column.of]} - {one.role for one in found}
+        if silent and self._has_watermarks and declared.kind == "channel":
+            raise Untimed(f"{min(silent)} sends on {column.of}, and has no watermark")
+        return found
+
+    def _untimed(self, marked: Set[Column], by_window: bool) -> list[Column]:
+        """Return the columns that count as timed so far, and are not."""
+        lost = []
+        for column in sorted(self.timed - marked):
+            try:
+                self.feeders(column, by_window)
+            except Untimed as why:
+                known = [Untimed(self._why_not[column.of])] if column.of in self._why_not else []
+                self._why_not[column.of] = str(_most_telling([*known, why]))
+                lost.append(column)
+        return lost
+
+    def _reads_stream(self, one: Stated) -> bool:
+        return not self.stream.isdisjoint(self.flow.reads(one))
+
+    def _head_value(self, one: Stated, column: Column) -> ir.Expr:
+        """Return what a rule puts into a column, if that may be a time."""
+        value, declared = one.rule.args[column.place], self.flow.declared[column.of]
+        own = declared.columns[column.place]
+        if isinstance(value, ir.Aggregate) or self.flow.type_of(one, value) != own.type:
+            raise Untimed(f"{NO_TIME}{own.name} of {declared.name}")
+        return value
+
+    def _trace(self, one: Stated, value: ir.Expr, above: tuple[Column, ...]) -> tuple[Path, ...]:
+        """Return how a value in a rule follows from timed columns.  `above` are being traced."""
+        self.check(one)
+        for rank in (arg for arg in one.rule.args if isinstance(arg, ir.Aggregate)):
+            groups = rank.by.items if isinstance(rank.by, ir.TupleExpr) else (rank.by,)
+            if rank.name == "index" and value not in groups and self._reads_stream(one):
+                raise Untimed(
+                    f"{one.rule.name} ranks the rows of all windows; give `index` a `per`"
+                )
+        paths: list[Path] = []
+        for atom, name in zip(atoms_of(one.rule), self.flow.reads(one), strict=True):
+            if name in self.stream:
+                paths += self._through(one, value, atom, name, above)
+        return tuple(dict.fromkeys(paths))
+
+    def _through(
+        self, one: Stated, value: ir.Expr, atom: ir.Atom, name: Name, above: tuple[Column, ...]
+    ) -> list[Path]:
+        """Return how a value follows from the rows that one atom reads."""
+        reasons = []
+        for place, column in enumerate(self.flow.declared[name].columns):
+            if is_time(column.type) and (rise := self._rise(one, value, atom.args[place])):
+                try:
+                    paths = self._paths(Column(name, place), above)
+                    return [Path(path.column, rise.after(path.rise)) for path in paths]
+                except Untimed as why:
+                    reasons.append(why)
+        raise _most_telling(reasons) or self._mixing(one, value, f"a time in {atom.collection}")
+
+    def _paths(self, column: Column, above: tuple[Column, ...]) -> list[Path]:
+        """Return how a column follows from those of bases."""
+        kind, name = self.flow.kind(column.of), self.flow.declared[column.of].name
+        if column in self.timed or column in above:
+            return [Path(column, Rise())]
+        if kind in ("table", "channel", "input"):
+            raise Untimed(
+                self._why_not.get(column.of, f"{NO_TIME}the columns of {name} that it reads")
+            )
+        if kind != "scratch":
+            raise Untimed(f"a rule reads the {kind} {name}; derive both from one scratch")
+        paths: list[Path] = []
+        for one in self.flow.makers[column.of]:
+            if one.rule.op != "<=":
+                raise Untimed(f"{one.rule.name} delays its rows by a tick; write `<=`")
+            paths += self._trace(one, self._head_value(one, column), (*above, column))
+        if any(path.column == column and path.rise != Rise() for path in paths):
+            raise Untimed(f"the recursion of {name} leads from one window into another")
+        return [path for path in paths if path.column != column]
+
+    def _rise(self, one: Stated, value: ir.Expr, time: ir.Expr) -> Rise | None:
+        def is_constant(atom: ir.Atom) -> bool:
+            return self.flow.name(one.role, atom.collection) not in self.flow.changing
+
+        return rise_of(one.rule, value, time, is_constant)
+
+    def _mixing(self, one: Stated, value: ir.Expr, time: str) -> Untimed:
+        return Untimed(
+            f"{MIXES}in {one.rule.name}, `{expr_text(value)}` is not computed from {time} by +, -, "
+            "* and // with constants"
+        )
+
+    def check(self, one: Stated) -> None:
+        """Raise Untimed if the rows of a rule depend on when other rows arrive."""
+        flow, rule = self.flow, one.rule
+        if is_volatile(rule):
+            raise Untimed(f"{rule.name} asks for the clock or for chance")
+        pairs = zip(atoms_of(rule), flow.reads(one), strict=True)
+        changing = [(atom, name) for atom, name in pairs if name in flow.changing]
+        for atom, name in changing:
+            if name not in self.stream and name not in self._settled:
+                raise Untimed(
+                    f"{rule.name} reads {atom.collection}, which changes without a watermark"
+                )
+        events = [atom for atom, _ in changing if flow.is_event(one.role, atom)]
+        if events and (len(changing) > 1 or events[0].negated or mentions(rule, ir.Aggregate)):
+            raise Untimed(
+                f"{rule.name} sees only the rows of {events[0].collection} that come in one tick; "
+                "store them in a table first"
+            )
+
+    # -- reclaiming
+
+    def reclaimed(self, waits: Iterable[Wait]) -> dict[Name, list[tuple[Wait, Path]]]:
+        """Return the tables that only these rules need, each with its ways into their windows."""
+        flow, by_rule = self.flow, {wait.stated: wait for wait in waits}
+        found: dict[Name, list[tuple[Wait, Path]]] = {}
+        for wait in by_rule.values():
+            for path in wait.paths:
+                found.setdefault(path.column.of, []).append((wait, path))
+
+        def is_view(one: Stated) -> bool:
+            return flow.kind(flow.head(one)) == "scratch"
+
+        def is_needed(table: Name) -> bool:
+            readers = (r for name in flow.downstream([table], is_view) for r in flow.readers[name])
+            others = (r for r in readers if not is_view(r))
+            return any(one not in by_rule or not by_rule[one].paths for one in others)
+
+        return {table: ways for table, ways in found.items() if not is_needed(table)}
+
+
+def _most_telling(reasons: list[Untimed]) -> Untimed | None:
+    """Return the reason that says most.  Each column that is no window gives a dull one."""
+    dullness = {NO_TIME: 2, MIXES: 1}
+    return min(
+        reasons,
+        key=lambda why: next((n for text, n in dullness.items() if str(why).startswith(text)), 0),
+        default=None,
+    )

@@ -1,0 +1,163 @@
+"""Inserts the marks, the frontiers and the waits for the watermarks of a deployment.
+
+A watermark is a bound on the times that an input will get.  Each function on the way from there
+turns it into a bound on the next timed column.  A channel's bound travels as a mark, and a waiting
+rule closes the windows below its own bound.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.analysis.streams.expressions import Rise
+from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.splice import (
+    PREFIX,
+    WILD,
+    Splice,
+    Waiting,
+    atom,
+    cast,
+    cells,
+    finished,
+    flat,
+    path_of,
+    test,
+)
+from bloomish.analysis.streams.survey import Column, Feeder, Survey, Wait
+from bloomish.checks.watermarks import watermarks
+from bloomish.notation.cluster import CompiledCluster
+
+CIRCLE = "its rows come back to it over a channel, so no watermark can pass"
+
+
+def marked_columns(flow: Flow) -> dict[Column, Column]:
+    """Return the column with the time of each input that has a watermark, and the watermark's."""
+    return {
+        Column(Name(role, input), place): Column(Name(role, one.input), one.place)
+        for role, program in flow.programs.items()
+        for one in watermarks(program)
+        for input, place in one.covered.items()
+    }
+
+
+def survey_of(flow: Flow, marked: Iterable[Column]) -> Survey:
+    """Return the survey of the stream whose inputs have their times in these columns."""
+    marked = set(marked)
+    return Survey(flow, flow.downstream(one.of for one in marked), marked)
+
+
+def with_watermarks(deployed: CompiledCluster) -> Waiting | None:
+    """Let the rules behind watermarks wait for their windows.  Return None if there is none."""
+    if not any(watermarks(role.program) for role in deployed.deployment.roles):
+        return None
+    return _Watermarks(deployed).insert()
+
+
+class _Watermarks:
+    def __init__(self, deployed: CompiledCluster) -> None:
+        self._flow = Flow(deployed.deployment)
+        self._marked = marked_columns(self._flow)
+        self._survey = survey_of(self._flow, self._marked)
+        self._splice = Splice(deployed, self._flow)
+
+    def insert(self) -> Waiting:
+        """Return the deployment with its waits."""
+        splice, hindrances = self._splice, dict(self._survey.hindrances())
+        waits, needs = self._survey.waits(), self._needs()
+        circles = [part for part in nx.strongly_connected_components(needs) if len(part) > 1]
+        circling = {one for part in circles for one in part} | {*nx.nodes_with_selfloops(needs)}
+        stuck = [w for w in waits if not circling.isdisjoint({w, *nx.descendants(needs, w)})]
+        hindrances |= {wait.stated: CIRCLE for wait in stuck}
+        waits = [wait for wait in waits if wait not in stuck]
+        below = {one for wait in waits for one in nx.descendants(needs, wait)}
+        columns = sorted(one for one in below if isinstance(one, Column))
+        for column in columns:
+            if column in self._marked:
+                self._refuse_late(column)
+            else:
+                self._mark(column)
+        for wait in waits:
+            splice.wait(wait)
+            self._bound(wait.stated.role, f"{path_of(wait)}.given", self._feeders(wait))
+        channels = dict.fromkeys(one.of for one in columns if not one.of.role)
+        ends = dict.fromkeys(self._marked[one].of for one in columns if one in self._marked)
+        found = finished(splice, self._survey, waits, [*channels])
+        found.hindrances, found.ends = hindrances, [*ends]
+        return found
+
+    def _feeders(self, of: Column | Wait) -> list[Feeder]:
+        """Return the inputs, channels and waiting rules from which a window or a column follows."""
+        if isinstance(of, Column):
+            return [] if of in self._marked else self._survey.feeders(of)
+        return [
+            Feeder(role, source, path.rise.after(rise))
+            for path in of.paths
+            for role, source, rise in self._survey.feeders(path.column)
+        ]
+
+    def _needs(self) -> nx.DiGraph:
+        """Return a graph with an edge from each bound to those from which it is computed."""
+        queue: list[Column | Wait] = [*self._survey.waits()]
+        needs = nx.DiGraph()
+        needs.add_nodes_from(queue)
+        for one in queue:
+            for feeder in self._feeders(one):
+                queue += [feeder.source] * (feeder.source not in needs)
+                needs.add_edge(one, feeder.source)
+        return needs
+
+    def _type(self, of: Column | Wait) -> ir.Type:
+        if isinstance(of, Wait):
+            return self._flow.type_of(of.stated, of.window)
+        return self._flow.declared[of.of].columns[of.place].type
+
+    def _path(self, column: Column) -> str:
+        """Return the path of the module that knows the bound of an input or a channel."""
+        if column in self._marked:
+            return f"{PREFIX}input_{flat(self._marked[column].of.name)}"
+        name = self._flow.declared[column.of].columns[column.place].name
+        return f"{PREFIX}marks_{flat(column.of.name)}_{name}"
+
+    def _known(self, of: Column | Wait) -> ir.Atom:
+        """Return the atom whose last column has the bound of a window or a column."""
+        if isinstance(of, Wait):
+            return atom(f"{path_of(of)}.passed", WILD, WILD)
+        if of in self._marked:
+            return atom(f"{self._path(of)}.passed", WILD, WILD)
+        return atom(f"{self._path(of)}.frontier", WILD)
+
+    def _bound(self, role: str, head: str, feeders: Iterable[Feeder]) -> None:
+        bounds: Iterator[tuple[ir.Atom, ir.Type, Rise]] = (
+            (self._known(one.source), self._type(one.source), one.rise) for one in feeders
+        )
+        self._splice.least(role, head, [*bounds])
+
+    def _refuse_late(self, column: Column) -> None:
+        """Remember the watermark of an input, and refuse the rows behind it."""
+        splice, watermark, path = self._splice, self._marked[column], self._path(column)
+        role, time = column.of.role, ir.Var("time")
+        if not splice.has(role, f"{path}.passed"):
+            width = len(self._flow.declared[watermark.of].columns)
+            args = (time if place == watermark.place else WILD for place in range(width))
+            splice.embed(role, path, "Rising")
+            splice.rule(role, f"{path}.given", [time], atom(watermark.of.name, *args))
+        own = cells(self._flow.declared[column.of])[column.place]
+        late = test(own, "<", cast(time, self._type(column)))
+        splice.refuse_late(column.of, atom(f"{path}.passed", WILD, time), late)
+
+    def _mark(self, column: Column) -> None:
+        """Send the bound of a channel from its producers to its consumers."""
+        splice, path, feeders = self._splice, self._path(column), self._feeders(column)
+        producers = [*dict.fromkeys(one.role for one in feeders)]
+        consumers = [*dict.fromkeys(one.role for one in self._flow.readers[column.of])]
+        for role in producers:
+            splice.embed(role, path, "Marking")
+            splice.list_nodes(role, f"{path}.consumers", consumers)
+            self._bound(role, f"{path}.least", (one for one in feeders if one.role == role))
+        for role in consumers:
+            splice.embed(role, path, "Frontier")
+            splice.list_nodes(role, f"{path}.producers", producers)

@@ -1,0 +1,45 @@
+"""The watermarks of a program: `assume("ends", watermark, below="time")`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from bloomish import ir
+
+TIMES = frozenset(map(ir.Plain, ("int", "float", "Decimal", "date", "datetime", "timedelta")))
+
+
+def is_time(type_: ir.Type) -> bool:
+    """Return whether the values of a type can be the times of a stream, or its windows."""
+    return type_ in TIMES
+
+
+class Watermark(NamedTuple):
+    """A row of `input` says that the `covered` inputs get no more rows with a smaller time."""
+
+    input: str
+    place: int
+    """The column of the input that has the time."""
+    type: ir.Type
+    covered: Mapping[str, int]
+    """The other inputs that have a column of that name and type, each with its place."""
+
+
+def watermarks(program: ir.Program) -> list[Watermark]:
+    """Return the watermarks that a program declares."""
+    inputs = {one.name: one.columns for one in program.collections if one.kind == "input"}
+    stated = [one for one in program.assumptions if one.kind == "watermark"]
+    ending = {one.collection for one in program.assumptions if one.kind in ("watermark", "ends")}
+    found = []
+    for one in stated:
+        (name,), own = one.key, inputs[one.collection]
+        place = next((place for place, column in enumerate(own) if column.name == name), 0)
+        covered = {
+            input: at
+            for input, columns in inputs.items()
+            for at, column in enumerate(columns)
+            if input not in ending and (column.name, column.type) == (name, own[place].type)
+        }
+        found.append(Watermark(one.collection, place, own[place].type, covered))
+    return found

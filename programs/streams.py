@@ -1,0 +1,138 @@
+"""Modules that close the windows of an endless stream, and the rounds of an iteration.
+
+`coordinate` embeds them, and adds the rules that connect them to a program.
+
+- A *watermark* says that an input gets no more rows with a smaller time.
+- A *mark* says the same of a channel. It travels behind the rows, on a FIFO channel.
+- The *frontier* of a channel is the least mark of all its producers.
+- A window is *closed* when no row can change it any more. Its result is then emitted, once.
+
+Each bound here takes effect one tick after it is known. So a row that came with it is in its table,
+even if a rule stores that row with `<+`.
+
+Sources: Akidau et al., "The Dataflow Model" (VLDB 2015); Murray et al., "Naiad: A Timely Dataflow
+System" (SOSP 2013); Malewicz et al., "Pregel" (SIGMOD 2010).
+"""
+
+from bloomish import (
+    Address, Any, Key, Program, _, channel, const, here, max_, min_, notin, scratch, table,
+    variables,
+)
+
+name, node, old, rows, stamp, step, time, window = variables(
+    "name node old rows stamp step time window"
+)
+
+FIRST, LAST, NEVER = -(1 << 60), 1 << 60, 1 << 61
+"""The stamps of all rounds lie between the first two. A node without work reports the third."""
+
+
+class Rising(Program):
+    """Remembers the greatest time that `given` has had before this tick."""
+
+    given = scratch(time=Any)
+    greatest = scratch(time=Any)
+    passed = table(one=Key(int), time=Any, durable=True)
+
+    greatest(max_(time)) <= given(time)
+    passed(0, time) <+ greatest(time) & notin(passed(_, _))
+    passed(0, time) <+- greatest(time) & passed(_, old) & (time > old)
+
+
+class Late(Program):
+    """Counts the rows that came behind their watermark, for each input."""
+
+    rows_in_tick = scratch(input=Key(str), rows=int)
+    rows_in_all = table(input=Key(str), rows=int, durable=True)
+
+    rows_in_all(name, rows) <+ rows_in_tick(name, rows) & notin(rows_in_all(name, _))
+    rows_in_all(name, old + rows) <+- rows_in_tick(name, rows) & rows_in_all(name, old)
+
+
+class Marks(Program):
+    """The messages from the producers of a channel to its consumers."""
+
+    mark = channel(to=Address, producer=Address, time=Any, fifo=True)
+
+
+class Marking(Marks):
+    """Tells the `consumers` each new value of `least`: the least time that it may still send."""
+
+    consumers = scratch(node=Address)
+    least = scratch(time=Any)
+
+    Marks.mark(node, here, time) <~ least(time) & consumers(node)
+
+
+class Frontier(Marks):
+    """Derives the least mark of all `producers`, once each has sent one."""
+
+    producers = scratch(node=Address)
+    newest = scratch(producer=Key(Address), time=Any)
+    marks = table(producer=Key(Address), time=Any, durable=True)
+    silent = scratch(producer=Address)
+    frontier = scratch(time=Any)
+    holders = scratch(producer=Address)     # the frontier rises when these send their next marks
+
+    newest(node, max_(time)) <= Marks.mark(_, node, time)
+    marks(node, time) <+ newest(node, time) & notin(marks(node, _))
+    marks(node, time) <+- newest(node, time) & marks(node, old) & (time > old)
+    silent(node) <= producers(node) & notin(marks(node, _))
+    frontier(min_(time)) <= marks(node, time) & producers(node) & notin(silent(_))
+    holders(node) <= silent(node)
+    holders(node) <= marks(node, time) & frontier(time)
+
+
+class Closing(Rising):
+    """Has each of the `windows` in `due` for one tick: the first in which it is below `given`."""
+
+    windows = scratch(window=Any)
+    due = scratch(window=Any)
+
+    due(window) <= (
+        windows(window) & Rising.greatest(time) & (window < time) & notin(Rising.passed(_, _))
+    )
+    due(window) <= (
+        windows(window) & Rising.greatest(time) & (window < time) & Rising.passed(_, old)
+        & (window >= old)
+    )
+
+
+class Rounds(Program):
+    """All `peers` close the same stamps, in rising order. A *stamp* is a round of one rule.
+
+    In the tick in which it closes a stamp, a node sends that stamp's rows. Behind these, it reports
+    the least stamp for which it has work, or may have given work to others. When a node has all
+    reports, it has all these rows, too. It then closes the least stamp that was reported.
+    """
+
+    peers = scratch(node=Address)
+    may_begin = scratch(yes=bool)
+    pending = scratch(stamp=int)            # this node has work for it, or has caused some
+    always = const(stamp=int)               # it is closed even if nobody has work for it
+    closing = scratch(stamp=int)
+
+    report = channel(to=Address, peer=Address, step=int, stamp=int, fifo=True)
+    reports = table(step=Key(int), peer=Key(Address), stamp=int, durable=True)
+    current = table(one=Key(int), step=int, stamp=int, durable=True)    # it was closed last
+    holders = scratch(peer=Address)         # their reports are missing
+    agreed = scratch(stamp=int)
+    following = scratch(step=int)
+    later = scratch(stamp=int)
+    earliest = scratch(stamp=int)
+
+    reports(step, node, stamp) <+ report(_, node, step, stamp)
+    holders(node) <= peers(node) & current(_, step, _) & notin(reports(step, node, _))
+    agreed(min_(stamp)) <= current(_, step, _) & reports(step, _, stamp) & notin(holders(_))
+    closing(FIRST) <= may_begin(_) & notin(current(_, _, _))
+    closing(stamp) <= agreed(stamp) & (stamp != NEVER)
+
+    following(0) <= notin(current(_, _, _))
+    following(step + 1) <= current(_, step, _)
+    pending(stamp) <= always(stamp)
+    later(stamp) <= pending(stamp) & closing(old) & (stamp > old)
+    later(NEVER) <= closing(_)
+    earliest(min_(stamp)) <= later(stamp)
+    report(node, here, step, stamp) <~ earliest(stamp) & following(step) & peers(node)
+    current(0, step, stamp) <+- closing(stamp) & following(step)
+    reports(step, node, stamp) <- closing(_) & current(_, step, _) & reports(step, node, stamp)
