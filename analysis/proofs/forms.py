@@ -262,7 +262,7 @@ def _cursor(at: Place) -> None:
         and (rows.table and not rows.arrives and rows is not at and not rows.cells)
         and (is_log or unique or not overwritten)
         and all(ir.Const(x) == k or k in names for start in starts for x, k in start)
-        and (not others or (not at.facts and len(others) == 1 and _starts(at, others[0], own)))
+        and (not others or (not at.facts and len(others) == 1 and _starts(at, others[0], own, row)))
     ):
         return
 
@@ -288,23 +288,29 @@ def _cursor(at: Place) -> None:
 
     at.makers, at.is_cursor = [replace(rule, body=(own, row)), *others], True
     source = _source(at, rows, joins)
-    source.sequence = at.name if len(names) == 1 else ""
+    source.sequence, source.lanes = at.name, tuple(i for i in places if row.args[i] != n)
     deleting = (one for one in rows.makers if one.op == "<-")
     passed = [r for r in deleting if is_passed(r) or all(map(is_passed, _inlined(role, r)))]
     if not is_log and (not unique or (passed and not overwritten)):
         _needs_copy(source, places, [rule for rule in rows.makers if rule not in passed])
 
 
-def _starts(at: Place, rule: ir.Rule, own: ir.Atom) -> bool:
-    """Return whether a rule is `at(k, 0) <+ constants(k) & notin(at(k, _))`."""
+def _starts(at: Place, rule: ir.Rule, own: ir.Atom, row: ir.Atom) -> bool:
+    """Return whether a rule is `at(k, 0) <+ constants(k) & notin(at(k, _))`.
+
+    In place of the constants, it may ask for any row with that key among the cursor's rows.
+    """
     absent = ir.Atom(at.name, (*head_of(rule).args[:-1], ir.Wild()), True)
     rest = _with(rule, absent)
+    key = dict(zip(own.args[:-1], absent.args, strict=False))
+    any_row = replace(row, args=tuple(key.get(arg, ir.Wild()) for arg in row.args))
+    is_asked = rest.body == (any_row,) and are_names(own.args) and are_names(absent.args[:-1])
     return (
         (rule.op == "<+" and absent in rule.body and isinstance(rule.args[-1], ir.Const))
         and all(a == b or type(a) is type(b) is ir.Var for a, b in zip(own.args[:-1], absent.args))  # noqa: B905
         and all(isinstance(part, (ir.Var, ir.Const, ir.Wild)) for part in walk(rule))
         and len(_now(rest)) == len(rest.body)
-        and all(place.kind in ("const", "roster") for place in at.role.read(rest))
+        and (is_asked or all(place.kind in ("const", "roster") for place in at.role.read(rest)))
     )
 
 

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Set
 from typing import cast
 
 from bloomish import ir
-from bloomish.analysis.proofs.casts import keeps_apart
+from bloomish.analysis.proofs.casts import is_unchanged, keeps_apart
 from bloomish.analysis.proofs.growth import Reads, standing
 from bloomish.analysis.proofs.kernel import Claim, Fact, Premises, proves, require
 from bloomish.analysis.proofs.normal import Place, Role, in_one_tick
 from bloomish.analysis.proofs.promises import is_shipped
-from bloomish.ir.walk import atoms_of, mentions
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.type_relations import INT
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import atoms_of, mentions, walk
 
 
 def accepts(places: Iterable[Place]) -> Iterator[Claim]:
@@ -59,22 +62,95 @@ def grouped(place: Place, reads: Reads) -> Premises:
     """Conclude from the form of its only rule that a place has one row for each key.
 
     Premises: the rule aggregates all columns outside the key, and no column makes one key of two
-    groups.  In a table, its rows replace the old ones, or the rule never takes one back.
+    groups.  In a table, its rows replace the old ones, or the rule never takes one back.  A second
+    rule may give constants to the keys for which the first one has no match, as `or_zero` does.
     Reason: an aggregate gives one row for each group.
     """
     adding = [rule for rule in place.rules if rule.op != "<-"]
+    if len(adding) == 2 and _fills_the_gaps(place, *adding):
+        adding.pop()
     require(len(adding) == 1 and not place.arrives and not place.cells)
     (rule,), checker = adding, place.role.checker
     require(rule.op == "<+-" or not place.facts)
     for i, (arg, type_) in enumerate(zip(rule.args, place.types, strict=True)):
         require(isinstance(arg, ir.Aggregate) != (i in place.key))
         if isinstance(arg, ir.Aggregate):
-            ranked = {arg.value, arg.by or arg.value} if arg.name == "index" else set()
-            require(ranked <= {rule.args[k] for k in place.key})
+            values = {arg.value, arg.by or arg.value} if arg.name == "index" else set()
+            require(values <= {rule.args[k] for k in place.key})
         elif not isinstance(arg, ir.Const):
             require(keeps_apart(checker.expr(arg, checker.rule(rule)), type_))
     if place.table and rule.op != "<+-":
         yield from standing(place, range(len(place.rules)), reads)
+
+
+def _fills_the_gaps(place: Place, total: ir.Rule, zero: ir.Rule) -> bool:
+    """Return whether a second rule has one row for each key, and only where the first has none."""
+    role, checker = place.role, place.role.checker
+    if total.op != zero.op or (place.table and total.op != "<+-") or is_volatile(total):
+        return False
+    key, types = [zero.args[i] for i in place.key], [place.types[i] for i in place.key]
+    others = (arg for i, arg in enumerate(zero.args) if i not in place.key)
+    if not all(isinstance(arg, ir.Const) for arg in others) or is_volatile(zero):
+        return False
+    for arg, type_ in zip(key, types, strict=True):
+        if isinstance(arg, ir.Aggregate):
+            return False
+        if not is_unchanged(checker.expr(arg, checker.rule(zero)), type_):
+            return False
+    wanted = ("<=", tuple(total.args[i] for i in place.key), total.body)
+    absent = (role.places[a.collection] for a in atoms_of(zero) if a.negated and [*a.args] == key)
+    return any(
+        one.types == types and (rule.op, rule.args, rule.body) == wanted
+        for one in absent
+        for rule in one.rules
+    )
+
+
+@proves(Fact.KEY)
+def ranked(place: Place) -> Premises:
+    """Conclude from the form of its only rule that a rank is a key.
+
+    Premises: the key has the rank, and what it is counted for.  These and the ranked value
+    determine all other columns, also through the keys of what the rule reads.  In a table, its rows
+    replace the old ones.
+    Reason: different values have different ranks.
+    """
+    adding = [rule for rule in place.rules if rule.op != "<-"]
+    require(len(adding) == 1 and not (place.arrives or place.cells or is_volatile(adding[0])))
+    (rule,), checker = adding, place.role.checker
+    require(rule.op == "<+-" or not (place.table or place.facts))
+    ranks = [(i, arg) for i, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]
+    require(len(ranks) == 1)
+    ((column, rank),) = ranks
+    require(rank.name == "index" and column in place.key and keeps_apart(INT, place.types[column]))
+    known = {
+        part
+        for i in place.key
+        if not isinstance(arg := rule.args[i], ir.Aggregate)
+        if keeps_apart(checker.expr(arg, checker.rule(rule)), place.types[i])
+        for part in _items(arg)
+    }
+    require(_follows(rank.by, known))
+    known.update(_items(rank.value))
+    for atom in [*filter(is_positive, rule.body)] * len(rule.body):
+        read = place.role.places[atom.collection]
+        is_kept = (read.table or read.is_view) and not read.arrives and atom.at is None
+        if is_kept and all(_follows(atom.args[i], known) for i in read.key):
+            known.update(arg for arg in atom.args if isinstance(arg, ir.Var))
+    require(all(_follows(arg, known) for arg in rule.args if not isinstance(arg, ir.Aggregate)))
+    yield None
+
+
+def _items(value: ir.Expr | None) -> list[ir.Expr]:
+    """Return an expression, and the items of the tuples in it."""
+    inner = value.items if isinstance(value, ir.TupleExpr) else ()
+    return [value, *(part for item in inner for part in _items(item))] if value else []
+
+
+def _follows(value: ir.Expr | None, known: Set[ir.Expr]) -> bool:
+    """Return whether the values of some expressions determine that of another one."""
+    parts = walk(value) if value and value not in known else ()
+    return all(part in known for part in parts if isinstance(part, (ir.Var, ir.Wild)))
 
 
 @proves(Fact.KEY, method="promise")

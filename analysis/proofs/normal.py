@@ -57,6 +57,8 @@ class Place:
     """The protocol that answers for it.  Each of its rules then belongs to a protocol."""
     sequence: str = ""
     """The log or cursor that passes its rows on one by one, in the same order in every run."""
+    lanes: tuple[int, ...] = ()
+    """The columns for each value of which it has a sequence of its own.  These may share ticks."""
     restores: bool = False
     """Whether it has the snapshots of a log.  The log promises that they are settled."""
     opaque: str = ""

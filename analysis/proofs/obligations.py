@@ -25,7 +25,7 @@ from bloomish.analysis.proofs.keys import can_reject, conflicts
 from bloomish.analysis.proofs.logs import busy_of, ordered_rules
 from bloomish.analysis.proofs.normal import REMOVING, Place, in_one_tick, slice_of, upstream
 from bloomish.analysis.proofs.origins import Question, State
-from bloomish.analysis.proofs.sequences import is_ordered
+from bloomish.analysis.proofs.sequences import is_ordered, keeps_lanes_apart
 from bloomish.analysis.proofs.ticks import Batch, Node, Tick, bases, is_state, nothing
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.binding import is_positive
@@ -329,10 +329,13 @@ def key_by_tick(place: Place) -> Premises:
     """Conclude that no tick has a conflict in a place.
 
     Premises: the solver shows that for any state without one, and any batch.  A cursor that is
-    alone passes one row at a time.
+    alone passes one row at a time, and so does each of its lanes if no rule joins two of them.
     Reason: by induction over the ticks.
     """
-    node, steps = Node(place.role), [p for p in slice_of(place) if p.sequence and not p.is_log]
+    node, places = Node(place.role), slice_of(place)
+    steps = [one for one in places if one.sequence and not one.is_log]
+    if any(one.lanes for one in steps) and not keeps_lanes_apart(places):
+        steps = [one for one in steps if not one.lanes]
     batch, step = node.batch(), node.one_row(steps)
     tick = Tick(node, node.state, lambda one: step(one) or batch(one))
     yield from map(node.question.never, conflicts_in(place, tick))

@@ -10,7 +10,17 @@ from functools import cache
 
 from bloomish import ir
 from bloomish.analysis.logic.values import Unsupported
-from bloomish.analysis.proofs import facts, keys, logs, obligations, replicas, rest, seals, search
+from bloomish.analysis.proofs import (
+    closing,
+    facts,
+    keys,
+    logs,
+    obligations,
+    replicas,
+    rest,
+    seals,
+    search,
+)
 from bloomish.analysis.proofs.core import shape, shapes, to_all
 from bloomish.analysis.proofs.facts import Sources
 from bloomish.analysis.proofs.forms import WithForms
@@ -301,6 +311,8 @@ class Prover:
         inner, outer = _views(place)
         if place in inner and not any(one.passing for one in (*inner, *outer)):
             yield self._by(claim, facts.grows, inner, _formed)
+        if found := self._by(claim, closing.closed):
+            yield found
         if search.shows_a_total(place):
             return
         early = bool(place.role.seals) or search.is_unwieldy(place)
@@ -324,6 +336,7 @@ class Prover:
             return
         if not place.table or place.loses_rows:
             yield self._by(claim, keys.grouped, self._reads)
+            yield self._by(claim, keys.ranked)
         yield self._by(claim, keys.guarded)
         prompted = any(map(place.role.is_prompted, place.rules))
         if place.table and not (place.arrives or place.loses_rows or prompted):

@@ -2,12 +2,12 @@
 
 Logs are *shards* if one function of a key decides which of them gets a command, and no rule brings
 the rows of two keys together.  The rows of a key then follow from one log.  To them, a command of
-another log is an empty tick.
+another log is an empty tick.  The same goes for a cursor with one row for each key: its *lanes*.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from bloomish import ir
@@ -26,13 +26,23 @@ def is_ordered(place: Place) -> bool:
     sequences = {one.sequence for one in sources}
     if not sources or "" in sequences or any(one.opaque or one.volatile for one in places):
         return False
+    if any(one.lanes for one in sources):
+        return keeps_lanes_apart(places)
     return len(sequences) == 1 or _are_shards(places)
+
+
+def keeps_lanes_apart(places: Sequence[Place]) -> bool:
+    """Return whether only a cursor feeds a slice, and no rule brings two of its lanes together."""
+    source, *others = (one for one in places if one.arrives)
+    return not others and all(
+        _keeps_keys_apart(places, {}, carrier(source.types[i]), {source: i}) for i in source.lanes
+    )
 
 
 def follows_a_log(place: Place) -> bool:
     """Return whether a place is ordered, and a protocol promises the sequence."""
     sources = [one for one in slice_of(place) if one.arrives]
-    if not is_ordered(place) or any(one.is_fifo_log for one in sources):
+    if not is_ordered(place) or any(one.is_fifo_log or one.lanes for one in sources):
         return False
     return all(one.promise or one.needs[0].promise for one in sources)
 
@@ -134,13 +144,15 @@ def _tests(rule: ir.Rule) -> Iterator[ir.Expr]:
     return (x for one in rule.body if isinstance(one, ir.Condition) for x in conjuncts(one.test))
 
 
-def _keeps_keys_apart(places: Sequence[Place], items: dict[str, int], type_: ir.Type) -> bool:
+def _keeps_keys_apart(
+    places: Sequence[Place], items: dict[str, int], type_: ir.Type, known: Mapping[Place, int] = {}
+) -> bool:
     """Return whether each place has a key column, in which each rule has one value.
 
     `items` has the place of the key in the commands with each label.  The first place needs no key
-    column if it only collects events.
+    column if it only collects events.  `known` has the key columns of sources without commands.
     """
-    role, columns = places[0].role, dict[Place, int]()
+    role, columns = places[0].role, dict(known)
     pending = [
         (head, rule)
         for head in places
@@ -157,7 +169,7 @@ def _keeps_keys_apart(places: Sequence[Place], items: dict[str, int], type_: ir.
                 (role.places[atom.collection], atom.args) for atom in atoms_of(rule)
             ]
             sides = [side for side in sides if not side[0].constant]
-            if any(one.arrives for one, _ in sides):
+            if any(one.arrives and one not in known for one, _ in sides):
                 alone = len(sides) == 1
                 keys, sides = _delivered_keys(rule, sides[0][1], items) if alone else [], []
             else:

@@ -1,0 +1,120 @@
+"""The step about groups that a node closes itself.
+
+    bids(item, price) <= bid(_, item, price) & notin(closed(item))
+    best(item, max_(price)) <= bids(item, price)
+    sold(item, price) <= best(item, price) & closed(item)
+
+Which bids count depends on their order.  But `sold` never takes a row back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from bloomish import ir
+from bloomish.analysis.proofs.casts import is_unchanged
+from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
+from bloomish.analysis.proofs.normal import REMOVING, Place
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import atoms_of
+
+
+@proves(Fact.KEEPS, method="closed groups")
+def closed(place: Place) -> Premises:
+    """Conclude that a view keeps its rows, because it shows only groups that are closed.
+
+    Premises: each rule reads a table of closed groups that only grows.  All else that it reads is
+    constant, or belongs to that group.  Each rule that changes the rows of a group needs it to be
+    open.  The closed groups are as durable as these rows.  A table that snapshots replace is the
+    SAME at all replicas.
+    Reason: from the tick in which a group is closed, the rule reads the same rows in every tick.  A
+    snapshot has the rows that the node would have had after some more commands.
+    """
+    require(place.is_view)
+    for rule in place.rules:
+        atoms = [atom for atom in rule.body if is_positive(atom)]
+        groups = [(_Group(place.role.places[atom.collection]), atom.args) for atom in atoms]
+        final = [one for one, key in groups if one.only_grows() and one.fixes(rule, key, place)]
+        require(final)
+        yield from (Fact.SAME(one, frozenset()) for one in final[0].restored)
+
+
+class _Group:
+    """What cannot change any more once a table has the row of a group."""
+
+    def __init__(self, closing: Place) -> None:
+        self.closing = closing
+        self.restored: dict[Place, None] = {}
+        """The tables whose rules for snapshots were left out."""
+        self._seen: set[tuple[Place, tuple[int, ...]]] = set()
+
+    def only_grows(self) -> bool:
+        """Return whether a group stays closed."""
+        one = self.closing
+        is_plain = one.table and not (one.arrives or one.opaque or one.cells or one.is_cursor)
+        return is_plain and all(rule.op not in REMOVING for rule in self._rules(one))
+
+    def _rules(self, table: Place) -> list[ir.Rule]:
+        """Return the rules of a table, without those for snapshots."""
+        role = table.role
+        rules = [r for r in table.rules if not any(one.restores for one in role.positives(r))]
+        if len(rules) < len(table.rules):
+            self.restored[table] = None
+        return rules
+
+    def fixes(self, rule: ir.Rule, key: Sequence[ir.HeadArg], head: Place) -> bool:
+        """Return whether the matches of a rule in which `key` is a closed group never change."""
+        if is_volatile(rule) or not all(isinstance(arg, ir.Var) for arg in key):
+            return False
+        for arg in (arg for arg in rule.args if isinstance(arg, ir.Aggregate)):
+            if arg.name == "index" or not {*key} <= {*rule.args}:
+                return False  # it would bring several groups together
+        for atom, read in zip(atoms_of(rule), head.role.read(rule), strict=True):
+            if not (read.constant or (read is self.closing and atom.args == tuple(key))):
+                columns = self._columns(read, atom.args, key)
+                if columns is None or not self._is_final(read, columns):
+                    return False
+        return not head.cells or self._columns(head, rule.args, key) is not None
+
+    def _columns(
+        self, place: Place, args: Sequence[ir.HeadArg], key: Sequence[ir.HeadArg]
+    ) -> tuple[int, ...] | None:
+        """Return the columns of a place that have the values of the group, as they are."""
+        columns = []
+        for value, type_ in zip(key, self.closing.types, strict=True):
+            fitting = (i for i in place.plain if args[i] == value and _alike(place.types[i], type_))
+            if (column := next(fitting, None)) is None:
+                return None
+            columns.append(column)
+        return tuple(columns) if not place.cells or {*columns} <= {*place.key} else None
+
+    def _is_final(self, place: Place, columns: tuple[int, ...]) -> bool:
+        """Return whether the rows with a closed group in these columns never change."""
+        if (place, columns) in self._seen:
+            return True
+        self._seen.add((place, columns))
+        if place.is_view:
+            keys = ((rule, [rule.args[i] for i in columns]) for rule in place.rules)
+            return all(self.fixes(rule, key, place) for rule, key in keys)
+        outlasts = place.collection.durable and not self.closing.collection.durable
+        if not place.table or place.arrives or place.opaque or place.is_cursor or outlasts:
+            return False
+        return all(self._needs_it_open(place, rule, columns) for rule in self._rules(place))
+
+    def _needs_it_open(self, table: Place, rule: ir.Rule, columns: Sequence[int]) -> bool:
+        """Return whether a rule changes only the rows of groups that are not closed."""
+        key = tuple(rule.args[i] for i in columns)
+        types = table.role.checker.rule(rule)
+        is_exact = all(
+            isinstance(arg, ir.Var) and _alike(types[arg.name], type_)
+            for arg, type_ in zip(key, self.closing.types, strict=True)
+        )
+        tests = (a for a in atoms_of(rule) if a.negated and a.collection == self.closing.name)
+        spares_others = rule.op != "<+-" or {*columns} <= {*table.key}
+        return is_exact and spares_others and any(atom.args == key for atom in tests)
+
+
+def _alike(one: ir.Type, other: ir.Type) -> bool:
+    """Return whether columns of two types hold the same values."""
+    return is_unchanged(one, other) and is_unchanged(other, one)
