@@ -71,8 +71,13 @@ def result_input(task: str) -> str:
 
 
 def page_input(query: str) -> str:
-    """Return the input of a compiled service that asks for a later page of a query."""
+    """Return the input of a compiled service that asks for the page after a whole row."""
     return f"{SERVING}.page.{query}"
+
+
+def boundary_input(query: str) -> str:
+    """Return the input of a compiled service that asks for the page after a `Boundary`."""
+    return f"{SERVING}.page_at.{query}"
 
 
 def is_scheduled(operation: ir.Operation) -> bool:

@@ -5,6 +5,7 @@ They stand apart from the rules, so a node with a remembered program need not bu
 
 from hashlib import blake2b
 from numbers import Number
+from os.path import commonprefix
 from typing import Any
 
 import msgpack
@@ -14,6 +15,7 @@ from bloomish.ir.limits import TOO_MANY_ROWS, TOO_SLOW
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import from_extension
 from bloomish.programs.log.rounds import size_of
+from bloomish.programs.serving.records import Prefix
 
 LARGEST = 1 << 20
 """About how many bytes a bundle may have, and so a call that is answered early."""
@@ -97,3 +99,39 @@ def page_row_follows(row: Any, last: Any, place: int, descending: bool) -> bool:
     if mine == theirs:
         return bool(order_key(row) > order_key(last))
     return bool(mine < theirs if descending else mine > theirs)
+
+
+@function
+def page_row_is_beyond(row: Any, start: Any, place: int, descending: bool) -> bool:
+    """Return whether a row of an answer belongs after a `Boundary`, or after a whole row."""
+    if len(start) == len(row):
+        return bool(page_row_follows.__wrapped__(row, start, place, descending))
+    values, is_inclusive = start[:2]
+    for number, (mine, theirs) in enumerate(zip(_by_first(row, place), values, strict=False)):
+        mine, theirs = order_key(_without_sets(mine)), order_key(theirs)
+        if mine != theirs:
+            return bool(mine < theirs if descending and not number else mine > theirs)
+    return bool(is_inclusive)
+
+
+@function
+def page_prefix_between(last: Any, following: Any, place: int) -> int:
+    """Return the number of the shortest `Prefix` of a row that the next row does not have."""
+    pairs = zip(_by_first(last, place), _by_first(following, place), strict=True)
+    for columns, (mine, theirs) in enumerate(pairs, 1):
+        if order_key(mine) != order_key(theirs):
+            are_texts = type(mine) is type(theirs) and isinstance(mine, (str, bytes))
+            common = len(commonprefix([mine, theirs])) if are_texts else 0
+            return Prefix(columns, common + 1).number
+    raise ValueError("an answer has a row twice")
+
+
+def _by_first(row: Any, place: int) -> tuple[Any, ...]:
+    return (row[place], *row[:place], *row[place + 1 :])
+
+
+def _without_sets(value: Any) -> Any:
+    """Return a value as clients send it: with sorted tuples for its sets."""
+    if isinstance(value, frozenset):
+        return tuple(sorted(map(_without_sets, value), key=order_key))
+    return tuple(map(_without_sets, value)) if isinstance(value, tuple) else value

@@ -90,6 +90,37 @@ class CallerQuery(NamedTuple):
     caller: str
 
 
+class Boundary(NamedTuple):
+    """Where a page begins: the first `values` of a row, with that of the column `by` in front.
+
+    The page has the rows after those that begin so, and these too if it `is_inclusive`.
+    """
+
+    values: Any
+    is_inclusive: bool
+
+    def for_rows_of(self, width: int) -> tuple[Any, ...]:
+        """Return it as calls carry it: wider than a row, which calls of release 0.6.0 carry."""
+        return (*self, *[None] * width)
+
+
+class Prefix(NamedTuple):
+    """The first values of a row, as a `Boundary` has them. The last one may be cut short."""
+
+    columns: int
+    characters: int
+
+    @property
+    def number(self) -> int:
+        """Both counts as one positive int."""
+        return self.columns << 32 | self.characters
+
+    @staticmethod
+    def of_number(number: int) -> "Prefix":
+        """Return the prefix that has a number."""
+        return Prefix(*divmod(number, 1 << 32))
+
+
 class Need(NamedTuple):
     """The number of a free call among those of its sender."""
 

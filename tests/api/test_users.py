@@ -26,12 +26,14 @@ class Board(Service):
     leave = operation(room=str)
     pin = operation(room=str, text=str)
     read = query(room=str).returns(text=str)
+    page = query(room=str).returns(text=str).first(1, by='text')
 
     members(room, caller()) <+ enter(room)
     members(room, caller()) <- leave(room)
     notes <+ pin
     read.refuse("forbidden") <= read(room) & notin(members(room, caller()))
     read.answer(text) <= read(room) & notes(room, text)
+    page.answer(text) <= page(room) & notes(room, text)
 
 cluster = Cluster(board=Board * 1)
 """
@@ -167,6 +169,29 @@ def test_a_stream_that_nobody_reads_runs_few_queries(board, monkeypatch):
         assert len(events(await watching)) > 90
 
     board.run(main())
+
+
+def test_a_post_takes_its_cursor_in_the_body(board):
+    texts, body = [letter.rjust(300_000, "x") for letter in "ab"], {"room": "long", "cursor": None}
+    for text in texts:
+        assert board.call("/pin", {"room": "long", "text": text}, ADA).status == 200
+    for rows in ([{"text": texts[0]}], [{"text": texts[1]}]):
+        answer = json.loads(board.call("/page", body, ADA).text)
+        assert answer["rows"] == rows
+        body["cursor"] = answer["cursor"]
+    assert json.loads(board.call("/page", body, ADA).text) == {"rows": [], "cursor": None}
+    assert board.call("/page?cursor=x", body, ADA).status == 422
+    assert "no cursor of this query" in board.call("/page", body | {"room": "a"}, ADA).text
+
+
+def test_a_repeated_call_that_fails_may_still_take_effect(board, monkeypatch):
+    marks, retry = [], board.node.calls.retry
+    monkeypatch.setattr(
+        board.node.calls, "retry", lambda *a: marks.append(a[0].unanswered) or retry(*a)
+    )
+    for headers in ({}, {"bloomish-repeated": "true"}):
+        board.call("/pin", {"room": "z", "text": ""}, ADA | {"idempotency-key": "k"} | headers)
+    assert marks == [False, True]
 
 
 def test_a_page_of_a_listed_origin_may_call(board):

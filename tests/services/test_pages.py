@@ -48,7 +48,7 @@ def test_the_pages_together_are_the_whole_answer(seed):
     ("service", "call", "table", "column", "first"),
     [
         (Tracker, "ordered.open_issue", "issues", "number", 1),
-        (Tracker, "viewed.page", "issues", "number", 25),
+        (Tracker, "viewed.page", "issues", "number", 26),
         (Hotel, "viewed.available", "bookings", "leave", 0),
         (Hotel, "viewed.revenue", "bookings", "arrive", 0),
     ],

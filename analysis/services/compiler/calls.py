@@ -24,12 +24,14 @@ from bloomish.analysis.services.compiler.builder import (
     unpacked,
 )
 from bloomish.analysis.services.compiler.invariants import new_violations
+from bloomish.analysis.services.compiler.pages import has_pages
 from bloomish.analysis.services.compiler.reading import Reader, head_of, of_call
 from bloomish.analysis.services.compiler.states import apply
 from bloomish.analysis.services.compiler.writes import Body, Writes
 from bloomish.checks.origins import ARGUMENTS
 from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
 from bloomish.ir.walk import atoms_of
+from bloomish.programs.serving.functions import page_prefix_between
 from bloomish.programs.serving.records import NOT_DUE
 
 REPEATED = "repeated"
@@ -162,7 +164,7 @@ class Calls:
         if not operation.first:
             out.rule(self._its("answer", CALL, ir.Const(0), whole), found)
             return
-        by = row[[one.name for one in declared.columns].index(operation.by)]
+        by = row[column := [one.name for one in declared.columns].index(operation.by)]
         columns = (ir.Column("rank", INT), ir.Column("row", ANY))
         places = out.per_call(f"{path}.places", columns)
         ranks = out.per_call(f"{path}.ranks", columns)
@@ -170,8 +172,19 @@ class Calls:
         out.rule(places(CALL, ir.Aggregate("index", by, CALL), whole), found)
         rank = ir.Aggregate("index", ir.TupleExpr((place, _ROW)), CALL)
         out.rule(ranks(CALL, rank, _ROW), places(CALL, _PLACE, _ROW))
-        among_first = test("<", _RANK, ir.Const(operation.first))
+        among_first = test("<", _RANK, ir.Const(operation.first - has_pages(operation)))
         out.rule(self._its("answer", CALL, _RANK, _ROW), ranks(CALL, _RANK, _ROW), among_first)
+        if has_pages(operation):
+            self._last_of_page(ranks, column)
+
+    def _last_of_page(self, ranks: Scratch, by: int) -> None:
+        """Answer with the last row of a full page.  Its rank tells what the cursor needs of it."""
+        size, following = ir.Const(self._operation.first), ir.Var("following")
+        last = ranks(CALL, ir.Const(self._operation.first - 1), _ROW)
+        prefix = ir.Call(page_prefix_between._decl.name, (_ROW, following, ir.Const(by)))
+        head = self._its("answer", CALL, ir.Binary("+", size, prefix), _ROW)
+        self._out.rule(head, last, ranks(CALL, size, following))
+        self._out.rule(self._its("answer", CALL, size, _ROW), last, absent(ranks(CALL, size, WILD)))
 
     # --- writes and invariants
 

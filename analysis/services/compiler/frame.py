@@ -19,7 +19,7 @@ from bloomish.analysis.services.compiler.builder import (
     test,
     unpacked,
 )
-from bloomish.analysis.services.compiler.pages import LAST, PAGE, has_pages
+from bloomish.analysis.services.compiler.pages import LAST, PAGE, PAGING, START, has_pages
 from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir import limits
@@ -34,6 +34,7 @@ from bloomish.ir.service import (
     FAILED,
     SERVING,
     Written,
+    boundary_input,
     page_input,
     part,
     result_input,
@@ -41,7 +42,6 @@ from bloomish.ir.service import (
 from bloomish.notation.columns import column_type
 from bloomish.notation.elaborate import Compiled, compiled, source_of
 from bloomish.programs.serving.assembly import base_tables, replica_with
-from bloomish.programs.serving.functions import page_row_follows
 from bloomish.programs.serving.records import (
     BARRIER,
     DECIDED,
@@ -73,7 +73,7 @@ def protocol_of(service: Written, **more: object) -> type:
 def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.Program:
     """Return a protocol, with the tables and consts of a service."""
     source, protocol = service.program, compiled(cls).program
-    paging = [page_row_follows._decl] * any(map(has_pages, service.operations.values()))
+    paging = [one._decl for one in PAGING] * any(map(has_pages, service.operations.values()))
     for one in source.functions:
         if any(one.name == other.name for other in (*protocol.functions, *paging)):
             what = f"the protocol of services has a function `{one.name}`, too"
@@ -100,7 +100,7 @@ def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.
 
 def externals_of(source: Compiled, protocol: type) -> Externals:
     """Return the Python that the replicas of a service call."""
-    paging = {page_row_follows._decl.name: page_row_follows.__wrapped__}
+    paging = {one._decl.name: one.__wrapped__ for one in PAGING}
     functions = {**paging, **compiled(protocol).externals.functions, **source.externals.functions}
     return Externals(functions, source.externals.lattices)
 
@@ -111,7 +111,7 @@ def _meaning(source: ir.Program) -> ir.Program:
 
 
 def add_inputs(out: Builder, service: Written, routed: str = "") -> None:
-    """Add an input for each operation, query and task, and one for the later pages of a query.
+    """Add an input for each operation, query and task, and two for the later pages of a query.
 
     With `routed`, that collection gets each request and its call, without the other options.
     """
@@ -130,6 +130,11 @@ def add_inputs(out: Builder, service: Written, routed: str = "") -> None:
             page = (unpacked(LAST, answer.columns)[place], LAST)
             more = (size, ir.Column(LAST.name, _row_type(answer)))
             _add_input(out, operation, replace(declared, name=page_input(name)), routed, more, page)
+            order = ir.Plain("str", choices=("-" * operation.descending + operation.by,))
+            bounded = replace(declared, name=boundary_input(name))
+            _add_input(
+                out, operation, bounded, routed, (ir.Column("order__", order), *PAGE), (START, LAST)
+            )
 
 
 def _add_input(
@@ -171,7 +176,8 @@ def _add_input(
     keys = merges.index(True) if any(merges) else 0
     keyed = (*(replace(one, key=True) for one in columns[:keys]), *columns[keys:])
     out.declare(replace(declared, columns=keyed))
-    given = atom(declared.name, _REQUEST, _TOKEN, _OPTIONS, *row, *(WILD, *page[1:]) * bool(more))
+    ends = (ir.Var(one.name) if one.name in (START.name, LAST.name) else WILD for one in more)
+    given = atom(declared.name, _REQUEST, _TOKEN, _OPTIONS, *row, *ends)
     out.rule(atom(routed, _REQUEST, call) if routed else head, given)
 
 

@@ -49,7 +49,8 @@ def for_first(
     """
     after = _after(rule, filter(None, [start]))
     advice = ir.InOrder(0, after, operation.descending)
-    stop_after = ir.StopAfter(rule.head, operation.first, start)
+    rows = operation.first + (operation.kind == "query")  # a cursor depends on the next row
+    stop_after = ir.StopAfter(rule.head, rows, start)
     return _advised(service, rule, by, advice, stop_after) or rule
 
 

@@ -1,7 +1,7 @@
 """Rewrites the rules of the calls, so that each reads only the rows that its answer needs.
 
 The result is a service that gives the same answers.  In it, a query with `first` has two more
-parameters: the value of `by` at which its page begins, and the last row of the page before.  Both
+parameters: the value of `by` at which its page begins, and the `Boundary` at which it begins.  Both
 are None for the first page.
 """
 
@@ -11,18 +11,24 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.builder import ANY, WILD, atom, fresh, unkeyed, unpacked
+from bloomish.analysis.services.compiler.builder import ANY, WILD, atom, fresh, unkeyed
 from bloomish.analysis.services.compiler.indexes import for_call, for_first, is_advised
 from bloomish.analysis.services.compiler.views import Views, aggregates_of
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import ANSWER, Written, part
 from bloomish.ir.stops import with_head
 from bloomish.ir.walk import atoms_of
-from bloomish.programs.serving.functions import page_row_follows
+from bloomish.programs.serving.functions import (
+    page_prefix_between,
+    page_row_follows,
+    page_row_is_beyond,
+)
 
 START, LAST = ir.Var("start__"), ir.Var("last__")
 PAGE = (ir.Column(START.name, ANY), ir.Column(LAST.name, ANY))
 """The parameters that a query with pages gets."""
+PAGING = (page_row_is_beyond, page_prefix_between, page_row_follows)
+"""The functions that pages need.  A replica may still run rules that call the last one."""
 
 
 def has_pages(operation: ir.Operation) -> bool:
@@ -145,10 +151,8 @@ def _with_pages(
         return replace(with_head(rule, head), body=tuple(body))
 
     row, place = fresh("v", len(answer.columns)), [c.name for c in answer.columns].index(query.by)
-    rows = (ir.TupleExpr(row), ir.TupleExpr(unpacked(LAST, answer.columns)))
-    follows = ir.Call(
-        page_row_follows._decl.name, (*rows, ir.Const(place), ir.Const(query.descending))
-    )
+    given = (ir.TupleExpr(row), LAST, ir.Const(place), ir.Const(query.descending))
+    follows = ir.Call(page_row_is_beyond._decl.name, given)
     is_wanted = ir.Binary("or", ir.Binary("==", LAST, ir.Const(None)), follows)
     body = (
         atom(query.name, *(WILD for _ in call.columns), WILD, LAST),

@@ -18,6 +18,7 @@ from bloomish.runtime.client.service.tokens import NEW, Token
 from bloomish.runtime.client.service.wire import (
     CALLER,
     DECIDE,
+    REPEATED,
     SORTED,
     Attempts,
     Signature,
@@ -89,13 +90,13 @@ class Caller:
         own = "session" not in named
         token = self.token if own else Token.read(named.pop("session"))
         caller, cursor = named.pop(CALLER, ""), named.pop(signature.cursor_option, None)
-        in_order = named.pop(SORTED, None)
+        in_order, is_repeated = named.pop(SORTED, None), named.pop(REPEATED, False)
         arguments = signature.arguments(values, named, caller)
-        after = None if cursor is None else signature.row_before(cursor)
+        after = signature.page_start(cursor, arguments)
         _check_options(signature, key, latest, timeout)
         id_ = "" if signature.is_query or key is not None else new_ids(1)[0]
         attempts = Attempts(signature, arguments, token, id_, False, latest, after)
-        attempts.caller = caller
+        attempts.caller, attempts.unanswered = caller, is_repeated
         if key is not None:
             attempts.use_key(key, in_order and signature.arguments(in_order, {}, caller))
         return await self._finish(attempts, timeout or LONGEST, own)

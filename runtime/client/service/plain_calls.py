@@ -60,4 +60,4 @@ def _merged(caller: Calling, sent: Token, parts: bytes) -> Token:
 
 
 def _unpack_rows(signature: Signature, ranked: bytes, arguments: tuple[Any, ...]) -> list[Any]:
-    return signature.rows(unpack_value(ranked))
+    return signature.rows(unpack_value(ranked), arguments)

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from functools import lru_cache, partial
 from hashlib import blake2b
 from operator import itemgetter
@@ -18,15 +16,16 @@ from bloomish.ir.meaning import takes_ints
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part
 from bloomish.ir.signatures import EARLIER, Change, Parameters
-from bloomish.lattices.values import DEPTH, Misfit, Values, shortened
+from bloomish.lattices.values import Misfit, Values
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
 from bloomish.runtime.client.service.answers import BadCall, Failed, Ok, Page, Refused, SessionLost
+from bloomish.runtime.client.service.cursors import Pages, PageStart
 from bloomish.runtime.client.service.tokens import NEW, Token
 from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.evaluate.plan.types import type_data
-from bloomish.runtime.network.framing import Malformed, pack, unpack
+from bloomish.runtime.network.framing import pack
 
 if _ENGINE := engine_built():
     from bloomish import _engine
@@ -39,6 +38,8 @@ OWN_COLUMNS = 3
 """An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
 CALLER = "caller()"
 """The option of a call that names its caller.  No parameter can have this name."""
+REPEATED = "repeated()"
+"""The option that says that an earlier attempt with the same key may still take effect."""
 SORTED = "sorted()"
 """The option with the same arguments, but the members of each JSON object in their order."""
 
@@ -80,9 +81,9 @@ class Signature:
         self._names = self._input.names[OWN_COLUMNS:]
         self.has_caller = _takes_caller(self._input)
         """Whether its rules read `caller()`.  The caller then follows the arguments."""
-        self._pages = collections.get(page_input(name))
-        self.page_size = self._pages.columns[-2].type.choices[0] if self._pages else 0  # type: ignore[union-attr]
-        self.cursor_option = _unused("cursor", self._names) if self._pages else ""
+        has_pages = page_input(name) in collections
+        self._pages = Pages(name, self.parameters, collections, _plain) if has_pages else None
+        self.cursor_option = cursor_option(self._names) if has_pages else ""
         """The name of the option that takes a cursor, if the query has pages."""
         self._forms = [Values().conform(one.type) for one in self.parameters]
         data = [type_data(Values(), one.type) for one in self.parameters]
@@ -107,7 +108,7 @@ class Signature:
     def teach(self, calls: _engine.Batches) -> None:
         """Let the engine make the plain calls of this operation, unless they name a caller."""
         if self._natively is not None and not self.has_caller:
-            is_flat = self._returns and self._conform is None and not self.page_size
+            is_flat = self._returns and self._conform is None and not self._pages
             record = (self._row, self._width) if is_flat else None
             calls.learn(self.name, Taught(self, self._natively, self.is_query, record))
 
@@ -195,36 +196,25 @@ class Signature:
             row = (*row, *(one.default[0] for one in added))
         return self._row(self._conform(row) if self._conform else row)
 
-    def rows(self, ranked: Sequence[tuple[int, Any]]) -> list[Any]:
+    def rows(self, ranked: Sequence[tuple[int, Any]], arguments: Sequence[Any]) -> list[Any]:
         """Return the rows of an answer as named tuples."""
         if not (ranked and self._returns):
             return []
         is_usual = len(first := ranked[0][1]) == self._width and self._conform is None
         record = self._row if is_usual else self._of_another_version
         rows = [record(first)] if len(ranked) == 1 else [*map(record, map(_ROW, ranked))]
-        if self.page_size and len(rows) == self.page_size:
-            return Page(rows, partial(_cursor, self.name, _ROW(ranked[-1])))
+        if self._pages and len(rows) == self._pages.size:
+            return Page(rows, partial(self._pages.cursor, arguments, *ranked[-1]))
         return rows
 
-    def row_before(self, cursor: object) -> Any:
-        """Return the last row of the page that has given a cursor, or raise RequestFailed."""
-        assert self._pages is not None
-        with suppress(Malformed, ValueError, TypeError, RecursionError):
-            _, name, row = unpack(urlsafe_b64decode(f"{cursor}=="))
-            if name == self.name:
-                return _plain(Values().conform(self._pages.columns[-1].type)(row), DEPTH)
-        raise BadCall(
-            f"{self.name}: {shortened(cursor)} is no cursor of this query\n"
-            "  help: pass the `cursor` of an earlier answer, or none for the first page"
-        )
+    def page_start(self, cursor: object, arguments: Sequence[Any]) -> PageStart | None:
+        """Return where the page after a cursor begins; None for the first one.  Raise BadCall."""
+        return self._pages.start(cursor, arguments) if self._pages and cursor is not None else None
 
 
-def _cursor(query: str, row: object) -> str:
-    return urlsafe_b64encode(pack([0, query, row])).decode().rstrip("=")
-
-
-def _unused(name: str, taken: Sequence[str]) -> str:
-    return _unused(f"{name}_", taken) if name in taken else name
+def cursor_option(parameters: Sequence[str], name: str = "cursor") -> str:
+    """Return the name of the option that takes a cursor.  No parameter has it."""
+    return cursor_option(parameters, f"{name}_") if name in parameters else name
 
 
 def packed(change: records.TableChange) -> records.TableChange:
@@ -278,7 +268,7 @@ class Attempts:
     """The attempts of one call.  Each attempt is a row for an input, and may get a reply.
 
     `id` is "" for a query.  `given` says that the caller has chosen the idempotency key.  A query
-    with pages may begin `after` a row.
+    with pages may begin `after` a cursor.
     """
 
     def __init__(
@@ -289,10 +279,9 @@ class Attempts:
         id: str = "",
         given: bool = False,
         latest: bool = False,
-        after: Sequence[object] | None = None,
+        after: PageStart | None = None,
     ) -> None:
-        self.input = signature.name if after is None else page_input(signature.name)
-        self._page = () if after is None else (signature.page_size, after)
+        self.input, self._page = after or PageStart(signature.name, ())
         self.signature, self.arguments, self.token = signature, arguments, token
         self.id, self._given, self._latest = id, given, latest
         self.unanswered = False
@@ -396,7 +385,7 @@ class Attempts:
             return None
         token = token_of(parts) | self.token
         if outcome == records.OK:
-            return Ok(self.next_id, self.signature.rows(rows), token)
+            return Ok(self.next_id, self.signature.rows(rows, self.arguments), token)
         if outcome == records.REFUSED:
             raise Refused(reason, rows, token)
         if outcome == records.FULL:

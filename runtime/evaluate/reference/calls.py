@@ -82,11 +82,12 @@ def answer_of(
     operation: ir.Operation,
     schema: CollectionSchema,
     derived: Iterable[Row],
-    after: Row | None = None,
+    after: tuple[Row, bool] | None = None,
 ) -> list[Row]:
     """Return the sorted answer.  Rows that are equal in all plain columns merge their lattices.
 
-    With `first`, it has the rows that would follow the row `after`.
+    With `first`, it may begin `after` the rows with some first values, that of `by` in front.  The
+    flag says whether it has these rows, too.
     """
     merges, found = dict(schema.merged), dict[object, Row]()
     for row in derived:
@@ -96,10 +97,29 @@ def answer_of(
             merges[place](known[place], one) if place in merges else one
             for place, one in enumerate(row)
         )
-    rows = sorted([*found.values(), *([] if after is None else [after])], key=order_key)
+    rows = sorted(found.values(), key=order_key)
     if not operation.first:
         return rows
     place = [column.name for column in schema.collection.columns].index(operation.by)
     rows.sort(key=lambda row: order_key(row[place]), reverse=operation.descending)
-    start = 0 if after is None else max(n for n, row in enumerate(rows) if row is after) + 1
-    return rows[start : start + operation.first]
+    if after is not None:
+        values, is_inclusive = after
+        bound = [*map(order_key, values)]
+
+        def is_beyond(row: Row) -> bool:
+            compared = (row[place], *row[:place], *row[place + 1 :])[: len(bound)]
+            keys = [order_key(_listed(one)) for one in compared]
+            if operation.descending and keys[0] != bound[0]:
+                return keys[0] < bound[0]
+            return keys >= bound if is_inclusive else keys > bound
+
+        rows = [*filter(is_beyond, rows)]
+    return rows[: operation.first]
+
+
+def _listed(value: object) -> object:
+    """Return a value as a cursor has it, where a set is a sorted tuple."""
+    if not isinstance(value, (tuple, frozenset)):
+        return value
+    items = [*map(_listed, value)]
+    return tuple(items if isinstance(value, tuple) else sorted(items, key=order_key))

@@ -9,7 +9,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.json import encode_value
-from bloomish.ir.service import ANSWER, MAY_TAKE_LONG, page_input
+from bloomish.ir.service import ANSWER, MAY_TAKE_LONG, boundary_input, page_input
 
 
 class Description:
@@ -53,7 +53,7 @@ def _long_calls(program: ir.Program) -> dict[str, float]:
     seconds = program.service.seconds if program.service else 0.0
     facts = (one for one in program.facts if one.collection == MAY_TAKE_LONG)
     names = [str(name) for one in facts for (name,) in one.rows]
-    return dict.fromkeys((*names, *map(page_input, names)), seconds)
+    return dict.fromkeys((*names, *map(page_input, names), *map(boundary_input, names)), seconds)
 
 
 def _plain_type(type_: ir.Type, carriers: Mapping[str, ir.Type]) -> object:

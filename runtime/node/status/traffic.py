@@ -15,7 +15,7 @@ from secrets import token_hex
 from typing import Any
 
 from bloomish import ir
-from bloomish.ir.service import page_input, result_input
+from bloomish.ir.service import boundary_input, page_input, result_input
 from bloomish.programs.serving import records
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.framing import LENGTH, Malformed, rows_in_frame, unpack
@@ -26,6 +26,7 @@ LEASE = 30.0
 """For how many seconds a node counts after it was asked."""
 LONGEST_REASON = 300
 """How many characters of the reason of a failure are kept."""
+_OTHER_INPUTS = (page_input, boundary_input, result_input)
 _OUTCOMES = {records.OK: "ok", records.REFUSED: "refused", records.DECLINED: "refused"}
 """Every other outcome counts as `failed`."""
 
@@ -39,7 +40,7 @@ class Traffic:
         self._operations = {
             input_: one.name
             for one in (self._service.operations if self._service else ())
-            for input_ in (one.name, page_input(one.name), result_input(one.name))
+            for input_ in (one.name, *(of(one.name) for of in _OTHER_INPUTS))
         }
         self._names = {one.wire: one.name for one in program.collections if one.wire}
         self._id = token_hex(8)

@@ -154,7 +154,7 @@ class Clients:
         key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
         caller, cursor = named.pop(CALLER, ""), named.pop(signature.cursor_option, None)
         arguments = signature.arguments(values, named, caller)
-        after = None if cursor is None else signature.row_before(cursor)
+        after = signature.page_start(cursor, arguments)
         made_up = f"made up {next(self._numbers)}"
         id = made_up if signature.is_query else signature.id_of(key or made_up, arguments, caller)
         session = session or f"caller {next(self._numbers)}"
@@ -165,7 +165,7 @@ class Clients:
         token = self._tokens.get(session, NEW)
         sent = "" if signature.is_query else id
         attempts = Attempts(signature, arguments, token, sent, key is not None, latest, after)
-        call = self._machine.call_of(name, (*arguments, after), id, 0.0)
+        call = self._machine.call_of(name, (*arguments, after and after.values[-1]), id, 0.0)
         self.under_way, self.last_call = self.under_way + 1, self._world.now
 
         self._busy.add(session)

@@ -49,8 +49,8 @@ class Call:
     args: Row
     id: str = ""
     time: float = 0.0
-    after: Row | None = None
-    """For a query with `first`: the last row of the page before."""
+    after: tuple[Row, bool] | None = None
+    """For a query with `first`: where its page begins.  See `answer_of`."""
 
     def __str__(self) -> str:
         return row_text(self.operation, self.args)
@@ -211,7 +211,7 @@ class Machine:
             return Call(name, tuple(typed), id, time)
         size = len(self.schemas[name].types)
         last = arguments[-1] if arguments[size:] else None
-        after = self.schemas[f"{name}.answer"].row(last) if isinstance(last, tuple) else None
+        after = (last[0], last[1]) if isinstance(last, tuple) else None
         return Call(name, self.schemas[name].row(arguments[:size]), id, time, after)
 
     def view(self, state: State, name: str, time: float = 0.0) -> list[Row]:

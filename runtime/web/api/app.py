@@ -27,7 +27,7 @@ from bloomish.lattices.values import shortened
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.service.caller import LONGEST
-from bloomish.runtime.client.service.wire import CALLER, SORTED, has_callers
+from bloomish.runtime.client.service.wire import CALLER, REPEATED, SORTED, has_callers
 from bloomish.runtime.web.api.application import Application, Reply, allow, path_below_root
 from bloomish.runtime.web.api.calls import Call, calls_of, in_order
 from bloomish.runtime.web.api.discretion import Discretion, unavailable
@@ -216,6 +216,7 @@ async def _read(
         options[call.cursor_option] = texts.pop(call.cursor_option, None)
     if not call.is_query:
         options["idempotency_key"] = request.idempotency_key()
+        options[REPEATED] = request.headers.get("Bloomish-Repeated") == "true"
     elif (latest := texts.pop("latest", "false")) in ("true", "false"):
         options["latest"] = latest == "true"
     else:
@@ -228,6 +229,11 @@ async def _read(
             "bad_argument",
             f"the URL has {shortened(min(texts))}\n  help: a POST has its arguments in the body",
         )
+    if call.cursor_option and isinstance(given, dict) and call.cursor_option in given:
+        given = dict(given)
+        if options[call.cursor_option] is not None:
+            raise Problem("bad_argument", f"`{call.cursor_option}` is in the URL and in the body")
+        options[call.cursor_option] = given.pop(call.cursor_option)
     arguments = call.arguments(given)
     if options.get("idempotency_key") is not None:
         with suppress(RecursionError):  # the call itself then says what is wrong

@@ -36,11 +36,9 @@ _PARAMETERS = {
         "schema": {"type": "boolean", "default": False},
     },
 }
-_CURSOR = {
-    "in": "query",
-    "description": "The `cursor` of an earlier answer. This answer then has the rows that follow.",
-    "schema": _TEXT,
-}
+_FOLLOWS = "The `cursor` of an earlier answer. This answer then has the rows that follow."
+_CURSOR = {"in": "query", "description": _FOLLOWS, "schema": _TEXT}
+_NEXT_PAGE = {"type": ["string", "null"], "description": _FOLLOWS}
 _PROBLEM = {
     "type": "object",
     "required": ["error", "reason"],
@@ -73,6 +71,7 @@ def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
         options.append(_shared("parameters", "session"))
         options += [_CURSOR | {"name": call.cursor_option}] * bool(call.cursor_option)
         schemas = {one.name: one.schema for one in call.parameters.values()}
+        schemas |= {call.cursor_option: _NEXT_PAGE} if call.cursor_option else {}
         needed = [one.name for one in call.parameters.values() if one.required]
         post = route | {
             "operationId": f"{name}.post" if call.is_query else name,

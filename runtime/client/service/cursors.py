@@ -1,0 +1,131 @@
+"""The cursors of a query with pages.
+
+Rows are sorted by the column `by`, and then by all columns.  A cursor is a *boundary* in that
+order: the shortest prefix that separates the last row of a page from the next row.  So it holds
+little of either row, and a change to their other columns does not move it.  Its digest ties it to
+the query, the order and the arguments.
+
+The node tells how long that prefix is in the rank of the last row, which older clients ignore.
+The cursors of release 0.6.0 are whole rows.  A node of that release still needs these.
+"""
+
+from __future__ import annotations
+
+from base64 import urlsafe_b64decode, urlsafe_b64encode
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from hashlib import blake2b
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.service import boundary_input, page_input
+from bloomish.lattices.values import DEPTH, Values, shortened
+from bloomish.programs.serving.records import Boundary, Prefix
+from bloomish.runtime.client.collection import CollectionInfo
+from bloomish.runtime.client.service.answers import BadCall
+from bloomish.runtime.network.framing import Malformed, pack, unpack
+
+WHOLE_ROW, BOUNDARY = 0, 1
+"""The two formats of cursors."""
+AT_THE_END = 40
+"""If no row follows a page, its cursor has at most so many characters of the last value of `by`."""
+
+
+class PageStart(NamedTuple):
+    """How a call asks for a later page: the input, and the values after the arguments."""
+
+    input: str
+    values: tuple[Any, ...]
+
+
+class Pages:
+    """Writes and reads the cursors of one query.  `plain` gives a value its one form."""
+
+    def __init__(
+        self,
+        query: str,
+        parameters: Sequence[ir.Column],
+        collections: Mapping[str, CollectionInfo],
+        plain: Callable[[Any, int], Any],
+    ) -> None:
+        self._query, self._parameters, self._plain = query, parameters, plain
+        size, row = collections[page_input(query)].columns[-2:]
+        assert isinstance(size.type, ir.Plain) and isinstance(row.type, ir.TupleOf)
+        self.size, self._row = int(size.type.choices[0]), row.type
+        self._order, self._places = "", list[int]()
+        """As in `by="-at"`, and the columns as they are compared.  An older node does not say."""
+        if bounded := collections.get(boundary_input(query)):
+            assert isinstance(order := bounded.columns[-3].type, ir.Plain)
+            self._order = str(order.choices[0])
+            by = self._row.fields.index(self._order.removeprefix("-"))
+            self._places = [by, *(place for place in range(len(self._row.items)) if place != by)]
+
+    def cursor(self, arguments: Sequence[Any], rank: int, last: Sequence[Any]) -> str:
+        """Return the cursor after the last row of a full page."""
+        if rank < self.size or not self._order:
+            return _text([WHOLE_ROW, self._query, last])
+        prefix = Prefix.of_number(rank - self.size) if rank > self.size else Prefix(1, AT_THE_END)
+        *values, end = (last[place] for place in self._places[: prefix.columns])
+        is_inclusive = False
+        if isinstance(end, (str, bytes)) and len(end) > prefix.characters:
+            if values or not self._order.startswith("-"):
+                end, is_inclusive = _after_all_with(end, prefix.characters)
+            else:
+                end = end[: prefix.characters]
+        values.append(end)
+        return _text([BOUNDARY, self._digest(arguments, len(values)), is_inclusive, *values])
+
+    def start(self, cursor: object, arguments: Sequence[Any]) -> PageStart:
+        """Return where the page after a cursor begins, or raise BadCall."""
+        with suppress(Malformed, ValueError, TypeError, RecursionError):
+            match unpack(urlsafe_b64decode(f"{cursor}==")):
+                case (0, self._query, row):
+                    row = self._plain(Values().conform(self._row)(row), DEPTH)
+                    if not self._order:
+                        return PageStart(page_input(self._query), (self.size, row))
+                    return self._at([row[place] for place in self._places], False)
+                case (1, bytes(digest), bool(is_inclusive), *values) if values:
+                    if digest == self._digest(arguments, len(values)):
+                        types = (self._row.items[place] for place in self._places)
+                        return self._at([*map(self._typed, values, types)], is_inclusive)
+        raise BadCall(
+            f"{self._query}: {shortened(cursor)} is no cursor of this query, with these arguments "
+            "and this order\n  help: pass the `cursor` of an earlier answer to the same arguments, "
+            "or none for the first page"
+        )
+
+    def _typed(self, value: Any, type_: ir.Type) -> Any:
+        """Return a value of a boundary in its one form.  A cut text is none of a type's choices."""
+        if isinstance(type_, ir.Plain) and isinstance(value, str):
+            inner = type_.of if type_.name == "Optional" else type_
+            if isinstance(inner, ir.Plain) and inner.name in ("str", "Address"):
+                return value
+        return self._plain(Values().conform(type_)(value), DEPTH)
+
+    def _at(self, values: list[Any], is_inclusive: bool) -> PageStart:
+        boundary = Boundary(tuple(values), is_inclusive).for_rows_of(len(self._places))
+        return PageStart(boundary_input(self._query), (self._order, values[0], boundary))
+
+    def _digest(self, arguments: Sequence[Any], columns: int) -> bytes:
+        """Hash what a boundary depends on.  An upgrade may add columns, and default arguments."""
+        given = zip(self._parameters, arguments, strict=False)
+        named = sorted((one.name, value) for one, value in given if (value,) != one.default)
+        compared = [
+            (self._row.fields[place], getattr(self._row.items[place], "name", ""))
+            for place in self._places[:columns]
+        ]
+        return blake2b(pack([self._query, self._order, compared, named]), digest_size=6).digest()
+
+
+def _after_all_with(value: Any, length: int) -> tuple[Any, bool]:
+    """Return the least text after all that begin as this one, and True; or else the text itself."""
+    for end in range(length, len(value)):
+        if isinstance(value, bytes) and value[end - 1] < 0xFF:
+            return value[: end - 1] + bytes([value[end - 1] + 1]), True
+        if isinstance(value, str) and (code := ord(value[end - 1]) + 1) <= 0x10FFFF:
+            return value[: end - 1] + chr(0xE000 if code == 0xD800 else code), True  # no surrogate
+    return value, False
+
+
+def _text(parts: list[Any]) -> str:
+    return urlsafe_b64encode(pack(parts)).decode().rstrip("=")
