@@ -1,4 +1,4 @@
-"""`bloomish client`: a Python class for the clients of a program."""
+"""`bloomish client`: a typed class for the clients of a program."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from bloomish import ir
 from bloomish.cli.options import TARGET
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.methods import methods
+from bloomish.runtime.client.typescript.module import typescript
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 
@@ -16,15 +17,25 @@ from bloomish.targets.roles import roles
 @TARGET
 @click.option("--role", help="The role to which the clients connect, if there are several.")
 @click.option("--blocking", is_flag=True, help="Write methods for programs without an event loop.")
-def client(target: str, role: str | None, blocking: bool) -> int:
-    """Print a Python class with the inputs and outputs of a program as methods.
+@click.option(
+    "--language",
+    type=click.Choice(["python", "typescript"]),
+    default="python",
+    show_default=True,
+    help="TypeScript is for browsers and Node. It calls a service over HTTP.",
+)
+def client(target: str, role: str | None, blocking: bool, language: str) -> int:
+    """Print a typed class with the inputs and outputs of a program as methods.
 
     For a service, the methods are its operations and queries.
 
     \b
-    Example:
+    Examples:
         bloomish client seats.py > seats_client.py
+        bloomish client shop.py --language typescript > shop.ts
     """
+    if blocking and language != "python":
+        raise click.UsageError("--blocking is for Python.")
     found = {one.name: one.program for one in roles(load(target)).roles}
     with_inputs = [name for name, one in found.items() if _has_inputs(one)]
     names = [role] if role is not None else with_inputs
@@ -34,7 +45,16 @@ def client(target: str, role: str | None, blocking: bool) -> int:
             f"{target} has several roles, and clients connect to one\n"
             f"  help: add `--role NAME`, where NAME is one of: {known}"
         )
-    click.echo(methods(found[names[0]], target, blocking), nl=False)
+    program = found[names[0]]
+    if language == "python":
+        click.echo(methods(program, target, blocking), nl=False)
+    elif program.service is None:
+        raise BloomishError(
+            f"{program.name} is no service, so it has no HTTP API for a TypeScript client\n"
+            "  help: derive the class from `Service`, and declare operations and queries"
+        )
+    else:
+        click.echo(typescript(program, f"bloomish client {target} --language typescript"), nl=False)
     return 0
 
 

@@ -7,7 +7,7 @@ before anything runs.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from keyword import iskeyword
 from unicodedata import normalize
 
@@ -18,6 +18,8 @@ from bloomish.ir.service import ANSWER, Written, part
 from bloomish.ir.text import plain_type_text, value_text
 from bloomish.ir.walk import variables_of
 from bloomish.lattices.structure import structure
+from bloomish.runtime.client.hidden_names import with_aliases
+from bloomish.runtime.client.service.wire import cursor_option
 from bloomish.runtime.network.framing import REQUEST
 
 PLAIN = {"Address": "str", "Any": "Any"}
@@ -36,20 +38,17 @@ _TAKEN = (
         "StrEnum",
         *BY_NAME,
     ),
+    *("bool", "bytes", "cast", "dict", "float", "frozenset", "int", "list", "set", "str", "tuple"),
 )
-_OPTIONS = """
-
-class CallOptions(TypedDict, total=False):
-    idempotency_key: str | None
-    session: str | None
-    timeout: float
-
-
-class QueryOptions(TypedDict, total=False):
-    cursor: str | None
-    latest: bool
-    session: str | None
-    timeout: float"""
+_OPTIONS = {
+    "CallOptions": {"idempotency_key": "str | None", "session": "str | None", "timeout": "float"},
+    "QueryOptions": {
+        "cursor": "str | None",
+        "latest": "bool",
+        "session": "str | None",
+        "timeout": "float",
+    },
+}
 
 
 def methods(program: ir.Program, target: str, blocking: bool) -> str:
@@ -66,7 +65,7 @@ def methods(program: ir.Program, target: str, blocking: bool) -> str:
     served = [*inputs, *watched]
     names = _identifiers((one.name for one in served), ("node", "self", "timeout"))
     lines = [line for one in outputs for line in _row_class(one, classes[one.name], types)]
-    lines += _client_class(client, program)
+    lines += _client_class(client, program, blocking)
     for one, name in zip(served, names, strict=True):
         if one.kind == "input":
             answers = [(a, classes[a.name]) for a in answers_to(program, one.name)]
@@ -76,7 +75,12 @@ def methods(program: ir.Program, target: str, blocking: bool) -> str:
     return _module(program, types, lines, target, blocking)
 
 
-def _client_class(name: str, program: ir.Program) -> list[str]:
+def _options_class(name: str, options: Mapping[str, str]) -> list[str]:
+    fields = (f"    {option}: {type_}" for option, type_ in options.items())
+    return ["", "", f"class {name}(TypedDict, total=False):", *fields]
+
+
+def _client_class(name: str, program: ir.Program, blocking: bool) -> list[str]:
     has_callers = program.service and any(one.has_caller for one in program.service.operations)
     return [
         "",
@@ -85,7 +89,7 @@ def _client_class(name: str, program: ir.Program) -> list[str]:
         f"    {_docstring(f'A node that runs {program.name}.')}",
         "",
         f"    def __init__(self, node: RemoteNode{' | Acting' * bool(has_callers)}) -> None:",
-        "        self.node = node",
+        f"        self.node{': Any' * blocking} = node",  # its types are those with an event loop
     ]
 
 
@@ -99,10 +103,10 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
         (f"{_class_name(service.collections[name])}Row" for name in answers), (*_TAKEN, client)
     )
     rows = dict(zip(answers, row_names, strict=True))
-    lines = _OPTIONS.splitlines()
+    lines = [line for one in _OPTIONS.items() for line in _options_class(*one)]
     for name, answer in answers.items():
         lines += _row_class(answer, rows[name], types, dialogue=False) if answer else ()
-    lines += _client_class(client, program)
+    lines += _client_class(client, program, blocking)
     names = _identifiers(answers, ("node", "self"))
     watches = _identifiers((f"watch_{name}" for name in names), names)
     define, wait, each = ("def", "", "for") if blocking else ("async def", "await ", "async for")
@@ -120,6 +124,8 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
             f"{label}: {type_}, " for label, type_ in zip(labels, annotations, strict=True)
         )
         options = "QueryOptions" if one.kind == "query" else "CallOptions"
+        if not _OPTIONS[options].keys().isdisjoint(labels):
+            options = types.options(options, labels)
         signature = f"        self, {parameters}**options: Unpack[{options}]"
         arguments = ", ".join((value_text(one.name), *labels, "**options"))
         typed = "Ok(*ok)"
@@ -130,12 +136,16 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
         result = f"Ok[{row or 'None'}]"
         lines += ["", f"    {define} {name}(", signature, f"    ) -> {result}:"]
         lines.append(f"        {_summary(declared, f'Call the {one.kind}')}")
-        lines += [f"        ok = {wait}self.node.ask({arguments})", f"        return {typed}"]
+        lines += [
+            f"        ok: Ok[Any] = {wait}self.node.ask({arguments})",
+            f"        return {typed}",
+        ]
         if one.kind == "query":
             iterator = "Iterator" if blocking else "AsyncIterator"
             lines += ["", f"    {define} {watch}(", signature, f"    ) -> {iterator}[{result}]:"]
             lines.append(f"        {_docstring('Yield the answer whenever it has changed.')}")
             lines += [
+                "        ok: Ok[Any]",
                 f"        {each} ok in self.node.watch({arguments}):",
                 f"            yield {typed}",
             ]
@@ -154,7 +164,7 @@ def _module(
     for module, name in types.imports:
         modules.setdefault(module, set()).add(name)
     command = f"bloomish client {target}{' --blocking' * blocking}"
-    return "\n".join(
+    source = "\n".join(
         [
             f'"""Typed methods for a node that runs {_escaped(program.name)}.',
             "",
@@ -169,6 +179,7 @@ def _module(
             body,
         ]
     )
+    return with_aliases(source)
 
 
 def _imports(module: str, names: set[str]) -> Iterator[str]:
@@ -197,7 +208,7 @@ def _row_class(
     yield f"    {_docstring(f'A row of `{output.name}`.')}"
     fields = _columns(output, types, dialogue=dialogue)
     names = _fields(fields)
-    columns = [f"    {one}: {type_}" for one, type_ in zip(names, fields.values(), strict=True)]
+    columns = [f"    {line}" for line in map(_field, names, fields.values())]
     yield from ("", *columns) if columns else ()
 
 
@@ -239,7 +250,8 @@ def _output_method(output: ir.Collection, name: str, row: str, types: _Types) ->
     yield f"        {_summary(output, 'Watch the rows')}"
     made = types.row(row, output.columns, "row")
     make = row if made == f"{row}(*row)" else f"lambda *row: {made}"
-    yield f"        return self.node.watch({value_text(output.name)}, row={make})"
+    yield f"        rows: Watch[{row}] = self.node.watch({value_text(output.name)}, row={make})"
+    yield "        return rows"
 
 
 def _summary(collection: ir.Collection, otherwise: str) -> str:
@@ -293,7 +305,7 @@ class _Types:
             items = [*map(self.annotation, type_.items)]
             if not type_.record:
                 return f"tuple[{', '.join(items)}]"
-            body = map("{}: {}".format, _fields(type_.fields), items)
+            body = map(_field, _fields(type_.fields), items)
             return self._class(type_.record, "typing", "NamedTuple", body)
         core = structure(type_)
         arguments = ", ".join(map(self.annotation, core.args))
@@ -316,7 +328,8 @@ class _Types:
     def _plain(self, type_: ir.Plain) -> str:
         if type_.members:
             names = _identifiers(type_.members)
-            body = map("{} = {}".format, names, map(value_text, type_.choices))
+            pairs = zip(names, type_.choices, strict=True)
+            body = (f"{name} = {value_text(v)}{_override(name, type(v))}" for name, v in pairs)
             return self._class(type_.python, "enum", f"{type_.name.title()}Enum", body)
         if type_.choices:
             self.imports.add(("typing", "Literal"))
@@ -331,6 +344,17 @@ class _Types:
             self.imports.add((module, base))
             self.lines += ["", "", f"class {self._classes[key]}({base}):"]
             self.lines += [f"    {line}" for line in key[1:]]
+        return self._classes[key]
+
+    def options(self, usual: str, parameters: Sequence[str]) -> str:
+        """Return a class with the usual options, but without those that parameters hide."""
+        renamed = {"cursor": cursor_option(parameters)}
+        options = {renamed.get(name, name): type_ for name, type_ in _OPTIONS[usual].items()}
+        options = {name: type_ for name, type_ in options.items() if name not in parameters}
+        key = (usual, *options)
+        if key not in self._classes:
+            (self._classes[key],) = _identifiers([usual], (*self._taken, *self._classes.values()))
+            self.lines += _options_class(self._classes[key], options)
         return self._classes[key]
 
     def row(self, name: str, columns: Sequence[ir.Column], row: str) -> str:
@@ -355,7 +379,13 @@ class _Types:
                 "Max" | "Min", (inner,)
             ):
                 made = self._own(inner, value)
-                return value if made == value else f"None if {value} is None else {made}"
+                if made == value:
+                    return value
+                made = f"None if {value} is None else {made}"
+                if isinstance(type_, ir.Plain):
+                    return made
+                self.imports.add(("typing", "cast"))  # the annotation leaves out the bottom
+                return f"cast(Any, {made})"
             case ir.Plain(_, ir.Plain() | ir.TupleOf() as item, python=python):
                 return self._each(python or "tuple", item, value)
             case ir.Lattice("SetUnion", (element,)):
@@ -367,6 +397,17 @@ class _Types:
     def _each(self, whole: str, item: ir.Type, value: str) -> str:
         made = self._own(item, "one")
         return value if made == "one" else f"{whole}({made} for one in {value})"
+
+
+def _field(name: str, type_: str) -> str:
+    """Return the line of a NamedTuple's field."""
+    return f"{name}: {type_}{_override(name, tuple)}"
+
+
+def _override(name: str, base: type) -> str:
+    """Return what lets a member of a class hide an attribute of its base."""
+    is_hiding = hasattr(base, name) or (base is not tuple and name in ("name", "value"))
+    return "  # type: ignore[assignment, unused-ignore]" * is_hiding
 
 
 def _fields(names: Iterable[str]) -> list[str]:

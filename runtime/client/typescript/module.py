@@ -1,0 +1,227 @@
+"""Writes a TypeScript module with the operations and queries of a service as typed methods.
+
+Names and texts of the service may be anything.  So they stand in the module only as JSON strings,
+in escaped comments, or as identifiers from which all else is removed.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from importlib.resources import files
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.service import ANSWER, REFUSE, Written, part
+from bloomish.lattices.structure import is_optional
+from bloomish.runtime.client.service.wire import cursor_option
+from bloomish.runtime.evaluate.reference.calls import REPEATED
+from bloomish.runtime.input.json_values import shape
+
+_PLAIN = {
+    "int": "bigint",
+    "float": "number",
+    "bool": "boolean",
+    "bytes": "Uint8Array",
+    **dict.fromkeys(("str", "Address", "UUID"), "string"),
+    "Decimal": "Decimal",
+    "date": "IsoDate",
+    "datetime": "IsoDateTime",
+    "timedelta": "IsoDuration",
+}
+_ALSO_GIVEN = {"int": "number", "datetime": "Date"}
+"""What a caller may pass in place of a type's own values."""
+_SAFE = 2**53
+_RESERVED = """abstract any arguments as asserts async await bigint boolean break case catch class
+const continue debugger declare default delete do else enum eval export exports extends false
+finally for function global globalThis if implements import in infer instanceof interface keyof let
+module namespace never new null number object package private protected public readonly require
+return static string super switch symbol this throw true try type typeof undefined unique unknown
+var void while with yield Infinity NaN Symbol WeakMap WeakSet Reflect __proto__"""
+"""Words that cannot name a class, beside those in `connection.ts`."""
+_MEMBERS = ("connection", "constructor", "then", "__proto__", "toString", "toJSON", "valueOf")
+"""Names that no method may have."""
+
+
+def typescript(program: ir.Program, command: str) -> str:
+    """Return the module for a service.  `command` is what has written it."""
+    service = Written(program)
+    shared = (files(__package__) / "connection.ts").read_text(encoding="utf-8")
+    code = re.sub(r"/\*\*.*?\*/|// .*", "", shared)
+    names = _Names((*re.findall(r"\w+", code), *_RESERVED.split()))
+    client = names.identifier(program.name)
+    called = [one for one in service.operations.values() if one.kind in ("operation", "query")]
+    members = _Names(_MEMBERS)
+    methods = [members.unused(one.name) for one in called]
+    calls = [_Call(service, one, names) for one in called]
+    lines = [
+        '/// <reference lib="es2020" />',
+        _comment(f"A client of the service {program.name}. `{command}` has written this file."),
+        "",
+        "/** Why the service may refuse a call. */",
+        f"export type RefusalReason = {' | '.join(_reasons(service, called))};",
+        *(line for call in calls for line in call.declarations()),
+        "",
+        *[_comment(program.doc)] * bool(program.doc),
+        f"export class {client} {{",
+        "  readonly connection: ServiceConnection;",
+        "",
+        "  constructor(options: ClientOptions) {",
+        "    this.connection = new ServiceConnection(options);",
+        "  }",
+        *(
+            f"  {line}".rstrip()
+            for call, method in zip(calls, methods, strict=True)
+            for line in call.methods(method, members)
+        ),
+        "}",
+        "",
+        "// --- The rest is the same for every service.",
+        "",
+        shared,
+    ]
+    return "\n".join(lines)
+
+
+class _Names:
+    """Hands out names that differ from each other, and from those that are `taken`."""
+
+    def __init__(self, taken: Iterable[str]) -> None:
+        self._taken = set(taken)
+
+    def unused(self, name: str) -> str:
+        while name in self._taken:
+            name += "_"
+        self._taken.add(name)
+        return name
+
+    def identifier(self, name: str) -> str:
+        name = re.sub(r"[^A-Za-z0-9_]", "_", name)
+        return self.unused(name if re.match("[A-Za-z]", name) else f"N{name}")
+
+
+class _Call:
+    """The types and the methods of one operation or query."""
+
+    def __init__(self, service: Written, operation: ir.Operation, names: _Names) -> None:
+        self._operation, self._declared = operation, service.collections[operation.name]
+        columns = self._declared.columns
+        self._parameters = columns[: len(columns) - operation.has_caller]
+        answer = service.collections.get(part(operation.name, ANSWER))
+        self._columns = answer.columns if answer else ()
+        self._has_pages = operation.kind == "query" and bool(operation.first)
+        title = "".join(word[:1].upper() + word[1:] for word in operation.name.split("_"))
+        self._arguments = names.identifier(f"{title}Arguments")
+        self._row = names.identifier(f"{title}Row") if answer else "never"
+        self._shape = names.identifier(f"{operation.name}_call")
+
+    def declarations(self) -> Iterator[str]:
+        yield from ("", f"export interface {self._arguments} {{")
+        for one in self._parameters:
+            yield f"  {_key(one.name)}{'?' * _may_be_omitted(one)}: {_type(one.type, True)};"
+        yield "}"
+        if self._columns:
+            yield f"export interface {self._row} {{"
+            yield from (f"  {_key(one.name)}: {_type(one.type, False)};" for one in self._columns)
+            yield "}"
+        call = {"name": self._operation.name}
+        call |= {"takes": _record(self._parameters), "row": _record(self._columns)}
+        if self._has_pages:
+            call["cursor"] = cursor_option([one.name for one in self._parameters])
+        yield f"const {self._shape}: CallShape = {json.dumps(call)};"
+
+    def methods(self, name: str, members: _Names) -> Iterator[str]:
+        kind, row = self._operation.kind, self._row
+        word = "Operation" if kind == "operation" else "Page" if self._has_pages else ""
+        answer, options = f"{word}Answer<{row}>", f"options: {word or 'Query'}Options = {{}}"
+        given = f"args: {self._arguments}"
+        optional = given + " = {}" * all(map(_may_be_omitted, self._parameters))
+        doc = self._declared.doc or f"Call the {kind}."
+        yield from self._method(name, doc, f"({optional}, {options}): Promise<{answer}>", kind)
+        if kind == "query":
+            doc = "Get the answer, and again after each change."
+            signature = f"({given}, options: WatchOptions<{answer}>): OpenWatch"
+            yield from self._method(members.unused(f"watch_{name}"), doc, signature, "watch")
+        if self._has_pages:
+            doc = "Yield the rows of each page."
+            signature = f"({optional}, {options}): AsyncGenerator<{row}[], void>"
+            yield from self._method(members.unused(f"pages_{name}"), doc, signature, "pages")
+
+    def _method(self, name: str, doc: str, signature: str, way: str) -> Iterator[str]:
+        yield from ("", _comment(doc), f"{_key(name)}{signature} {{")
+        yield from (f"  return this.connection.{way}({self._shape}, args, options);", "}")
+
+
+def _may_be_omitted(parameter: ir.Column) -> bool:
+    return bool(parameter.default) or is_optional(parameter.type)
+
+
+def _reasons(service: Written, called: Sequence[ir.Operation]) -> list[str]:
+    """Return the types of all reasons.  A computed reason may be any text."""
+    rules = [rule for one in called for rule in service.rules_of(one.name)]
+    heads = {part(one.name, REFUSE) for one in called}
+    stated = [rule.args[0] for rule in rules if rule.head in heads]
+    texts = [one.value for one in stated if isinstance(one, ir.Const)]
+    is_open = len(texts) < len(stated)
+    texts += [*service.invariants, *service.tables, REPEATED]
+    return [*map(json.dumps, dict.fromkeys(texts)), *["(string & {})"] * is_open]
+
+
+def _type(type_: ir.Type, is_given: bool) -> str:
+    """Return the type of a column's values; with `is_given`, that of what a caller passes."""
+    kind, parts = shape(type_)
+    inner, readonly = [_type(one, is_given) for one in parts], "readonly " * is_given
+    if kind == "optional":
+        return f"{inner[0]} | null"
+    if kind == "list":
+        return f"{readonly}{inner[0] if inner[0].isidentifier() else f'({inner[0]})'}[]"
+    if kind == "object":
+        return f"{{ [key: string]: {inner[0]} }}"
+    if isinstance(type_, ir.TupleOf) and type_.fields:
+        marks = ("?" * (is_given and is_optional(one)) for one in type_.items)
+        return f"{{ {'; '.join(map('{}{}: {}'.format, map(_key, type_.fields), marks, inner))} }}"
+    if kind == "tuple" or isinstance(type_, ir.TupleOf):
+        return f"{readonly}[{', '.join(inner)}]"
+    if isinstance(type_, ir.Lattice):
+        return "boolean" if type_.name == "Bool" else "AnyValue"
+    if _has_literals(type_):
+        return " | ".join(map(json.dumps, type_.choices))
+    also = _ALSO_GIVEN.get(type_.name) if is_given else None
+    return " | ".join(filter(None, (_PLAIN.get(type_.name, "AnyValue"), also)))
+
+
+def _has_literals(type_: ir.Plain) -> bool:
+    """Return whether a type has choices, and TypeScript can write each one exactly."""
+    return bool(type_.choices) and all(isinstance(v, str) or abs(v) < _SAFE for v in type_.choices)
+
+
+def _shape(type_: ir.Type) -> Any:
+    """Return a `ValueShape` of `connection.ts`."""
+    kind, parts = shape(type_)
+    if isinstance(type_, ir.TupleOf) and type_.fields:
+        return _record(map(ir.Column, type_.fields, type_.items))
+    if kind == "tuple":
+        return {"tuple": [*map(_shape, parts)]}
+    if kind == "optional":
+        return _shape(parts[0])
+    if kind != "plain":
+        return {"list" if kind == "list" else "map": _shape(parts[0 if kind == "list" else 1])}
+    if not isinstance(type_, ir.Plain) or type_.name not in _PLAIN:
+        return "any"
+    return type_.name if type_.name in ("int", "float") and not _has_literals(type_) else "plain"
+
+
+def _record(columns: Iterable[ir.Column]) -> Any:
+    return {"record": [[one.name, _shape(one.type)] for one in columns]}
+
+
+def _key(name: str) -> str:
+    """Return the name of a property or a method."""
+    return name if re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", name) else json.dumps(name)
+
+
+def _comment(text: str) -> str:
+    """Return a text as a comment that it cannot leave, and that is no directive to a tool."""
+    line = "".join(one if one.isprintable() else " " for one in " ".join(text.split()))
+    return "/** {} */".format(line.replace("*/", "*\\/").replace("@", "\\@"))
