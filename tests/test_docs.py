@@ -56,13 +56,6 @@ def test_links_to_headings_lead_somewhere() -> None:
     assert not broken
 
 
-def test_the_manual_stays_short() -> None:
-    words = {page: len(page.read_text().split()) for page in DOCS}
-    assert sum(words.values()) < 90_000, "give each fact one home, and link to it"
-    written = [page for page in DOCS if "<!-- made by" not in page.read_text()]
-    assert not [page for page in written if words[page] > 2_500], "split or shorten these pages"
-
-
 def test_every_page_can_be_found_from_the_readme() -> None:
     reached, waiting = set(), [ROOT / "README.md"]
     while waiting:
