@@ -450,7 +450,7 @@ class Core:
                 ticks = 1  # only finish the current command
             try:
                 if done.again:
-                    more = self.evaluator.series(now, ticks, seconds, self._has_fifo)
+                    more = self.evaluator.series(now, ticks, seconds)
                 else:
                     more = self._series_with_next_messages(now, ticks, seconds)
             except TickFailed:
@@ -469,7 +469,7 @@ class Core:
         """Take ticks with the messages that wait.  If the first one fails, they wait on."""
         refused = self._receive(self.delivery.offer())
         try:
-            done = self.evaluator.series(now, ticks, seconds, True)
+            done = self.evaluator.series(now, ticks, seconds)
         except TickFailed:
             self.evaluator.set_arrivals([])
             raise

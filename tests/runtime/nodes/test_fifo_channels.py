@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import random
+from dataclasses import replace
 from functools import partial
 
 import pytest
@@ -183,8 +184,10 @@ class Relay(Program):
 relays = Cluster(node=Relay * 2)
 
 
-def core_of(name, evaluator, is_lent):
+def core_of(name, evaluator, is_lent, fifo=True):
     made = compile(Relay)
+    collections = (replace(one, fifo=one.fifo and fifo) for one in made.program.collections)
+    made = replace(made, program=replace(made.program, collections=tuple(collections)))
     running = make_evaluator(
         made.program, made.externals, node=name, which=evaluator
     )
@@ -224,6 +227,13 @@ def test_ticks_of_one_commit_stay_apart_and_share_a_commit_again(kind):
         assert [one.row for one in step(b)[0].recovery.rejected] == [("b", 1)]
     step(b)
     assert got()[6:] == [-12, -12] and not b.delivery.waiting
+
+
+@CORES
+def test_equal_rows_of_two_ticks_are_two_messages_on_any_durable_channel(kind):
+    a = core_of("a", *kind, fifo=False)
+    a.evaluator.insert("burst", [("b", 9)])
+    assert len(step(a)[1]) == 10
 
 
 @CORES

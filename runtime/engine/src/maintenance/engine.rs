@@ -69,7 +69,7 @@ pub struct Engine {
     /// For each send plan: the standing rows at the last call of `resend_stood`.
     stood: Vec<Relation>,
     /// For each send plan: may rows of several ticks share a frame? They may if the channel has no
-    /// key, because the rows are then a plain set.
+    /// key, because the rows are then a plain set. On a durable channel, equal rows count twice.
     mixing: Vec<bool>,
     /// For each output plan: should ticks leave out its rows?
     pub hidden: Vec<bool>,
@@ -160,7 +160,7 @@ impl Engine {
         });
         let mixing = plan.sends.iter().map(|send| {
             let channel = &plan.relations[send.channel];
-            channel.key == channel.arity
+            channel.key == channel.arity && !send.durable
         });
         let (nets, mixing) = (nets.collect(), mixing.collect());
         let (work, next) = (Work::new(&plan, &agenda), Next::new(&plan));

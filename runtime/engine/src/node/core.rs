@@ -151,7 +151,7 @@ impl<D: Driver> Core<'_, D> {
                 ticks = 1;
             }
             let ran = match done.again {
-                true => self.run(ticks, left, has_fifo),
+                true => self.run(ticks, left, false),
                 false => self.run_with_next_messages(ticks, left),
             };
             let Ok((more, has_written)) = ran else { break };
@@ -168,7 +168,7 @@ impl<D: Driver> Core<'_, D> {
     fn run_with_next_messages(&mut self, limit: usize, patience: Duration) -> Run<(Series, bool)> {
         let mark = Mark::of(self.engine);
         self.offer();
-        let ran = self.run(limit, patience, true);
+        let ran = self.run(limit, patience, false);
         match ran {
             Ok(_) => self.driver.delivery().accept(),
             Err(_) => mark.undo(self.engine),
