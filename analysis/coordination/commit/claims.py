@@ -15,7 +15,7 @@ a node that checks first and then sends.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 import networkx as nx
@@ -65,6 +65,16 @@ class Transactions:
             if node.kind == "channel"
             and not any(is_private(system, name, id) for name in system.roles)
         }
+        to_all = {
+            (receiver, system.id(name, message.rule.head))
+            for name, role in system.roles.items()
+            for fan_out in fan_outs(name, role.program, wires)
+            for one in fan_out.messages
+            for receiver, message in broadcasts(
+                role.program, replace(fan_out, messages=(one,))
+            ).items()
+            if receiver in system.roles and system.roles[receiver].size > 1
+        }
         channels: set[str] = set()
         roles: set[str] = set()
         home: set[Place] = set()
@@ -76,6 +86,7 @@ class Transactions:
                 refused = several and any(self._may_refuse(r, sent) for r in receivers)
                 at_home = _has_effect_at_home(role.program, fan_out)
                 at_home = at_home and sent <= self._changing(receivers)
+                at_home = at_home and (name, system.id(name, fan_out.trigger)) not in to_all
                 if refused or at_home:
                     channels |= sent
                     roles |= receivers

@@ -24,6 +24,11 @@ from bloomish import ir
 from bloomish.analysis.coordination.commit.claims import Place, Transactions
 from bloomish.analysis.coordination.commit.effects import Effects
 from bloomish.analysis.coordination.commit.fan_out import FanOut, Message, broadcasts, fan_outs
+from bloomish.analysis.coordination.commit.obstacles import (
+    loses_order,
+    splits_a_transaction,
+    votes_on_its_own_effect,
+)
 from bloomish.analysis.coordination.commit.submit import Submissions
 from bloomish.analysis.coordination.commit.trial import Trial
 from bloomish.analysis.coordination.commit.vote import Voting
@@ -97,6 +102,9 @@ def insert_transactions(
             entries |= meddling
             continue
         deployed = work.carry_out()
+        for role in work.participants:
+            if why := votes_on_its_own_effect(role_of(deployed, role).program, work.path):
+                return _refused(before, points, why)
         after = infer(System(deployed.deployment))
         left = judged(after) if proved else judged(after).races
         still = still_open(after, work.participants, left.unguarded)
@@ -255,7 +263,11 @@ class _Work:
                 if rule.op == "<~" and wires[rule.head] in self.wires:
                     if rule.name not in triggered:
                         return f"{rule.name} sends without a row that triggers it"
-        return self._why_not_forwarded()
+        return (
+            self._why_not_forwarded()
+            or loses_order(self.system, self.entries)
+            or splits_a_transaction(self.system, self.wires, self.home)
+        )
 
     def _why_not_forwarded(self) -> str:
         """Name the rule that reports a transaction to other nodes, because that is not possible."""

@@ -7,7 +7,7 @@ channel becomes FIFO.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from bloomish.analysis.coordination.plan import Inserted, Insertion, Price
 from bloomish.analysis.coordination.splice import label_of, with_fifo
@@ -44,6 +44,27 @@ def senders_behind(system: System, orders: Iterable[str], channel: str) -> list[
     behind = system.downstream(orders, lambda unit: unit.op != "<~")
     sending = (unit for unit in system.producers[channel] if unit.op == "<~")
     return [unit for unit in sending if any(use.node in behind for use in unit.uses)]
+
+
+def sharing_an_order(system: System, role: str, entries: Collection[str]) -> dict[str, str]:
+    """Return the other FIFO channels that would overtake some entries, each with the reason.
+
+    All FIFO channels between two nodes share one order.  So if one of them passes through a log or
+    a queue, all must.
+    """
+    senders = {
+        id: {unit.role for unit in system.producers[id]}
+        for id, node in system.nodes.items()
+        if node.collection.fifo and any(unit.role == role for unit in system.readers[id])
+    }
+    found = [entry for entry in entries if entry in senders]
+    reasons = {}
+    for entry in found:  # the list grows while it is read
+        for other in senders:
+            if other not in found and senders[other] & senders[entry]:
+                found.append(other)
+                reasons[other] = f"it is a FIFO channel, and shares one order with {entry}"
+    return reasons
 
 
 def between_local_orders(deployed: CompiledCluster) -> Inserted:

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir import transform
-from bloomish.ir.walk import variables_of
+from bloomish.ir.walk import atoms_of, variables_of, walk
 
 RECEIVER = ir.Var("origin_")
 """The replica that a command is for, in the rules of the others."""
@@ -89,3 +89,38 @@ def keeps_its_key(forward: Forwarded, trigger: Sequence[int], sent: Sequence[int
         isinstance(received[a], ir.Var) and received[a] == args[b]
         for a, b in zip(trigger, sent, strict=True)
     )
+
+
+def may_fail_alone(program: ir.Program, trigger: str, sent: str) -> bool:
+    """Return whether the receiver of a trigger may skip its command, while the others take it.
+
+    They would then get a row that the receiver has never sent.  That needs a rule which only the
+    trigger reaches, and which divides, calls a function, or may meet another row of its key.
+    """
+    keyed = {
+        one.name
+        for one in program.collections
+        if any(column.key for column in one.columns)
+        if not all(column.key or isinstance(column.type, ir.Lattice) for column in one.columns)
+    }
+
+    def failing(source: str) -> set[tuple[str, ir.Operator, tuple[ir.HeadArg, ...]]]:
+        reached, found = [source], set()
+        for name in reached:
+            for rule in program.rules:
+                if rule.op != "<~" and name in (atom.collection for atom in atoms_of(rule)):
+                    if (rule.op == "<=" and rule.head in keyed) or any(
+                        map(_is_partial, walk(rule))
+                    ):
+                        found.add((rule.head, rule.op, rule.args))
+                    reached += [rule.head] * (rule.op == "<=" and rule.head not in reached)
+        return found
+
+    return bool(failing(trigger) - failing(sent))
+
+
+def _is_partial(part: ir.HeadArg) -> bool:
+    """Return whether an expression has no value for some ordinary arguments."""
+    if isinstance(part, ir.Binary):
+        return part.op in ("/", "//", "%", "div") and not isinstance(part.right, ir.Const)
+    return isinstance(part, ir.Call)

@@ -33,6 +33,7 @@ from bloomish.analysis.coordination.log.fifo import (
     between_local_orders,
     local_orders,
     senders_behind,
+    sharing_an_order,
 )
 from bloomish.analysis.coordination.log.keys import Shard, key_of
 from bloomish.analysis.coordination.log.kinds import CONTRACT, FOLLOWERS, QUEUES, Log, log_for
@@ -259,6 +260,7 @@ class _Ordering:
             for entry in cut.entries
         }
         while True:  # until no rule meets both ordered and unordered rows
+            reasons = reasons | sharing_an_order(system, role, reasons)
             trial = self._tried(tuple(reasons))
             uncut = still_open(trial.after, [role], trial.unguarded)
             more = {
@@ -283,7 +285,8 @@ class _Ordering:
         key = key_of(system, role, entries, self.goals[0].head, _shared_gate(self.points))
         layout = layout_of(self.inference, role, entries)
         log = self._log(layout, entries)
-        paths = _paths(self.before, log, options.shards if key.names and not agreed else 1)
+        may_split = key.names and not agreed and not any(map(self._is_fifo, entries))
+        paths = _paths(self.before, log, options.shards if may_split else 1)
         tried = log_for(1, "contract") if log.outbox else log
         deployed, _ = self._carried_out(tried, entries, agreed, key, paths)
         after = infer(System(deployed.deployment))
@@ -433,6 +436,8 @@ class _Ordering:
         if trial.agreed:
             return f"{trial.agreed.rules[0]} needs an agreed time or draw, which one log must give"
         system = self.inference.system
+        if fifo := next(filter(self._is_fifo, trial.entries), None):
+            return f"{fifo} is a FIFO channel, and several logs would not keep its order"
         names = {
             system.id(self.role, c.name): c.name for c in system.program(self.role).collections
         }

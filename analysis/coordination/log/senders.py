@@ -21,7 +21,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.log.forwarding import Forwarded, forwarded, keeps_its_key
+from bloomish.analysis.coordination.log.forwarding import (
+    Forwarded,
+    forwarded,
+    keeps_its_key,
+    may_fail_alone,
+)
 from bloomish.analysis.coordination.log.kinds import Log
 from bloomish.analysis.coordination.splice import (
     embed,
@@ -285,6 +290,8 @@ class _Submitter:
             return False
         trigger = triggers[forward.trigger.collection]
         if not keeps_its_key(forward, trigger.key, entry.key):
+            return False
+        if may_fail_alone(self.program, trigger.collection.name, entry.collection.name):
             return False
         self.sending.forwarded.append((entry, trigger, forward))
         return True

@@ -31,6 +31,7 @@ from bloomish import Cluster
 from tests.analysis.nearmiss.shape import NAMES
 
 CHANNELS = dict.fromkeys(("a", "b", "c", "answer"), "channel(to=Address, k=int, v=int)")
+CHANNELS |= dict.fromkeys(("d", "e"), "channel(to=Address, k=int, v=int, fifo=True)")
 COLLECTIONS = {
     **dict.fromkeys(("put", "drop", "ask"), "input(k=int, v=int)"),
     "move": "input(x=Address, y=Address, k=int, v=int)",

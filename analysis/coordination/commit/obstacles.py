@@ -1,0 +1,60 @@
+"""What atomic commit would take from a program.  It is refused then."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Set
+
+from bloomish import ir
+from bloomish.analysis.coordination.commit.claims import Place
+from bloomish.analysis.coordination.commit.fan_out import fan_outs, goes_to_several, has_broadcast
+from bloomish.analysis.graph import System
+from bloomish.checks.strata import components
+from bloomish.ir.walk import atoms_of
+
+
+def loses_order(system: System, entries: Iterable[Place]) -> str:
+    """Return why these entries cannot be transactions if one is a FIFO channel, else ""."""
+    for _, node in entries:
+        if (channel := system.nodes[node].collection).fifo:
+            return (
+                f"{channel.name} is a FIFO channel, but transactions take effect in the order in "
+                "which they commit: declare it with durable=True instead"
+            )
+    return ""
+
+
+def splits_a_transaction(system: System, wires: Set[str], home: Iterable[Place]) -> str:
+    """Name a message that would be in its sender's transaction, and start one at its receiver.
+
+    `wires` are the channels on which senders submit, and `home` the triggers of receivers.
+    """
+    for _, node in sorted(home):
+        trigger = system.nodes[node].collection
+        for name, role in system.roles.items() if trigger.kind == "channel" else ():
+            for one in fan_outs(name, role.program, wires | {trigger.wire}):
+                heads = {system.id(name, message.rule.head) for message in one.messages}
+                several = goes_to_several(role.program, one) or has_broadcast(role.program, one)
+                if node in heads and (several or len(one.messages) > 1):
+                    return (
+                        f"{trigger.name} belongs together with the other messages of "
+                        f"{one.trigger}, and also with those that its receiver sends on, but a row "
+                        f"can be in only one transaction: let {name} send all of them, or let the "
+                        "receiver send only if its own check holds"
+                    )
+    return ""
+
+
+def votes_on_its_own_effect(program: ir.Program, path: str) -> str:
+    """Name a table that a vote reads, and that a declined part changes in the tick of that vote."""
+    reads: dict[str, list[str]] = {}
+    for rule in program.rules:
+        if rule.op == "<=":
+            reads.setdefault(rule.head, []).extend(atom.collection for atom in atoms_of(rule))
+    kinds = {one.name: one.kind for one in program.collections}
+    cycle = next(one for one in components(kinds, reads) if f"{path}.declined" in one)
+    if tables := [name for name in cycle if kinds[name] == "table"]:
+        return (
+            f"a vote depends on {min(tables)}, which the same messages change with `<=`, even if "
+            "they are refused: write `<+`"
+        )
+    return ""
