@@ -14,7 +14,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_text
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text
-from bloomish.runtime.operate.export.kubernetes import APPLY, kubernetes_files
+from bloomish.runtime.operate.export.kubernetes import APPLY, kubernetes_files, with_own_lines
 from bloomish.runtime.operate.export.placement import crowded, placed
 from bloomish.runtime.operate.export.systemd import systemd_units
 from bloomish.targets.roles import roles
@@ -64,7 +64,7 @@ def export(
     with a wheel
     of this bloomish. The nodes keep their names, and get other addresses.
 
-    Files of an earlier export are replaced.
+    Files of an earlier export are replaced. Lines that you have added to its Dockerfile stay.
     """
     file = ClusterFile.read(cluster, needs_nodes=False)
     if not file.tls and not insecure:
@@ -80,6 +80,8 @@ def export(
     )
     for name, content in written.items():
         path = folder / name
+        if name == "Dockerfile" and isinstance(content, str) and path.is_file():
+            content = with_own_lines(content, read_text(path))
         path.parent.mkdir(parents=True, exist_ok=True)
         path.unlink(missing_ok=True)
         path.touch(0o600 if path.suffix == ".key" else 0o644)

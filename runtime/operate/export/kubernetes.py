@@ -71,6 +71,15 @@ def kubernetes_files(file: ClusterFile, image: str) -> dict[str, str | bytes]:
     }
 
 
+def with_own_lines(new: str, old: str) -> str:
+    """Return an exported Dockerfile with the values of a new export, and all that a user added."""
+    template = fill("Dockerfile", {}, image="\0", wheel="bloomish-\0", python="\0")
+    for pattern, line in zip(template.splitlines(), new.splitlines(), strict=True):
+        exported = r"\S*".join(map(re.escape, pattern.split("\0")))
+        old = re.sub(f"(?m)^{exported}$", line.replace("\\", r"\\"), old)
+    return old
+
+
 def _digest(data: object) -> str:
     return blake2b(json.dumps(data).encode(), digest_size=8).hexdigest()
 

@@ -133,6 +133,9 @@ spec:
           volumeMounts:
             - name: cluster
               mountPath: /etc/bloomish/cluster
+            # Commands such as `bloomish backup` write temporary files.
+            - name: temporary
+              mountPath: /tmp
             - name: certificates  # if tls
               mountPath: /etc/bloomish/certificates  # if tls
               # The node sees only the folder with its own key.  # if tls
@@ -149,6 +152,8 @@ spec:
             secretName: certificates  # if tls
             defaultMode: 0440  # if tls
             items:$items  # if tls
+        - name: temporary
+          emptyDir: {}
   volumeClaimTemplates:  # if durable
     - metadata:  # if durable
         name: data  # if durable

@@ -132,9 +132,25 @@ def test_the_dockerfile_installs_the_wheel_beside_it(cluster: Path, tmp_path: Pa
     subprocess.run(command, check=True, cwd=image, env={**os.environ, "PYTHONPATH": paths})
 
 
+def test_a_new_export_keeps_the_lines_that_a_user_has_added(cluster: Path, tmp_path: Path) -> None:
+    arguments = ["export", "kubernetes", str(tmp_path / "manifests"), "--cluster", str(cluster)]
+    file, own = tmp_path / "manifests/Dockerfile", "COPY own.whl /tmp/\nRUN pip install rich\n"
+    assert run([*arguments, "--image", "shop:1"]) == 0
+    first = file.read_text().replace("USER ", f"{own}USER ")
+    file.write_text(first)
+    assert run([*arguments, "--image", "shop:2"]) == 0
+    assert file.read_text() == first.replace("shop:1", "shop:2")
+
+
+def test_a_pod_has_a_folder_for_temporary_files(cluster: Path) -> None:
+    pod = exported(cluster)["spec"]
+    assert {"name": "temporary", "mountPath": "/tmp"} in pod["containers"][0]["volumeMounts"]
+    assert {"name": "temporary", "emptyDir": {}} in pod["volumes"]
+
+
 def test_a_pod_sees_only_its_own_key(cluster: Path) -> None:
     pod = exported(cluster, "client")["spec"]
-    (mount,) = (one for one in pod["containers"][0]["volumeMounts"] if one["name"] != "cluster")
+    (mount,) = (one for one in pod["containers"][0]["volumeMounts"] if "subPathExpr" in one)
     (volume,) = (one for one in pod["volumes"] if one["name"] == mount["name"])
     assert mount["subPathExpr"] == "$(NODE)"
     for node in ("client-0", "client-1"):
