@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import os
+import sys
+import threading
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Literal
 
@@ -16,13 +20,36 @@ if TYPE_CHECKING:
     from bloomish.runtime.evaluate.plan.shared import SharedPlans
 
 Which = Literal["auto", "engine", "reference"]
+ENGINE = "bloomish._engine"
 VARIABLE = "BLOOMISH_EVALUATOR"
 """Environment variable that selects the evaluator when the caller passes "auto"."""
 
 
 def engine_built() -> bool:
-    """Return whether the Rust extension is installed."""
-    return find_spec("bloomish._engine") is not None
+    """Return whether the Rust extension is installed.  Ask this before you import it."""
+    if find_spec(ENGINE) is None:
+        return False
+    if ENGINE not in sys.modules and threading.current_thread() is not threading.main_thread():
+        _load_in_lasting_thread()
+    return True
+
+
+def _load_in_lasting_thread() -> None:
+    """Load the engine in a thread that never ends.
+
+    Its allocator, mimalloc 3, takes the loading thread for the main one.  If that thread ends, a
+    later thread can crash at its first allocation.
+    """
+    loaded = threading.Event()
+
+    def load() -> None:
+        with suppress(ImportError):  # the caller's own import reports it
+            import_module(ENGINE)
+        loaded.set()
+        threading.Event().wait()
+
+    threading.Thread(target=load, name="bloomish engine", daemon=True).start()
+    loaded.wait()
 
 
 def chosen(which: Which | str = "auto") -> Literal["engine", "reference"]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 import sys
 from collections.abc import Iterator
 from threading import Event, Thread
@@ -59,3 +60,23 @@ def test_a_long_tick_lets_threads_run_and_a_short_one_does_not() -> None:
     node.insert("number", [(n,) for n in range(999, -1, -1)])
     with pytest.raises(TickFailed, match="by zero"):
         node.tick()
+
+
+IN_THREADS = """
+import threading
+def call():
+    from bloomish import ir
+    from bloomish.runtime.client.service import wire
+    wire._engine.Forms([wire.type_data(wire.Values(), ir.Plain("str"))], 1000)
+    print("called")
+for _ in range(4):
+    thread = threading.Thread(target=call)
+    thread.start()
+    thread.join()
+"""
+
+
+@pytest.mark.slow
+def test_the_thread_that_first_needs_the_engine_may_end():
+    done = subprocess.run([sys.executable, "-c", IN_THREADS], capture_output=True, text=True)
+    assert (done.returncode, done.stdout.count("called")) == (0, 4)
