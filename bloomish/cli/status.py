@@ -21,7 +21,7 @@ from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
-from bloomish.runtime.node.status.health import Statuses, health
+from bloomish.runtime.node.status.health import Statuses, health, is_unknown
 from bloomish.runtime.operate.cluster.statuses import (
     escrow_rights,
     led_services,
@@ -176,7 +176,7 @@ def _table(statuses: Statuses) -> Table:
         table.add_column(column, justify="left" if column in ("node", "state") else "right")
     for name, one in statuses.items():
         if isinstance(one, str):
-            table.add_row(visible(name), "down")
+            table.add_row(visible(name), "unknown" if is_unknown(one) else "down")
             continue
         logs, free = one["logs"], one["disk_free_bytes"]
         table.add_row(

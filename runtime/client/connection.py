@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 
 from bloomish.runtime.client.errors import NodeUnavailable
@@ -46,10 +46,15 @@ class NodeConnection(FramedConnection):
     """The connection of a client to a node."""
 
     def __init__(
-        self, cluster: str, node: str, secured: bool, receiver: Receiver, brief: bool = False
+        self,
+        cluster: str,
+        node: str,
+        secured: bool,
+        receiver: Receiver,
+        options: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__()
-        self._cluster, self._brief = cluster, brief
+        self._cluster, self._options = cluster, options or {}
         self.node = node
         """The address that the node must have; "" if any node will do."""
         self._secured = secured
@@ -83,7 +88,7 @@ class NodeConnection(FramedConnection):
                 self.protocol_error(wrong)
                 return
         self.allow_large_frames()  # WELCOME names all columns of the program
-        self.send(hello(self._cluster, "", self.node, 0, batches=True, brief=self._brief))
+        self.send(hello(self._cluster, "", self.node, 0, batches=True, **self._options))
 
     async def writable(self) -> None:
         """Wait until the connection can take more data."""

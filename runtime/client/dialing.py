@@ -38,7 +38,8 @@ class Dialer:
         timeout: float,
         brief: bool = False,
     ) -> None:
-        self._brief = brief
+        self.hello_options = {"brief": brief}
+        """What each connection asks for in its HELLO."""
         self._address, self._cluster, self._tls, self.timeout = address, cluster, tls, timeout
         self.hopeless = False
         """Whether the last attempt has failed in a way that waiting does not change."""
@@ -145,7 +146,9 @@ class Dialer:
             tls = None if credentials is None else contexts_of(credentials).dialing(native=False)
             async with asyncio.timeout(seconds):
                 connecting = asyncio.get_running_loop().create_connection(
-                    lambda: NodeConnection(cluster, name, tls is not None, receiver, self._brief),
+                    lambda: NodeConnection(
+                        cluster, name, tls is not None, receiver, self.hello_options
+                    ),
                     host,
                     port,
                     ssl=tls,

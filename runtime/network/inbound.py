@@ -41,6 +41,8 @@ LONG = 1 << 20
 """Size of a long frame, in bytes ..."""
 LONG_FRAMES = 8
 """... and how many of them clients may send at the same time.  Others wait."""
+OPERATORS = 4
+"""For so many connections that ask for its status, a node has room beyond its limit of clients."""
 UNREAD = 1 << 20
 """While this many bytes wait for a client, the node handles none of its requests."""
 ACK_FRAMES = 64
@@ -303,7 +305,7 @@ class InboundConnection(FramedConnection):
             self._welcome_peer(claimed, int(hello["incarnation"]))
         else:
             self.reads_batches = hello.get("batches") is True
-            self._welcome_client(brief=hello.get("brief") is True)
+            self._welcome_client(hello.get("brief") is True, hello.get("operator") is True)
 
     @property
     def is_foreign(self) -> bool:
@@ -362,9 +364,9 @@ class InboundConnection(FramedConnection):
         self.context.warn("silent", f"{self.name} fell silent: closed its connection")
         self.abort()
 
-    def _welcome_client(self, brief: bool) -> None:
+    def _welcome_client(self, brief: bool, is_operator: bool) -> None:
         most = self.inbound.most_clients
-        if self.inbound.clients >= most:
+        if self.inbound.clients >= most + OPERATORS * is_operator:
             self._refuse(f"{self.context.address} has {most:,} clients, and accepts no more")
             return
         self.inbound.clients += 1

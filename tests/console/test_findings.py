@@ -35,7 +35,11 @@ def test_the_console_and_status_give_each_finding_the_same_cure():
     found = health({A: sick, B: NoAnswer("refused", "its own cure"), C: status(C)})
     shown = [_finding(one) for one in found.findings]
     assert len(shown) == 19 and all(one["cure"] and HELP not in one["cure"] for one in shown)
-    assert {"node": B, "text": "refused", "cure": "its own cure"} in shown
+    assert {
+        "node": B,
+        "text": f"refused; but it runs, because its heartbeats reach {A}, {C}",
+        "cure": "its own cure",
+    } in shown
     printed = "".join(found.problems + found.warnings)
     assert all(f"{one['text']}{HELP}{one['cure']}" in printed for one in shown)
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 import socket
 from dataclasses import asdict
+from itertools import product
 from types import SimpleNamespace
 
 from bloomish.cli.main import run
 from bloomish.runtime.evaluate.evaluator import LeftOut
 from bloomish.runtime.node.replica.logs import LogState
-from bloomish.runtime.node.status.health import HELP, health
+from bloomish.runtime.node.status.health import HELP, NoAnswer, health
 from bloomish.runtime.node.status.service_status import service_status
 from tests.runtime.nodes.replicas import free_port
 
@@ -78,3 +79,26 @@ def test_a_slow_node_is_told_from_a_dead_one(tmp_path, capsys, monkeypatch) -> N
     slow, dead = json.loads(capsys.readouterr().out)["problems"]
     assert "it is slow" in slow and "help: look at the load" in slow
     assert "cannot reach" in dead and "help: start it again" in dead
+
+
+def test_no_missing_answer_makes_a_statement_false_or_a_cure_harmful() -> None:
+    names, late = (A, B, C, D, "replica-4"), NoAnswer("no answer", "wait")
+    for size, foreign in product((3, 5), (None, A, C)):
+        members = names[:size]
+        whole = {
+            n: status(n, members, identity="other" if n == foreign else "own") for n in members
+        }
+        for answers in product((True, False), repeat=size):
+            given = {n: whole[n] if has else late for n, has in zip(members, answers, strict=True)}
+            problems = health(given).problems
+            text = "\n".join(problems)
+            assert bool(problems) == (foreign is not None or not all(answers))
+            assert not any(word in text for word in ("restore", "no majority:", "no leader"))
+            assert [n for n in members if f"members replace {n}" in text] in ([], [foreign])
+
+
+def test_what_the_others_hear_of_an_unknown_node_is_told() -> None:
+    given = {A: status(A), B: status(B, silent=(C,)), C: NoAnswer("no answer", "wait")}
+    assert said(health(given).problems) == [
+        f"{C}: no answer; but it runs, because its heartbeats reach {A}"
+    ]

@@ -43,7 +43,7 @@ Statuses = Mapping[str, Status | str]
 
 
 class NoAnswer(str):
-    """Why a node does not answer.  Without a `cure`, the node is taken to have stopped."""
+    """Why a node does not answer.  With a `cure`, it may be running.  Otherwise it has stopped."""
 
     cure: str
 
@@ -51,6 +51,11 @@ class NoAnswer(str):
         made = super().__new__(cls, why)
         made.cure = cure
         return made
+
+
+def is_unknown(status: Status | str | None) -> bool:
+    """Return whether a node has not answered, although it may be running."""
+    return isinstance(status, NoAnswer) and bool(status.cure)
 
 
 @dataclass(frozen=True)
@@ -93,19 +98,34 @@ def health(statuses: Statuses) -> Health:
         )
         for group in lost_groups(statuses)
     ]
-    running = {*up, *(name for name, one in statuses.items() if getattr(one, "cure", ""))}
-    for name, status in statuses.items():
+    running = {*up, *(name for name, one in statuses.items() if is_unknown(one))}
+    for name in statuses:
         if name not in spare:
-            found += (Finding(*one, name) for one in _of_node(name, status))
+            found += (Finding(*one, name) for one in _of_node(name, _with_word(name, statuses)))
         if name in up:
             warnings = _warnings_of(up[name], running)
             found += (Finding(*one, name, is_warning=True) for one in warnings)
-    found += _of_identities({name: up[name] for name in up if name not in spare})
+    found += _of_identities({name: one for name, one in statuses.items() if name not in spare})
     found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
     found += (*_of_migrations(up), *_of_repairs(up))
     found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in wrong_clocks(up))
     found += (Finding(text, cure, "", not harms) for harms, text, cure in times_ahead(up))
     return Health(found)
+
+
+def _with_word(name: str, statuses: Statuses) -> Status | str:
+    """Return the status of a node.  If it is unknown, add what the other members say of it."""
+    status = statuses[name]
+    if not (isinstance(status, NoAnswer) and status.cure):
+        return status
+    hearing = {
+        other
+        for (role, _), states in logs_in(statuses).items()
+        for other, log in states.items()
+        if role == role_name(name) and name in log["members"] and name not in log["silent"]
+    }
+    heard = f"; but it runs, because its heartbeats reach {', '.join(sorted(hearing))}"
+    return NoAnswer(status + heard, status.cure) if hearing else status
 
 
 def logs_in(statuses: Statuses) -> dict[tuple[str, str], dict[str, Status]]:
@@ -124,7 +144,7 @@ def members_in(states: Mapping[str, Status]) -> Sequence[str]:
 
 
 def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
-    """Return each group of a partitioned service of which no replica answers, with its replicas."""
+    """Return each group of a partitioned service whose replicas have all stopped, with these."""
     answering = {role for role, _ in logs_in(statuses)}
     return {
         group: nodes
@@ -132,7 +152,7 @@ def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
         if answering.intersection(groups)
         for group in groups
         for nodes in [[name for name in statuses if role_name(name) == group]]
-        if all(isinstance(statuses[name], str) for name in nodes)
+        if all(isinstance(statuses[name], str) and not is_unknown(statuses[name]) for name in nodes)
     }
 
 
@@ -154,22 +174,29 @@ def stale_disk_cure(name: str, status: Status) -> str:
     )
 
 
-def _of_identities(up: Mapping[str, Status]) -> Iterator[Finding]:
-    """Yield the replicas that belong to another cluster than most others."""
+def _of_identities(statuses: Statuses) -> Iterator[Finding]:
+    """Yield the replicas that belong to another cluster than a majority of all replicas.
+
+    Those that have not answered count, too.  So no late answer can turn the blame around.
+    """
     origins = {
         name: Origin("", one["identity"]) if one.get("adopted") else Origin(one.get("identity"))
-        for name, one in up.items()
+        for name, one in statuses.items()
+        if not isinstance(one, str)
     }
     origins = {name: one for name, one in origins.items() if one.identity is not None}
+    roles = {*map(role_name, origins)}
+    silent = sum(isinstance(one, str) and role_name(n) in roles for n, one in statuses.items())
     foes = {name: sum(map(one.is_foreign_to, origins.values())) for name, one in origins.items()}
-    for name, count in foes.items():
-        if count and count == max(foes.values()):
-            named = ", ".join(f"{other} ({one.name or 'none'})" for other, one in origins.items())
-            yield Finding(
-                f"has a disk of another cluster; these are replicas of different clusters: {named}",
-                foreign_disk_cure(name),
-                name,
-            )
+    named = ", ".join(f"{other} ({one.name or 'none'})" for other, one in origins.items())
+    mixed = f"these are replicas of different clusters: {named}"
+    blamed = [name for name, count in foes.items() if 2 * count > len(origins) + silent]
+    if len(blamed) < len(origins):
+        for name in blamed:
+            yield Finding(f"has a disk of another cluster; {mixed}", foreign_disk_cure(name), name)
+    if any(foes.values()) and len(blamed) in (0, len(origins)):
+        cure = "change no disk yet. Look which data folder each replica was started with"
+        yield Finding(f"{mixed}; no majority shows which one is right", cure)
 
 
 def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
@@ -423,13 +450,25 @@ def _of_log(
             f"stop all replicas, and `bloomish restore` from one store. That of {witness} "
             "has the commands from before the copy was put back, and the others have those since",
         )
-    if 2 * len(voters) <= len(members) or not any(one["quorum"] for one in states.values()):
+    unknown = [name for name in members if is_unknown(statuses.get(name))]
+    has_quorum = any(one["quorum"] for one in states.values())
+    if 2 * len(voters + unknown) <= len(members):
         yield Finding(
             f"{log} has no majority: no command can be decided",
             "start the members that are down. If most disks are lost, `bloomish restore` from a "
             "backup or from the newest store",
         )
-    elif not any(one["leads"] for one in states.values()):
+    elif not has_quorum:
+        yield Finding(
+            f"{log} has no majority at {', '.join(states)}"
+            + (
+                f"; it may have one at {', '.join(unknown)}"
+                if 2 * len(unknown) > len(members)
+                else ""
+            ),
+            "start the members that are down, and look at the network between the others",
+        )
+    elif not unknown and not any(one["leads"] for one in states.values()):
         cure = "wait some seconds; the replicas elect one"
         yield Finding(f"{log} has no leader at the moment", cure)
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from bloomish.runtime.client.client import CollectionInfo, RequestFailed, connect
+from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text
 from bloomish.runtime.node.status.health import HELP, NoAnswer, Status, Statuses
@@ -21,6 +21,15 @@ SLOW = (
     "look at the load, the memory and the disk of its machine. A long call ends at its time "
     "limit. If the node stays silent, restart it"
 )
+ASK_AGAIN = "ask again. If that does not help, look at the node's log"
+
+
+class _AsOperator(connect):
+    """A connection for which a node has room even if it is full of clients."""
+
+    async def _open(self) -> RemoteNode:
+        self._dialer.hello_options["operator"] = True
+        return await super()._open()
 
 
 async def statuses_of(
@@ -36,7 +45,9 @@ async def statuses_of(
         why = ""
         try:
             async with asyncio.timeout(PATIENCE):
-                async with connect(name, cluster=file.directory, tls=file.tls, wait=False) as node:
+                async with _AsOperator(
+                    name, cluster=file.directory, tls=file.tls, wait=False
+                ) as node:
                     why, began = await node.why_not_ready(), time.monotonic()
                     status = await node.status()
                     notice(node.collections)
@@ -52,7 +63,7 @@ async def statuses_of(
         except (RequestFailed, OSError) as fault:
             if isinstance(fault.__cause__, ConnectionRefusedError):
                 return NoAnswer(f"cannot reach {host_port_text(file.nodes[name])}: nothing listens")
-            return _as_told(str(fault))
+            return _as_told(str(fault), ASK_AGAIN)
 
     return dict(zip(file.nodes, await asyncio.gather(*map(ask, file.nodes)), strict=True))
 
@@ -63,7 +74,7 @@ async def answering(file: ClusterFile) -> dict[str, dict[str, Any]]:
     return {name: one for name, one in statuses.items() if not isinstance(one, str)}
 
 
-def _as_told(message: str, cure: str = "") -> NoAnswer:
+def _as_told(message: str, cure: str) -> NoAnswer:
     """Return the reason in a message of a node.  That is one text, which may end with a cure."""
     why, _, own = message.partition(HELP)
     return NoAnswer(why, own or cure)
@@ -77,7 +88,7 @@ async def _diagnosis(host: str, port: int) -> NoAnswer:
             _, writer = await asyncio.open_connection(host, port)
     except OSError:
         cure = "look at its machine, and at the network to it"
-        return NoAnswer(f"{late}; its machine is down or cut off", cure)
+        return NoAnswer(f"{late}; its machine may be down, cut off or overloaded", cure)
     writer.close()
     why = "its port is open, so it is slow, inside a long call, starting, or stopped by a signal"
     return NoAnswer(f"{late}; {why}", SLOW)

@@ -24,6 +24,7 @@ from bloomish.runtime.network.directory import Directory, HostPort, host_port_te
 from bloomish.runtime.network.framing import BUFFER, LENGTH, Kind, framed, hello, pack
 from bloomish.runtime.node.clients import requests as clients
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.operate.cluster import statuses
 from tests.runtime.nodes.support import Peer, async_test, until
 from tests.runtime.nodes.test_links import listen, node
 from tests.runtime.nodes.test_stream import Wire
@@ -97,6 +98,8 @@ async def test_too_many_clients_are_refused_and_peers_are_not(
         async with connect(address) as first, connect(address):
             with pytest.raises(NodeUnavailable, match="has 2 clients, and accepts no more"):
                 await connect(address, wait=False)
+            async with statuses._AsOperator(address, wait=False) as operator:
+                assert (await operator.status())["clients"] == 3
             silent = [Peer(*await asyncio.open_connection(*place)) for _number in range(5)]
             for peer in silent[:2]:
                 assert "too many others" in (await peer.receive())[1]
