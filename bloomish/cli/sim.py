@@ -306,7 +306,7 @@ def _tried(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> C
     compared = frozenset[str]().union(*(one.compared for one in outcomes))
     programs = replace(cluster, members=tuple(m for m in cluster.members if not m.program.service))
     tried = coverage(programs, fired, any(one.kept_promise for one in outcomes), compared)
-    if cluster.original is not None and cluster.original.is_changed:
+    if cluster.batch or (cluster.original is not None and cluster.original.is_changed):
         tried = with_original(tried, any(one.was_compared for one in outcomes))
     for verdicts in zip(*(one.services for one in outcomes), strict=True):
         succeeded = frozenset[str]().union(*(one.succeeded for one in verdicts))

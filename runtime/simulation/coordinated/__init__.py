@@ -7,6 +7,7 @@ original keeps.  What its plan and its verdicts say must be true.
 - `shadow.py`: beside each node, the original node takes the same rows, tick by tick.
 - `ledger.py`: was each message taken as often, and in such an order, as it was sent?
 - `sealed.py`: is a sealed result that of the original with all rows at once?
+- `batch.py`, `windows.py`: the same for windows and rounds, which have no shadows.
 - `replicas.py`: are replicas equal where a verdict says so?
 - `world.py`: the simulated world that does all this; `load.py` makes its cluster.
 

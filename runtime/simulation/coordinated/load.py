@@ -11,6 +11,7 @@ from bloomish.analysis.load import load_target, planned, runnable
 from bloomish.analysis.remembered import file_for, remembered, remembered_data
 from bloomish.analysis.replicated import target_of
 from bloomish.notation.cluster import CompiledCluster
+from bloomish.runtime.simulation.coordinated.batch import Batch, has_waits
 from bloomish.runtime.simulation.coordinated.original import Original, Promise
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.load import load
@@ -61,14 +62,15 @@ def judged(
 ) -> SimulatedCluster:
     """Return the nodes of a deployment that claims to be the coordinated form of a target."""
     from bloomish.analysis.coordinate import deployed_of  # takes half a second to import
-    from bloomish.analysis.streams.splice import is_inserted
 
     cluster = cluster_of_target(target_of(spec, after), nodes)
     if any(member.program.service for member in cluster.members):
         return cluster
-    if any(is_inserted(one.name) for m in cluster.members for one in m.program.collections):
-        return cluster  # windows and rounds have no tick-by-tick original
     promises: dict[str, dict[str, Promise]] = {}
     for role, name, word, per_node in verdicts:
         promises.setdefault(role, {})[name] = Promise(word, per_node)
-    return replace(cluster, original=Original(deployed_of(original), after, promises))
+    before = deployed_of(original)
+    was_printed = any(has_waits(role.program) for role in before.deployment.roles)
+    if not was_printed and any(has_waits(member.program) for member in cluster.members):
+        return replace(cluster, batch=Batch(before, after, promises))
+    return replace(cluster, original=Original(before, after, promises))

@@ -17,6 +17,7 @@ from bloomish.runtime.simulation.coordinated.original import wire_of
 from bloomish.runtime.simulation.coordinated.replicas import skipped_events, unequal_replicas
 from bloomish.runtime.simulation.coordinated.sealed import SealedResults
 from bloomish.runtime.simulation.coordinated.shadow import Rounds, Shadow
+from bloomish.runtime.simulation.coordinated.windows import WindowJudge
 from bloomish.runtime.simulation.services.world import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
@@ -40,7 +41,8 @@ class JudgedWorld(ServiceWorld):
         self._inserted: set[tuple[str, object]] = set()
         self._has_lost_disk = False
         self._rounds: dict[str, Rounds] = defaultdict(dict)
-        original = self.cluster.original
+        batch, original = self.cluster.batch, self.cluster.original
+        self._windows = batch and WindowJudge(self, batch, self._make_evaluator)
         if original is None:
             return
         for name, role in original.roles.items():
@@ -73,6 +75,8 @@ class JudgedWorld(ServiceWorld):
 
     def _ticked(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
         super()._ticked(node, tick, rejected)
+        if self._windows:
+            self._object(self._windows.ticked(node.name))
         if (shadow := self.shadows.get(node.name)) and shadow.follows:
             shadow.ticked(tick, rejected, node.clock(self.now))
             if shadow.objections:
@@ -84,6 +88,8 @@ class JudgedWorld(ServiceWorld):
             shadow.synced()
 
     def _restart(self, node: SimulatedNode, disk_lost: bool) -> None:
+        if disk_lost and not node.up:
+            self._windows = None
         if disk_lost and not node.up and node.name in self.shadows:
             self.shadows[node.name].follows, self._has_lost_disk = False, True
         super()._restart(node, disk_lost)
@@ -102,6 +108,9 @@ class JudgedWorld(ServiceWorld):
 
         A lost disk or a node that never returns may lose anything, also in the original.
         """
+        if self._windows:
+            self._object(self._windows.at_rest())
+            self.was_compared |= self._windows.was_compared
         if not self.shadows:
             return
         nodes = self.nodes.values()

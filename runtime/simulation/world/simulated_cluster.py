@@ -23,6 +23,7 @@ from bloomish.runtime.node.step.added_rules import rules_of_node
 from bloomish.runtime.node.step.suspended import SuspendedViews
 from bloomish.runtime.simulation.claims.judge import Judge
 from bloomish.runtime.simulation.claims.observing import ObservingEvaluator
+from bloomish.runtime.simulation.coordinated.batch import Batch
 from bloomish.runtime.simulation.coordinated.original import Original
 from bloomish.runtime.simulation.world.constants import Constants
 from bloomish.runtime.simulation.world.dedalus_node import (
@@ -64,6 +65,8 @@ class SimulatedCluster:
     """What evaluates the claims about the cluster, if runs test any: see `with_claims`."""
     original: Original | None = None
     """The program before its coordination was inserted, if runs are compared with it."""
+    batch: Batch | None = None
+    """The same for a program with windows or rounds, whose runs are compared with one batch."""
 
     @property
     def synchronous(self) -> bool:

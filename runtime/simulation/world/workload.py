@@ -12,10 +12,13 @@ schedule and can afford a few rows only.
 from __future__ import annotations
 
 import random
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import count, islice
 
 from bloomish import ir
+from bloomish.checks.watermarks import watermarks
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Misfit, Values
 from bloomish.programs.log.interface import INPUTS
@@ -31,6 +34,7 @@ from bloomish.runtime.simulation.world.made_up import (
     made_up,
     numbered_values,
 )
+from bloomish.runtime.simulation.world.rising_times import ROWS, RisingTimes
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 
 
@@ -55,7 +59,8 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
         made = _Rows(cluster, member, collection)
         key_columns = promised_key(collection)
         keys: set[Row] = set()
-        for number in range(rows):
+        is_stream = any(collection.name in one.covered for one in watermarks(member.program))
+        for number in range(rows * ROWS if is_stream else rows):
             row = made.row(
                 drawn_values(cluster.nodes, constants.values, chance, number)
                 for constants in made.constants
@@ -68,8 +73,51 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
             keys.add(key)
             time = chance.randrange(horizon)
             inserts.append(Insert(time, member.node, collection.name, (row,)))
-    inserts.sort(key=lambda insert: (insert.time, insert.node, insert.collection))
-    return [*inserts, *end_of_input_inserts(cluster, inserts, horizon)]
+    marks = []
+    if any(watermarks(member.program) for member in cluster.members):
+        times = RisingTimes((member.program for member in cluster.members), chance, horizon)
+        inserts = [*_in_streams(cluster, inserts, times)]
+        moments = (chance.randrange(horizon) for _ in count())
+        marks = [*_watermarks(cluster, times, 2 * rows, moments)]
+    ends = end_of_input_inserts(cluster, inserts, horizon)
+    if cluster.batch is not None:  # a node that was down gets its end again, so that all is judged
+        ends += [replace(one, time=2 * horizon + 1) for one in ends]
+    inserts = sorted([*inserts, *marks], key=lambda one: (one.time, one.node, one.collection))
+    return [*inserts, *ends]
+
+
+def _in_streams(
+    cluster: SimulatedCluster, inserts: Iterable[Insert], times: RisingTimes
+) -> Iterator[Insert]:
+    """Give each row of a stream a time that fits its moment.
+
+    An int column that identifies the rows of some collection gets the number of the row.
+    """
+    programs = cluster.batch.before.values() if cluster.batch else [m.program for m in cluster.members]
+    stores = (c for one in programs for c in one.collections if c.kind in ("input", "table"))
+    keys = [[column.name for column in one.columns if column.key] for one in stores]
+    numbers = defaultdict[str, Iterator[int]](count)
+    for insert in sorted(inserts, key=lambda one: one.time):
+        program, (row,) = cluster.member(insert.node).program, map(list, insert.rows)
+        columns = next(c.columns for c in program.collections if c.name == insert.collection)
+        for one in (one for one in watermarks(program) if insert.collection in one.covered):
+            number = next(numbers[insert.collection])
+            for place, column in enumerate(columns):
+                if column.type == ir.Plain("int") and [column.name] in keys:
+                    row[place] = number
+            row[one.covered[insert.collection]] = times.of_row(one.type, insert.time)
+        yield replace(insert, rows=(tuple(row),))
+
+
+def _watermarks(
+    cluster: SimulatedCluster, times: RisingTimes, each: int, moments: Iterator[int]
+) -> Iterator[Insert]:
+    """Yield some watermarks for each node that takes them."""
+    for member in cluster.members:
+        for end in end_inputs(member.program):
+            for moment in islice(moments, each if end.watermark else 0):
+                if row := end.row((times.of_watermark(end.types[0], moment),)):
+                    yield Insert(moment, member.node, end.collection.name, (row,))
 
 
 def end_of_input_inserts(

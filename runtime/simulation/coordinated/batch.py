@@ -1,0 +1,217 @@
+"""The original of a program with windows or rounds, as one batch over all rows.
+
+A waiting rule has no original that could follow it tick by tick.  Instead, each original node takes
+all of its rows in one tick.  What that tick sends, or stores for later, replaces what the nodes had
+from the attempt before.  Each attempt settles one more stage or round, until nothing changes.
+
+This file reads both programs as data.  It knows nothing of windows, marks or frontiers.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property
+
+from bloomish import ir
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.ir.externals import Externals
+from bloomish.ir.walk import atoms_of
+from bloomish.notation.cluster import CompiledCluster
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
+from bloomish.runtime.simulation.coordinated.original import Promises, has_lattice, wire_of
+
+ATTEMPTS = 300
+"""A batch that still changes after so many attempts has no known result."""
+INSERTED, STAGED, STORED = "stream_", "batch_staged.", "batch_stored."
+
+Place = tuple[str, str]
+"""A role and one of its collections, or "" and the name that a channel has on the wire."""
+Rows = dict[tuple[str, str], set[Row]]
+"""Rows by node and collection."""
+
+
+def has_waits(program: ir.Program) -> bool:
+    """Return whether some rule of a program waits for its windows or its rounds."""
+    return any(one.name.startswith(INSERTED) and "." in one.name for one in program.collections)
+
+
+class Batch:
+    """A cluster before and after its waits were inserted."""
+
+    def __init__(self, before: CompiledCluster, after: CompiledCluster, promises: Promises) -> None:
+        self.before = {role.name: role.program for role in before.deployment.roles}
+        self.after = {role.name: role.program for role in after.deployment.roles}
+        self.promises, self._externals = promises, before.externals
+        self.declared = {
+            role: {one.name: one for one in program.collections}
+            for role, program in self.before.items()
+        }
+        self._rules = [(role, rule) for role, one in self.before.items() for rule in one.rules]
+        self._edges = [
+            (self.place(role, atom.collection), self.place(role, rule.head))
+            for role, rule in self._rules
+            for atom in atoms_of(rule)
+        ]
+
+    def place(self, role: str, name: str) -> Place:
+        collection = self.declared[role][name]
+        return ("", wire_of(collection)) if collection.kind == "channel" else (role, name)
+
+    # ------------------------------------------------------------------ what can be compared
+
+    @cached_property
+    def _waiting(self) -> set[tuple[str, str]]:
+        """The rules, each with its role, that hand on the results of an inserted wait."""
+        return {
+            (role, rule.name)
+            for role, program in self.after.items()
+            for rule in program.rules
+            if rule.head in self.declared[role] and rule.op != "<-"
+            for path, _, name in (atom.collection.partition(".") for atom in atoms_of(rule))
+            if path.startswith(INSERTED) and name in ("result", "kept")
+        }
+
+    @cached_property
+    def final(self) -> set[Place]:
+        """The collections that only waiting rules derive.  All their rows are final."""
+        waits = [(self.place(r, one.head), (r, one.name) in self._waiting) for r, one in self._rules]
+        return {head for head, _ in waits} - {head for head, does in waits if not does}
+
+    @cached_property
+    def promised(self) -> set[Place]:
+        """These collections, and all that feed them.  No crash may lose a row of theirs."""
+        return _reached(self.final, ((head, read) for read, head in self._edges))
+
+    @cached_property
+    def reclaimed(self) -> set[Place]:
+        """The tables from which inserted rules delete."""
+        return {
+            (role, rule.head)
+            for role, program in self.after.items()
+            for rule in program.rules
+            if rule.op == "<-" and rule.head in self.declared[role]
+            if any(atom.collection.startswith(f"{INSERTED}table_") for atom in atoms_of(rule))
+        }
+
+    @cached_property
+    def unknown(self) -> set[Place]:
+        """The collections that no batch can know, because ticks, clocks or chance decide them."""
+        heads = [self.place(role, r.head) for role, r in self._rules if self._is_timed(role, r)]
+        return _reached([*heads, *self._places(lambda one: one.kind == "periodic")], self._edges)
+
+    def _is_timed(self, role: str, rule: ir.Rule) -> bool:
+        replaces = rule.op == "<+-" and (role, rule.name) not in self._waiting
+        is_delayed = rule.op in ("<+", "<+-") and self.declared[role][rule.head].kind != "table"
+        return rule.op == "<-" or replaces or is_delayed or is_volatile(rule)
+
+    @cached_property
+    def fragile(self) -> set[Place]:
+        """The collections from which a crash or a lost message may take rows."""
+        kept = {
+            self.place(role, one.name)
+            for role, program in self.after.items()
+            for one in program.collections
+            if one.durable and one.name in self.declared[role]
+        }
+        stores = self._places(lambda one: one.kind in ("table", "channel"))
+        return _reached(stores - kept - self.promised, self._edges)
+
+    @cached_property
+    def sent(self) -> set[Place]:
+        """The channels on which some role sends.  Rows of all others come from outside."""
+        return {self.place(role, rule.head) for role, rule in self._rules if rule.op == "<~"}
+
+    def _places(self, test: Callable[[ir.Collection], bool]) -> set[Place]:
+        own = ((role, one) for role, known in self.declared.items() for one in known.values())
+        return {self.place(role, one.name) for role, one in own if test(one)}
+
+    # ------------------------------------------------------------------ the batch
+
+    @cached_property
+    def _at_once(self) -> dict[str, ir.Program]:
+        return {role: self._in_one_tick(role, one) for role, one in self.before.items()}
+
+    def _in_one_tick(self, role: str, program: ir.Program) -> ir.Program:
+        """Return the rules that a batch can know, with a way out and back in for each `<+`.
+
+        An early attempt may have two rows for one key, so only lattices keep their keys.
+        """
+        collections = {one.name: _unkeyed(one) for one in program.collections}
+        rules = []
+        for rule in (r for r in program.rules if self.place(role, r.head) not in self.unknown):
+            if rule.op not in ("<+", "<+-"):
+                rules.append(rule)
+                continue
+            staged, stored = STAGED + rule.head, STORED + rule.head
+            rules.append(replace(rule, head=staged, op="<="))
+            if staged not in collections:
+                columns = collections[rule.head].columns
+                row = tuple(ir.Var(f"cell_{n}") for n in range(len(columns)))
+                collections[staged] = ir.Collection(staged, "scratch", columns)
+                collections[stored] = ir.Collection(stored, "input", columns)
+                rules.append(ir.Rule(stored, rule.head, row, "<=", (ir.Atom(stored, row),)))
+        return replace(program, collections=(*collections.values(),), rules=(*rules,), guards=())
+
+    def run(
+        self,
+        roles: Mapping[str, str],
+        given: Rows,
+        make: Callable[[str, ir.Program, Externals], Evaluator],
+    ) -> Rows | None:
+        """Return all rows of the nodes in `roles` after these inputs, or None if there is no end.
+
+        The result is None, too, if a rule fails: no verdict covers that.
+        """
+        nodes = {n: make(n, self._at_once[r], self._externals[r]) for n, r in roles.items()}
+        fresh = {node: evaluator.snapshot() for node, evaluator in nodes.items()}
+        carried: Rows = {}
+        for _ in range(ATTEMPTS):
+            before, carried = carried, defaultdict(set)
+            for node, evaluator in nodes.items():
+                evaluator.restore(fresh[node])
+                for (at, name), rows in (*given.items(), *before.items()):
+                    if at == node:
+                        evaluator.insert(name, [*rows])
+                try:
+                    evaluator.tick()
+                except TickFailed:
+                    return None
+                for at, row in self._leaving(node, evaluator, roles):
+                    carried[at].add(row)
+            if carried == before:
+                return {
+                    (node, name): {*evaluator.contents(name)}
+                    for node, evaluator in nodes.items()
+                    for name in self.declared[roles[node]]
+                }
+        return None
+
+    def _leaving(
+        self, node: str, evaluator: Evaluator, roles: Mapping[str, str]
+    ) -> Iterator[tuple[tuple[str, str], Row]]:
+        """Yield each row that a tick sends or stores, with the node and the collection it is for."""
+        for one in self._at_once[roles[node]].collections:
+            if one.name.startswith(STAGED):
+                stored = (node, STORED + one.name.removeprefix(STAGED))
+                yield from ((stored, row) for row in evaluator.contents(one.name))
+        for receiver, wire, row in evaluator.sends():
+            known: Iterable[ir.Collection] = self.declared.get(roles.get(receiver, ""), {}).values()
+            names = (one.name for one in known if one.kind == "channel" and wire_of(one) == wire)
+            yield from (((receiver, name), row) for name in names)
+
+
+def _unkeyed(collection: ir.Collection) -> ir.Collection:
+    if has_lattice(collection):
+        return collection
+    columns = tuple(ir.Column(one.name, one.type) for one in collection.columns)
+    return replace(collection, columns=columns)
+
+
+def _reached(starts: Iterable[Place], edges: Iterable[Sequence[Place]]) -> set[Place]:
+    """Return some collections, and all to which edges lead from them."""
+    found, pairs = set(starts), [*edges]
+    while new := {end for start, end in pairs if start in found} - found:
+        found |= new
+    return found

@@ -1,0 +1,202 @@
+"""Are the results of windows and rounds those of one batch over all rows that came in time?
+
+- A row is refused if, and only if, it is behind an earlier watermark or the end of its node.
+- No window is emitted twice.
+- A waiting rule never emits a row that the batch lacks.
+- When the input has ended, nothing of the batch is missing, whichever nodes were killed.
+
+Tables that are reclaimed are exempt.  What reads them is not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from datetime import date, timedelta
+from typing import Any
+
+from bloomish import ir
+from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.ir.externals import Externals
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+from bloomish.runtime.input.end_of_input import CENTURY, FAR, EndInput, end_inputs
+from bloomish.runtime.simulation.coordinated.batch import INSERTED, Batch, Rows
+from bloomish.runtime.simulation.coordinated.history import Objection
+from bloomish.runtime.simulation.coordinated.original import has_lattice
+from bloomish.runtime.simulation.coordinated.shadow import listed, only_in
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.world import World
+
+LATE = f"{INSERTED}late."
+PATIENCE, TICKS = 20, 4_000
+"""How many seconds a healed run may take to deliver what is missing, and how many ticks in each."""
+
+
+class _Follower:
+    """Notes what one node takes and emits."""
+
+    def __init__(self, node: str, role: str, batch: Batch) -> None:
+        self.node, after = node, batch.after[role]
+        names = {one.name for one in after.collections}
+        self.taken: dict[str, set[Row]] = {
+            one.name: set()
+            for one in batch.before[role].collections
+            if one.kind in ("input", "channel") and one.name in names
+        }
+        """The rows that its rules should have got."""
+        self._late = {name: LATE + name.replace(".", "_") for name in self.taken}
+        self._late = {name: late for name, late in self._late.items() if late in names}
+        self._ends = {
+            end.collection.name: (end, covered)
+            for end in end_inputs(after)
+            if (covered := _covered(end, self._late))
+        }
+        self._passed: dict[str, Any] = {}
+        """For each watermark or end that has come: the greatest time."""
+        self._emitted: dict[str, set[Row]] = {
+            name: set() for name in names if name.startswith(INSERTED) and name.endswith(".closed")
+        }
+
+    def ticked(self, evaluator: Evaluator) -> Iterator[Objection]:
+        """Follow a tick, and yield what is wrong with it."""
+        for name in filter(evaluator.count, self.taken):
+            rows = evaluator.contents(name)
+            late = {row for row in rows if self._is_late(name, row)}
+            self.taken[name].update(row for row in rows if row not in late)
+            refused = {*evaluator.contents(self._late[name])} if name in self._late else late
+            for row in only_in(late ^ refused, ()):
+                text = "it is late, but not refused" if row in late else "it is refused too early"
+                yield Objection("false plan:", self.node, name, row, text)
+        for name in filter(evaluator.count, self._ends):
+            watermark = self._ends[name][0].watermark
+            times: list[Any] = [r[watermark.place] for r in evaluator.contents(name) if watermark]
+            times += [self._passed[name]] if name in self._passed else []
+            self._passed[name] = max(times, default=0)
+        for name in filter(evaluator.count, self._emitted):
+            for window in evaluator.contents(name):
+                if window in self._emitted[name]:
+                    yield Objection("false plan:", self.node, name, window, "it is emitted twice")
+                self._emitted[name].add(window)
+
+    def _is_late(self, input: str, row: Row) -> bool:
+        return any(
+            (place := covered[input]) is None or row[place] < self._passed[name]
+            for name, (_, covered) in self._ends.items()
+            if input in covered and name in self._passed
+        )
+
+    def times(self) -> Iterator[Any]:
+        """Yield the time of each row that was in time."""
+        for _, covered in self._ends.values():
+            for input, place in covered.items():
+                yield from (row[place] for row in self.taken[input] if place is not None)
+
+    def has_ended(self, times: list[Any]) -> bool:
+        """Return whether the input has ended, or its watermarks are far beyond all these times."""
+        return self._passed.keys() == self._ends.keys() and all(
+            _is_far_beyond(self._passed[name], time)
+            for name, (end, _) in self._ends.items()
+            for time in (times if end.watermark else ())
+        )
+
+
+def _covered(end: EndInput, refusing: dict[str, str]) -> dict[str, int | None]:
+    """Return the inputs that refuse their rows behind an end, each with the place of its time."""
+    if end.watermark is None:
+        return {} if end.key else dict.fromkeys(refusing)
+    return {name: place for name, place in end.watermark.covered.items() if name in refusing}
+
+
+def _is_far_beyond(mark: Any, time: Any) -> bool:
+    if type(mark) is not type(time):
+        return True  # the time belongs to another stream
+    return bool(mark - time >= (CENTURY / 2 if isinstance(mark, date | timedelta) else FAR // 2))
+
+
+class WindowJudge:
+    """Judges one run.  `make` returns an evaluator for a program at a node."""
+
+    def __init__(
+        self, world: World, batch: Batch, make: Callable[[str, ir.Program, Externals], Evaluator]
+    ) -> None:
+        self._world, self._batch, self._make = world, batch, make
+        self._roles = {node: role for role in batch.before for node in world.cluster.rosters[role]}
+        self._followers = {n: _Follower(n, role, batch) for n, role in self._roles.items()}
+        self._known: tuple[Rows, Rows | None] | None = None
+        """The last inputs for which the batch was run, and its result."""
+        self.was_compared = False
+        """Whether a waiting rule has emitted a row, and that row was judged."""
+
+    def ticked(self, node: str) -> list[Objection]:
+        """Follow a tick of a node, and return what is wrong with it."""
+        return [*self._followers[node].ticked(self._world.nodes[node].evaluator)]
+
+    def at_rest(self) -> list[Objection]:
+        """Let a healed world go on until nothing is missing.  Return the objections that last."""
+        world = self._world
+        found = [*self._objections()]
+        for _ in range(PATIENCE):
+            if found:
+                world.run(world.now + SECOND, TICKS)
+                found = [*self._objections()]
+        return found
+
+    def _expected(self) -> Rows | None:
+        batch = self._batch
+        given = {
+            (node, name): {*rows}
+            for node, follower in self._followers.items()
+            for name, rows in follower.taken.items()
+            if batch.place(self._roles[node], name) not in batch.sent
+        }
+        if self._known is None or self._known[0] != given:
+            self._known = given, batch.run(self._roles, given, self._make)
+        return self._known[1]
+
+    def _objections(self) -> Iterator[Objection]:
+        world, batch, followers = self._world, self._batch, self._followers.values()
+        for _, name in sorted(batch.final & batch.unknown):
+            text = "its rule waits, but the order of ticks, a clock or chance decides its rows"
+            yield Objection("false plan:", "", name, None, text)
+        if world.rejected_rows or (expected := self._expected()) is None:
+            return
+        times = [time for one in followers for time in one.times()]
+        is_whole = all(one.up and not one.stopped for one in world.nodes.values())
+        has_ended = is_whole and all(one.has_ended(times) for one in followers)
+        is_calm = not world.lost and all(one.incarnation == 1 for one in world.nodes.values())
+        for (node, name), rows in expected.items():
+            role = self._roles[node]
+            place, collection = batch.place(role, name), batch.declared[role][name]
+            if place in batch.unknown or place in batch.reclaimed:
+                continue
+            promise = batch.promises.get(role, {}).get(name)
+            word = promise.word if promise else ""
+            if place in batch.final:
+                only_grows, settles = True, True
+            else:
+                only_grows = word == "monotone" and place not in batch.fragile
+                settles = word in ("monotone", "eventual") and (is_calm or place not in batch.fragile)
+            if (only_grows or settles) and (found := self._rows(node, collection)) is not None:
+                now, ever = found
+                is_settled = settles and has_ended
+                has = ever if only_grows and not has_lattice(collection) else None
+                has = now if has is None and is_settled else has
+                self.was_compared |= place in batch.final and bool(has)
+                if invented := only_in(has or (), rows):
+                    text = f"it has {listed(name, invented)}, unlike a batch of all rows"
+                    yield Objection("invented:", node, name, None, text)
+                elif is_settled and (lost := only_in(rows, now)):
+                    text = f"it lacks {listed(name, lost)}, which a batch of all rows has"
+                    yield Objection("lost:", node, name, None, text)
+
+    def _rows(self, node: str, collection: ir.Collection) -> tuple[set[Row], set[Row]] | None:
+        """Return the rows that count now, and all that were ever seen; None if that is unknown."""
+        world, name = self._world, collection.name
+        if collection.kind == "channel":
+            taken = self._followers[node].taken.get(name)
+            return None if taken is None or has_lattice(collection) else (taken, taken)
+        if collection.kind not in ("table", "output") or not world.nodes[node].up:
+            return None
+        now, shown = {*world.rows(node, name)}, {*world.outputs(node, name)}
+        if name in ephemeral_collections(self._batch.before[self._roles[node]]):
+            return None if has_lattice(collection) else (shown, shown)
+        return now, now | shown

@@ -1,0 +1,60 @@
+"""Made-up times for the rows of a stream, and watermarks among them.
+
+The times rise during a run, through a few of the program's windows.  Each row is a little ahead of
+its node's watermark, or a little behind.  So windows close while rows arrive, and some rows are late.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterable
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.walk import walk
+
+WINDOWS = 4
+"""Through how many windows the times of a run go."""
+ROWS = 4
+"""A stream's input gets so many times the rows of other inputs, so that windows have several."""
+START = datetime(2030, 1, 1, tzinfo=UTC)
+
+
+class RisingTimes:
+    """Draws the times of one run, which lasts until `horizon`."""
+
+    def __init__(self, programs: Iterable[ir.Program], chance: random.Random, horizon: int) -> None:
+        divisors = {
+            part.right.value
+            for program in programs
+            for rule in program.rules
+            for part in walk(rule)
+            if isinstance(part, ir.Binary) and part.op in ("//", "%", "/", "div")
+            if isinstance(part.right, ir.Const)
+        }
+        numbers = sorted(abs(one) for one in divisors if isinstance(one, int | float | Decimal))
+        spans = sorted(abs(one) for one in divisors if isinstance(one, timedelta))
+        self._chance, self._horizon = chance, horizon
+        self._number = float(chance.choice([*numbers, *numbers[-1:] * len(numbers)] or [3]))
+        self._span = chance.choice(spans or [timedelta(days=3)])
+
+    def of_row(self, type_: ir.Type, moment: int) -> Any:
+        """Return the time of a row that is inserted at some moment of the run."""
+        return self._time(type_, moment, self._chance.uniform(-0.7, 0.7))
+
+    def of_watermark(self, type_: ir.Type, moment: int) -> Any:
+        return self._time(type_, moment, self._chance.uniform(-0.3, 0.1))
+
+    def _time(self, type_: ir.Type, moment: int, ahead: float) -> Any:
+        windows = round(10 * (1 + WINDOWS * moment / self._horizon + ahead)) / 10  # some are equal
+        assert isinstance(type_, ir.Plain)
+        if type_.name in ("int", "float", "Decimal"):
+            number = round(windows * self._number, 2)
+            return {"int": int, "float": float, "Decimal": Decimal}[type_.name](
+                str(number) if type_.name == "Decimal" else number
+            )
+        span = windows * self._span
+        times: dict[str, date | timedelta] = {"timedelta": span, "date": (START + span).date()}
+        return times.get(type_.name, START + span)
