@@ -15,9 +15,11 @@ Word = OneOf[
     "needs coordination", "free", "escrow", "commit", "query",
 ]  # fmt: skip
 Evidence = OneOf["proved", "assumed", "witness", "not proved"]
-Cost = OneOf["nothing", "persist", "rewrite", "delivery", "seal", "consensus", "atomic commit"]
+Cost = OneOf[
+    "nothing", "persist", "rewrite", "delivery", "watermark", "seal", "consensus", "atomic commit",
+]  # fmt: skip
 COSTS: tuple[Cost, ...] = (
-    "nothing", "persist", "rewrite", "delivery", "seal", "consensus", "atomic commit",
+    "nothing", "persist", "rewrite", "delivery", "watermark", "seal", "consensus", "atomic commit",
 )  # fmt: skip
 """Costs of a fix, from the cheapest to the most expensive."""
 

@@ -89,6 +89,8 @@ class Closing(Rising):
     windows = scratch(window=Any)
     due = scratch(window=Any)
 
+    # This changes no value. But while a failing view is suspended, none of its windows is passed.
+    Rising.given(time) <= Rising.passed(_, time) & windows(_)
     due(window) <= (
         windows(window) & Rising.greatest(time) & (window < time) & notin(Rising.passed(_, _))
     )

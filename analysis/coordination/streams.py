@@ -1,7 +1,8 @@
 """Chooses the waits for windows and rounds, and says in a plan what they do.
 
 `analysis/streams` inserts them.  A program with a watermark always gets its waits, before any other
-mechanism.  Rounds are a last resort, because they wait for the end of all input.
+mechanism.  Rounds wait for the end of all input.  So they replace an order, whose results depend on
+timing, only if the program has no input or says when it ends.  Else they are a last resort.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
 
-from bloomish.analysis.coordination.plan import Insertion, Price
+from bloomish.analysis.coordination.plan import Insertion, Price, Proposal
 from bloomish.analysis.coordination.search import Analysed, Attempt, Request, analysed
 from bloomish.analysis.coordination.splice import new_rules
 from bloomish.analysis.graph import System
@@ -21,8 +22,18 @@ from bloomish.analysis.streams.survey import Column, Survey
 from bloomish.analysis.streams.watermarks import survey_of, with_watermarks
 from bloomish.checks.watermarks import is_time
 from bloomish.ir.text import type_text
+from bloomish.notation.cluster import CompiledCluster
 
 Search = Callable[[Analysed, Request], Attempt]
+ORDERS = ("local order", "consensus")
+ROUNDS = (
+    "a rule may act on a round before all its rows have come. If the input ends, declare `done = "
+    'input(yes=bool)` and `assume("ends", done)`: then each round waits for the one before'
+)
+LIVE = (
+    "a live view shows each window while it fills, so the rows that it reads are never deleted. "
+    "With `final=True`, it gets each window once, and these rows can go"
+)
 
 
 def with_streams(start: Analysed, request: Request, search: Search) -> Attempt:
@@ -30,17 +41,39 @@ def with_streams(start: Analysed, request: Request, search: Search) -> Attempt:
     roles = start.deployed.deployment.roles
     if any(is_inserted(one.name) for role in roles for one in role.program.collections):
         return search(start, request)  # it has its waits
-    if waiting := with_watermarks(start.deployed):
-        return _after(start, waiting, request, search)
-    best = search(start, request)
-    if best.result.whole.status and request.mechanism is None:
-        for waiting, keys in _rounds(start):
-            rounds = _after(start, waiting, request, search, keys)
-            best = rounds if _left(rounds) < _left(best) else best
-            if not best.result.whole.status:
-                break
-    best.insertions = [_with_warning(one, start) for one in best.insertions]
+    best: Attempt | None = None
+    for waiting, keys in _forms(start, with_watermarks):
+        attempt = _after(start, waiting, request, search, keys)
+        best = attempt if best is None or _left(attempt) < _left(best) else best
+        if not best.result.whole.status:
+            break
+    if best is None:
+        best = search(start, request)
+        if request.mechanism is None and (best.result.whole.status or _orders(best)):
+            best = _or_rounds(best, start, request, search)
+        best.insertions = [_with_warning(one, start) for one in best.insertions]
     return best
+
+
+def _or_rounds(best: Attempt, start: Analysed, request: Request, search: Search) -> Attempt:
+    """Return an attempt with rounds if it is better than the best without."""
+    for waiting, keys in _forms(start, with_rounds):
+        if not best.result.whole.status and any(is_inserted(one.name) for one in waiting.ends):
+            rules = {wait.stated.rule.name for wait in waiting.waits}
+            for place, one in enumerate(best.insertions):
+                if one.mechanism in ORDERS and not rules.isdisjoint(one.rules):
+                    best.insertions[place] = replace(one, warning=ROUNDS)
+            break
+        rounds = _after(start, waiting, request, search, keys)
+        if (*_left(rounds), _orders(rounds)) < (*_left(best), _orders(best)):
+            best = rounds
+        if not (best.result.whole.status or _orders(best)):
+            break
+    return best
+
+
+def _orders(attempt: Attempt) -> int:
+    return sum(one.mechanism in ORDERS for one in attempt.insertions)
 
 
 def _left(attempt: Attempt) -> tuple[int, int]:
@@ -49,12 +82,14 @@ def _left(attempt: Attempt) -> tuple[int, int]:
     return len(whole.races.unguarded), len(whole.unguarded)
 
 
-def _rounds(start: Analysed) -> Iterator[tuple[Waiting, list[Name]]]:
-    """Yield the program in rounds: as it is, and with invariants in place of its inner keys."""
-    if waiting := with_rounds(start.deployed):
+def _forms(
+    start: Analysed, insert: Callable[[CompiledCluster], Waiting | None]
+) -> Iterator[tuple[Waiting, list[Name]]]:
+    """Yield the program with its waits: as it is, and with invariants in place of inner keys."""
+    if waiting := insert(start.deployed):
         yield waiting, []
         deployed, keys = with_checked_keys(start.deployed, waiting)
-        if keys and (waiting := with_rounds(deployed)):
+        if keys and (waiting := insert(deployed)):
             yield waiting, keys
 
 
@@ -63,16 +98,18 @@ def _after(
     waiting: Waiting,
     request: Request,
     search: Search,
-    keys: list[Name] | None = None,
+    keys: list[Name],
 ) -> Attempt:
     """Return the attempt that begins with some waits."""
     feeding = (*waiting.feeding, *(wait.stated for wait in waiting.waits))
     refused = {(role, rule.name): "" for role, rule in feeding}
     refused |= {(role, rule.name): why for (role, rule), why in waiting.hindrances.items()}
-    if not waiting.waits:
-        return search(start, replace(request, refused=refused))
-    best = search(analysed(waiting.deployed), replace(request, refused=refused))
-    best.insertions.insert(0, _insertion(start, waiting, keys or []))
+    waits = analysed(waiting.deployed) if waiting.waits else start
+    best = search(waits, replace(request, refused=refused))
+    best.insertions[:0] = [_insertion(start, waiting, keys)] if waiting.waits else []
+    flow = Flow(start.deployed.deployment)
+    views = () if waiting.is_rounds else waiting.live_views
+    best.proposals += (Proposal("", one.rule.name, LIVE) for x in views for one in flow.makers[x])
     return best
 
 

@@ -52,7 +52,7 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
     for word in dict.fromkeys(verdict.word for verdict in free):
         names = ", ".join(verdict.collection for verdict in free if verdict.word == word)
         yield from _wrapped(f"needs nothing ({word}): {names}", "  ")
-    if not plan.insertions and not plan.refusals:
+    if not (plan.insertions or plan.refusals or plan.proposals):
         yield f"{plan.name}: nothing to coordinate"
         return
     if free:

@@ -7,10 +7,13 @@ emits the rows of each window once, when no row can change that window any more.
 |---|---|
 | `flow.py` | which rule derives and reads which collection, in all roles? |
 | `expressions.py` | is a value a non-decreasing function of a time? |
+| `intervals.py` | which times do the conditions of a rule keep near each other? |
 | `survey.py` | which columns follow the time, which rules wait, and which rows can go? |
 | `splice.py` | inserts the wait of one rule, and the deletions |
 | `watermarks.py` | inserts marks and frontiers for `assume("ends", ..., below=...)` |
 | `rounds.py` | inserts a barrier for a cycle of messages that counts its rounds |
+| `checked_keys.py` | turns a key that cannot be proved into an invariant |
+| `advice.py` | what does `check` propose for a rule behind a watermark? |
 | `batch.py` | recognises all that, and gives the prover the same program over finished windows |
 
 A green verdict on such a program trusts these files, and the modules in `programs/streams.py`.

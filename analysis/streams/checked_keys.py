@@ -1,4 +1,4 @@
-"""Turns the keys inside an iteration into invariants.
+"""Turns the keys inside a stream or an iteration into invariants.
 
 `got = table(round=Key(int), source=Key(int), target=Key(int), value=float)` has one row for each
 key, because each page lives at one node.  The prover cannot see that, and a conflict would reject
@@ -20,6 +20,7 @@ from bloomish.analysis.streams.splice import (
     atom,
     cells,
     flat,
+    merges,
     test,
     unkeyed,
 )
@@ -33,6 +34,7 @@ def with_checked_keys(
     flow = Flow(deployed.deployment)
     heads = sorted({flow.head(one) for one in waiting.feeding})
     keyed = [name for name in heads if _can_conflict(flow.declared[name])]
+    keyed = [name for name in keyed if not _is_grouped(flow, name)]
     for role, program in flow.programs.items():
         collections = tuple(
             replace(one, columns=unkeyed(one.columns))
@@ -51,8 +53,16 @@ def with_checked_keys(
 def _can_conflict(collection: ir.Collection) -> bool:
     """Return whether a collection has a key and other columns, and merges none of these."""
     columns = collection.columns
-    has_lattices = any(isinstance(one.type, ir.Lattice) for one in columns)
-    return not has_lattices and 0 < sum(one.key for one in columns) < len(columns)
+    return not merges(columns) and 0 < sum(one.key for one in columns) < len(columns)
+
+
+def _is_grouped(flow: Flow, name: Name) -> bool:
+    """Return whether a scratch has one row for each key, because one aggregate derives it."""
+    (_, rule), *others = flow.makers[name]
+    columns = zip(flow.declared[name].columns, rule.args, strict=True)
+    values = [arg for column, arg in columns if not column.key]
+    has_one = all(isinstance(arg, ir.Aggregate) and arg.name != "index" for arg in values)
+    return flow.kind(name) == "scratch" and not others and has_one
 
 
 def _check(splice: Splice, name: Name) -> None:

@@ -15,6 +15,7 @@ from decimal import Decimal
 from itertools import count
 
 from bloomish import ir
+from bloomish.analysis.streams.intervals import intervals
 from bloomish.ir import transform
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import conjuncts, mentions, variables_of, walk
@@ -23,21 +24,23 @@ TIME = ir.Var("-time")
 """The argument of a `Rise`.  No variable of a program has its name."""
 MOST_FORMS = 32
 """How many equal forms of an expression are tried."""
+RISING_METHODS = ("date", "year", "timestamp", "days", "total_seconds", "to_date", "to_datetime")
 
 
 @dataclass(frozen=True, slots=True)
 class Rise:
-    """A non-decreasing function of `TIME`.  Constant literals bind its other variables."""
+    """A non-decreasing function of `TIME`.  Its `choices` bind its other variables."""
 
     value: ir.Expr = TIME
     choices: tuple[ir.Literal, ...] = ()
 
     def at(self, time: ir.Expr, names: Iterator[str]) -> Rise:
         """Return the function with an expression for `TIME`, and new names for its choices."""
-        own = {x for one in self.choices for x in variables_of(one)}
+        own = {x for one in self.choices for x in variables_of(one)} - {TIME.name}
         new: dict[ir.Expr, ir.Expr] = {ir.Var(name): ir.Var(next(names)) for name in sorted(own)}
+        new[TIME] = time
         choices = tuple(transform.literal(one, new.get) for one in self.choices)
-        return Rise(transform.expr(self.value, {**new, TIME: time}.get), choices)
+        return Rise(transform.expr(self.value, new.get), choices)
 
     def after(self, inner: Rise) -> Rise:
         """Return this function of the value of another one."""
@@ -57,17 +60,57 @@ def choice_names() -> Iterator[str]:
 
 
 def rise_of(
-    rule: ir.Rule, value: ir.Expr, time: ir.Expr, is_constant: Callable[[ir.Atom], bool]
+    rule: ir.Rule,
+    value: ir.Expr,
+    time: ir.Expr,
+    is_constant: Callable[[ir.Atom], bool],
+    type_of: Callable[[ir.Expr], ir.Type],
 ) -> Rise | None:
-    """Return a value of a rule as a non-decreasing function of the argument `time` of an atom."""
+    """Return a value of a rule as a non-decreasing function of the argument `time` of an atom.
+
+    The value lies between the least and the greatest result of the function's choices.
+    """
     if mentions(time, ir.Wild):
         return None
+    if direct := _direct(rule, value, time, is_constant):
+        return direct
+    for between, inner in _near(rule, time, is_constant, type_of):
+        if outer := _direct(rule, value, between, is_constant):
+            return outer.after(inner)
+    return None
+
+
+def _near(
+    rule: ir.Rule,
+    time: ir.Expr,
+    is_constant: Callable[[ir.Atom], bool],
+    type_of: Callable[[ir.Expr], ir.Type],
+) -> Iterator[tuple[ir.Expr, Rise]]:
+    """Yield each value that is one of several functions of a time, or lies in an interval of it."""
+    choice = ir.Var("choice")
+    for one in rule.body:
+        match one:
+            case ir.Each((item,), ir.TupleExpr(items)):
+                rises = [_direct(rule, x, time, is_constant) for x in items]
+                values = tuple(rise.value for rise in rises if rise and not rise.choices)
+                if values and len(values) == len(items):
+                    yield item, Rise(choice, (ir.Each((choice,), ir.TupleExpr(values)),))
+    for (near, other), ends in intervals(rule, type_of).items():
+        if inner := _direct(rule, other, time, is_constant):
+            moved = ir.TupleExpr(tuple(ir.Binary("+", TIME, ir.Const(end)) for end in ends))
+            yield near, Rise(choice, (ir.Each((choice,), moved),)).after(inner)
+
+
+def _direct(
+    rule: ir.Rule, value: ir.Expr, time: ir.Expr, is_constant: Callable[[ir.Atom], bool]
+) -> Rise | None:
+    """Return a value as a function of a time, if the rule's equalities say how it is computed."""
     equal = [pair for one in rule.body for pair in _equalities(one)]
     known: dict[ir.Expr, ir.Expr] = {}
     for form in _forms(time, equal):
         known[form] = TIME
         match form:  # `t + 1` is known, so `t` is
-            case ir.Binary("+" | "-" as op, ir.Var() as moved, ir.Const(int()) as by):
+            case ir.Binary("+" | "-" as op, ir.Var() as moved, ir.Const(int() | timedelta()) as by):
                 known.setdefault(moved, ir.Binary("-" if op == "+" else "+", TIME, by))
     for form in _forms(value, equal):
         function = transform.expr(form, known.get) if form not in known else known[form]
@@ -127,6 +170,8 @@ def _rises(value: ir.Expr) -> bool:
             return _rises(right)
         case ir.Binary("*" | "/" | "//" | "div", left, right):
             return _rises(left) and _is_positive(right)
+        case ir.Method(name, receiver, ()):
+            return name in RISING_METHODS and _rises(receiver)
     return False
 
 

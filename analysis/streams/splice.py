@@ -62,6 +62,8 @@ class Waiting:
     ends: Sequence[Name] = ()
     """The inputs with which clients say how far their rows have come."""
     is_rounds: bool = False
+    live_views: Sequence[Name] = ()
+    """The outputs that are not final, and so keep the rows of the stream's tables."""
 
 
 def is_inserted(name: str) -> bool:
@@ -96,8 +98,13 @@ def cells(collection: ir.Collection, stem: str = "cell") -> tuple[ir.Var, ...]:
     return tuple(ir.Var(f"{stem}_{n}") for n in range(1, len(collection.columns) + 1))
 
 
-def unkeyed(columns: Iterable[ir.Column]) -> tuple[ir.Column, ...]:
-    return tuple(ir.Column(one.name, one.type) for one in columns)
+def merges(columns: Iterable[ir.Column]) -> bool:
+    return any(isinstance(one.type, ir.Lattice) for one in columns)
+
+
+def unkeyed(columns: Sequence[ir.Column]) -> tuple[ir.Column, ...]:
+    """Return columns without their key, unless it says which lattice values are merged."""
+    return tuple(ir.Column(one.name, one.type, one.key and merges(columns)) for one in columns)
 
 
 class Splice:
@@ -208,7 +215,7 @@ class Splice:
         names = (f"window{'_' * length}" for length in count())
         column = ir.Column(next(n for n in names if all(n != c.name for c in columns)), type_)
         self.embed(role, path, "Closing")
-        self.scratch(role, f"{path}.open", column, *columns)
+        self.scratch(role, f"{path}.open", replace(column, key=merges(columns)), *columns)
         self.scratch(role, f"{path}.closed", column)
         self.scratch(role, f"{path}.result", *columns)
         opened = atom(f"{path}.open", window, *row)
@@ -290,6 +297,10 @@ def finished(
     deployed = with_channels(splice.deployed, leaving, lambda one: replace(one, durable=True))
     tables = sorted(name for name in survey.stream if flow.kind(name) == "table")
     finals = sorted(name for name in heads if flow.declared[name].final)
+    others = (one for name in tables for one in survey.other_readers(name, waits))
+    results = flow.downstream(heads) - feeding
+    read = (flow.head(one) for one in others if not flow.is_prompted(one))
+    read = (name for name in read if name not in results and not flow.declared[name].final)
     return Waiting(
         with_fifo(deployed, {name.name for name in channels}),
         waits,
@@ -297,4 +308,5 @@ def finished(
         [*reclaimed],
         [name for name in (*tables, *finals) if name not in reclaimed],
         {one for name in feeding for one in flow.makers[name]},
+        live_views=[*dict.fromkeys(name for name in read if flow.kind(name) == "output")],
     )

@@ -10,9 +10,9 @@ Rows rest in *bases*: inputs, channels and tables.  Scratches only show the rows
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Set
+from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import NamedTuple
 
 from bloomish import ir
@@ -244,7 +244,7 @@ class Survey:
         def is_constant(atom: ir.Atom) -> bool:
             return self.flow.name(one.role, atom.collection) not in self.flow.changing
 
-        return rise_of(one.rule, value, time, is_constant)
+        return rise_of(one.rule, value, time, is_constant, partial(self.flow.type_of, one))
 
     def _mixing(self, one: Stated, value: ir.Expr, time: str) -> Untimed:
         return Untimed(
@@ -273,23 +273,24 @@ class Survey:
 
     # -- reclaiming
 
-    def reclaimed(self, waits: Iterable[Wait]) -> dict[Name, list[tuple[Wait, Path]]]:
-        """Return the tables that only these rules need, each with its ways into their windows."""
-        flow, by_rule = self.flow, {wait.stated: wait for wait in waits}
-        found: dict[Name, list[tuple[Wait, Path]]] = {}
-        for wait in by_rule.values():
-            for path in wait.paths:
-                found.setdefault(path.column.of, []).append((wait, path))
+    def other_readers(self, table: Name, waits: Iterable[Wait]) -> list[Stated]:
+        """Return the rules that need the rows of a table for longer than their windows are open."""
+        flow, windowed = self.flow, {wait.stated for wait in waits if wait.paths}
 
         def is_view(one: Stated) -> bool:
             return flow.kind(flow.head(one)) == "scratch"
 
-        def is_needed(table: Name) -> bool:
-            readers = (r for name in flow.downstream([table], is_view) for r in flow.readers[name])
-            others = (r for r in readers if not is_view(r))
-            return any(one not in by_rule or not by_rule[one].paths for one in others)
+        views = sorted(flow.downstream([table], is_view))
+        readers = dict.fromkeys(one for name in views for one in flow.readers[name])
+        return [one for one in readers if not is_view(one) and one not in windowed]
 
-        return {table: ways for table, ways in found.items() if not is_needed(table)}
+    def reclaimed(self, waits: Sequence[Wait]) -> dict[Name, list[tuple[Wait, Path]]]:
+        """Return the tables that only these rules need, each with its ways into their windows."""
+        found: dict[Name, list[tuple[Wait, Path]]] = {}
+        for wait in waits:
+            for path in wait.paths:
+                found.setdefault(path.column.of, []).append((wait, path))
+        return {name: ways for name, ways in found.items() if not self.other_readers(name, waits)}
 
 
 def _most_telling(reasons: list[Untimed]) -> Untimed | None:

@@ -1,0 +1,34 @@
+"""What `check` says about the flagged rules of a program with a watermark."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import lru_cache
+
+from bloomish import ir
+from bloomish.analysis.streams.flow import Flow
+from bloomish.analysis.streams.splice import is_inserted
+from bloomish.analysis.streams.watermarks import marked_columns, survey_of
+from bloomish.checks.watermarks import watermarks
+
+WAITS = (
+    "run it with `--coordinate`: the rule then emits each window once, when the watermarks of all "
+    "producers have passed that window"
+)
+
+
+def advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
+    """Return, by role and rule, that a rule of a stream will wait, or why it cannot."""
+    return _advice(roles) if any(watermarks(role.program) for role in roles) else {}
+
+
+@lru_cache(4)
+def _advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
+    if any(is_inserted(one.name) for role in roles for one in role.program.collections):
+        return {}
+    flow = Flow(ir.Deployment("", roles))
+    survey = survey_of(flow, marked_columns(flow))
+    found = {(one.role, one.rule.name): WAITS for one in survey.sinks}
+    for (role, rule), why in survey.hindrances():
+        found[role, rule.name] = f"`--coordinate` cannot make the rule wait for its windows: {why}"
+    return found
