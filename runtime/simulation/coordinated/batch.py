@@ -76,7 +76,9 @@ class Batch:
     @cached_property
     def final(self) -> set[Place]:
         """The collections that only waiting rules derive.  All their rows are final."""
-        waits = [(self.place(r, one.head), (r, one.name) in self._waiting) for r, one in self._rules]
+        waits = [
+            (self.place(r, one.head), (r, one.name) in self._waiting) for r, one in self._rules
+        ]
         return {head for head, _ in waits} - {head for head, does in waits if not does}
 
     @cached_property
@@ -191,7 +193,7 @@ class Batch:
     def _leaving(
         self, node: str, evaluator: Evaluator, roles: Mapping[str, str]
     ) -> Iterator[tuple[tuple[str, str], Row]]:
-        """Yield each row that a tick sends or stores, with the node and the collection it is for."""
+        """Yield each row that a tick sends or stores, with its next node and collection."""
         for one in self._at_once[roles[node]].collections:
             if one.name.startswith(STAGED):
                 stored = (node, STORED + one.name.removeprefix(STAGED))

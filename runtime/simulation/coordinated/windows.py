@@ -174,7 +174,9 @@ class WindowJudge:
                 only_grows, settles = True, True
             else:
                 only_grows = word == "monotone" and place not in batch.fragile
-                settles = word in ("monotone", "eventual") and (is_calm or place not in batch.fragile)
+                settles = word in ("monotone", "eventual") and (
+                    is_calm or place not in batch.fragile
+                )
             if (only_grows or settles) and (found := self._rows(node, collection)) is not None:
                 now, ever = found
                 is_settled = settles and has_ended

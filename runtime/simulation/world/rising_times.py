@@ -1,7 +1,7 @@
 """Made-up times for the rows of a stream, and watermarks among them.
 
 The times rise during a run, through a few of the program's windows.  Each row is a little ahead of
-its node's watermark, or a little behind.  So windows close while rows arrive, and some rows are late.
+its node's watermark, or a little behind.  So windows close while rows come, and some are late.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from bloomish.ir.walk import walk
 
 WINDOWS = 4
 """Through how many windows the times of a run go."""
-ROWS = 4
+ROWS = 5
 """A stream's input gets so many times the rows of other inputs, so that windows have several."""
 START = datetime(2030, 1, 1, tzinfo=UTC)
 
@@ -42,10 +42,10 @@ class RisingTimes:
 
     def of_row(self, type_: ir.Type, moment: int) -> Any:
         """Return the time of a row that is inserted at some moment of the run."""
-        return self._time(type_, moment, self._chance.uniform(-0.7, 0.7))
+        return self._time(type_, moment, self._chance.uniform(-1.0, 0.6))
 
     def of_watermark(self, type_: ir.Type, moment: int) -> Any:
-        return self._time(type_, moment, self._chance.uniform(-0.3, 0.1))
+        return self._time(type_, moment, self._chance.uniform(-0.4, 0.2))
 
     def _time(self, type_: ir.Type, moment: int, ahead: float) -> Any:
         windows = round(10 * (1 + WINDOWS * moment / self._horizon + ahead)) / 10  # some are equal

@@ -93,7 +93,9 @@ def _in_streams(
 
     An int column that identifies the rows of some collection gets the number of the row.
     """
-    programs = cluster.batch.before.values() if cluster.batch else [m.program for m in cluster.members]
+    programs = (
+        cluster.batch.before.values() if cluster.batch else [m.program for m in cluster.members]
+    )
     stores = (c for one in programs for c in one.collections if c.kind in ("input", "table"))
     keys = [[column.name for column in one.columns if column.key] for one in stores]
     numbers = defaultdict[str, Iterator[int]](count)

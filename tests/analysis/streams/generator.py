@@ -102,7 +102,14 @@ class Composer:
                 "dated start": (f"t - (t - START) % {span}", "", of),
                 "dated end": (f"t - (t - START) % {span} + {span}", "", of),
                 "dated hops": (f"(t - START) // {span} - b", hops, replace(coarse, type="int")),
-            }[self.pick("dated number", "dated start", "dated end", "dated hops")]
+                "seconds": (
+                    f"(t.timestamp() - START.timestamp()) // {size}",
+                    "",
+                    replace(coarse, type="float"),
+                ),
+            }[self.pick("seconds", "dated number", "dated start", "dated end", "dated hops")]
+        if of.type == "float":
+            return f"t // {size}", "", coarse
         forms = {
             "tumbling": (f"t // {size}", "", coarse),
             "start": (f"t - t % {size}", "", of),
@@ -110,6 +117,7 @@ class Composer:
             "offset": (f"(t + 3) // {size} - 1", "", coarse),
             "hopping": (f"t // {size} - b", " & each(b, (0, 1, 2))", coarse),
             "hopping ahead": (f"(t // {size} + b) * {size}", " & each(b, (0, 2))", of),
+            "listed hops": ("w", f" & each(w, (t // {size} - 1, t // {size}))", coarse),
             "named window": ("w", f" & (w == t // {size})", coarse),
         }
         return forms[self.pick(*forms)]
@@ -118,7 +126,10 @@ class Composer:
 
     def source(self, role, type_, column):
         mark = self.name("watermark")
-        role.lines += [f"{mark} = input({column}={type_})", f'assume("ends", {mark}, below="{column}")']
+        role.lines += [
+            f"{mark} = input({column}={type_})",
+            f'assume("ends", {mark}, below="{column}")',
+        ]
         for _ in range(self.chance.choice((1, 1, 2))):
             name = self.name("given")
             role.lines.append(f"{name} = input(key=int, {column}={type_}, value=int)")
@@ -148,7 +159,9 @@ class Composer:
             option = self.chance.choice(("", "", ", durable=True", ", fifo=True"))
             columns = f"to=Address, key=int, time={like.type}, value=int{option}"
             self.channels.append(f"{channel.name[5:]} = channel({columns})")
-        role.lines.append(f"{channel.name}(to, k, {window}, v) <~ {atom(of)}{more} & {self.route(role, to)}")
+        role.lines.append(
+            f"{channel.name}(to, k, {window}, v) <~ {atom(of)}{more} & {self.route(role, to)}"
+        )
         return channel
 
     def route(self, role, to):
@@ -192,7 +205,12 @@ class Composer:
         if of.type == "int" and not self.in_rounds:
             joined = f"{a} & {other}(k, u, x) & (t // 10 == u // 10)"
             bodies["join in window"] = [f"(k, t // 10 * 10, sum_(x)) <= {joined}"]
-            bodies["interval"] = [f"(k, t, x) <= {a} & {other}(k, u, x) & (u >= t - 3) & (u < t + 4)"]
+            bodies["interval"] = [
+                f"(k, t, x) <= {a} & {other}(k, u, x) & (u >= t - 3) & (u < t + 4)"
+            ]
+        if of.type != "float" and not self.in_rounds:
+            near = f"{a} & notin({other}(v, t, _)) & {other}(_, u, x) & (abs(t - u) <= {step})"
+            bodies["distance"] = [f"(k, t, max_(x)) <= {near}"]
         how = self.pick(*bodies)
         is_windowed = how in ("aggregate", "total", "counted join")
         made = self.declare(role, "scratch", windowed if is_windowed else of)
@@ -205,6 +223,7 @@ class Composer:
         extra = self.name("extra")
         table = f"{extra} = table(key=int, time={of.type}, value=int)"
         bodies = {
+            "open interval": [f"SELF(k, t, count()) <= {a} & {of.name}(k, u, x) & (u != t)"],
             "any time": [f"SELF(k, t, count()) <= {a} & {of.name}(k, _, x)"],
             "never again": [f"SELF(k, t, v) <= {a} & notin({of.name}(v, _, _))"],
             "last time": [f"SELF(k, max_(t), 0) <= {a}"],
@@ -212,8 +231,18 @@ class Composer:
             "all later": [f"SELF(k, t, count()) <= {a} & {of.name}(k, u, x) & (u > t)"],
             "rank of all": [f"SELF(k, t, index(t)) <= {of.name}(k, t, _)"],
             "delayed": [f"SELF(k, t, v) <+ {a}"],
-            "deleted": [table, f"{extra}(k, t, v) <= {a}", f"{extra}(k, t, v) <- {extra}(k, t, v) & {of.name}(v, _, _)", f"SELF(k, t, count()) <= {extra}(k, t, _)"],
-            "no watermark": [f"{extra}_in = input(key=int)", f"{extra} = table(key=int)", f"{extra}(k) <= {extra}_in(k)", f"SELF(k, t, v) <= {a} & notin({extra}(k))"],
+            "deleted": [
+                table,
+                f"{extra}(k, t, v) <= {a}",
+                f"{extra}(k, t, v) <- {extra}(k, t, v) & {of.name}(v, _, _)",
+                f"SELF(k, t, count()) <= {extra}(k, t, _)",
+            ],
+            "no watermark": [
+                f"{extra}_in = input(key=int)",
+                f"{extra} = table(key=int)",
+                f"{extra}(k) <= {extra}_in(k)",
+                f"SELF(k, t, v) <= {a} & notin({extra}(k))",
+            ],
         }
         if of.type == "int":
             for name, window in {
@@ -224,9 +253,11 @@ class Composer:
                 "scaled by a value": "t * v",
                 "another remainder": "t - (t * 3) % 10",
                 "negative size": "t // -10",
+                "a falling hop": "w",
                 "value as time": "v",
             }.items():
-                bodies[name] = [f"SELF(k, {window}, count()) <= {a}"]
+                hops = " & each(w, (t // 10, 9 - t // 10))" * (window == "w")
+                bodies[name] = [f"SELF(k, {window}, count()) <= {a}{hops}"]
         self.features.add("near miss")
         role.lines += (one.replace("SELF", made.name) for one in bodies[self.pick(*bodies)])
         return made
@@ -298,9 +329,13 @@ class Composer:
         first.lines.append("start = const(key=int, value=int)")
         first.lines.append("start <= [(0, 1), (1, 2), (2, 2)]")
         begin, seeds = self.chance.choice((0, 1, -2, 50)), "start"
-        if (origin := self.pick("facts", "input", "own end", "sent input")) != "facts":
-            first.lines += ["given = input(key=int, value=int)", "seeds = table(key=int, value=int)"]
-            first.lines += ["done = input(yes=bool)", 'assume("ends", done)'] * (origin == "own end")
+        if (origin := self.pick("facts", "input", "sent input")) != "facts":
+            first.lines += [
+                "given = input(key=int, value=int)",
+                "seeds = table(key=int, value=int)",
+            ]
+            if self.pick("own end", "own end", "own end", "no end") == "own end":
+                first.lines += ["done = input(yes=bool)", 'assume("ends", done)']
             read, seeds = "given(k, v)", "seeds"
             if origin == "sent input":
                 self.channels.append("placed = channel(to=Address, key=int, value=int)")
@@ -321,7 +356,9 @@ class Composer:
         first.lines.append(f"{state.name}(k, t + {ahead}, v % 7) <= {atom(last)} & {goes_on}")
         if self.pick("each round", "over all rounds") == "over all rounds":
             over = self.declare(first, "scratch", rounds)
-            first.lines.append(f"{over.name}(k, 0, {self.chance.choice(AGGREGATES)}) <= {atom(state)}")
+            first.lines.append(
+                f"{over.name}(k, 0, {self.chance.choice(AGGREGATES)}) <= {atom(state)}"
+            )
             state = over
         self.end(first, state)
 

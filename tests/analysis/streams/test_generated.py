@@ -1,0 +1,123 @@
+"""Generated programs with windows and rounds end as a batch does, unless a mistake is planted."""
+
+from dataclasses import replace
+from itertools import islice
+
+import pytest
+
+from bloomish import ir
+from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
+from bloomish.runtime.simulation.world.workload import random_inserts
+from tests.analysis.streams.generator import generated
+from tests.analysis.streams.trials import outcome
+from tests.programs.worlds import streams
+from tests.sim.coordinated import planted
+from tests.sim.coordinated.trials import cluster_in
+
+FEATURES = {
+    *(
+        "tumbling",
+        "hopping",
+        "listed hops",
+        "dated hops",
+        "seconds",
+        "interval",
+        "distance",
+        "join",
+    ),
+    *("aggregate", "negation", "window after", "or_zero", "lattice", "closure", "rank", "3 stages"),
+    *("two roles", "two watermarks", "same role", "shared channel", "passed on", "stored result"),
+    *("events", "live view", "near miss", "facts", "sent input", "2 hops", "over all rounds"),
+}
+
+
+@pytest.mark.slow
+def test_generated_programs_are_well_formed_and_have_all_features():
+    programs = [generated(seed) for seed in range(100)]
+    for one in programs:
+        cluster_in(one.text).compile()
+    assert FEATURES <= set().union(*(one.features for one in programs))
+
+
+def assert_no_objection(seeds):
+    found = {seed: outcome(seed) for seed in seeds}
+    command = ".venv/bin/python -m tests.analysis.streams.trials"
+    assert not {f"{command} {s}": one.why for s, one in found.items() if one.kind == "objected"}
+    assert any(one.kind == "passed" for one in found.values())
+
+
+@pytest.mark.slow(quick=["rounds"])
+@pytest.mark.parametrize("seeds", [(3,), (0, 2, 5, 7, 9, 11, 26)], ids=["rounds", "several"])
+def test_a_few_programs_end_as_a_batch_does(seeds):
+    assert_no_objection(seeds)
+
+
+@pytest.mark.campaign
+def test_new_programs_end_as_a_batch_does(many_seeds):
+    assert_no_objection(many_seeds)
+
+
+def in_conditions(ending, op, wrong):
+    """Return a mistake that changes a comparison in the rules of some inserted collections."""
+
+    def changed(one):
+        is_meant = isinstance(one, ir.Condition) and getattr(one.test, "op", "") == op
+        return replace(one, test=replace(one.test, op=wrong)) if is_meant else one
+
+    return planted.in_rules(
+        lambda rule: (
+            replace(rule, body=tuple(map(changed, rule.body))) if ending in rule.head else rule
+        )
+    )
+
+
+@planted.in_collections
+def tables_in_memory(one):
+    return replace(one, durable=False) if one.name.startswith("table") else one
+
+
+@planted.in_rules
+def silent_producers_do_not_count(rule):
+    return planted.without(rule, ".silent") if rule.head.endswith(".frontier") else rule
+
+
+@planted.in_rules
+def windows_are_due_again(rule):
+    return replace(rule, body=rule.body[:3]) if rule.head.endswith(".due") else rule
+
+
+@planted.in_rules
+def rounds_do_not_wait(rule):
+    return planted.without(rule, ".holders") if rule.head.endswith(".agreed") else rule
+
+
+MISTAKES = {
+    "a mark overtakes rows": (planted.no_channel_is_fifo, {"new role", "aggregate"}, "a batch"),
+    "rows go too early": (in_conditions(".over", "<", "<="), {"aggregate"}, "a batch"),
+    "a window closes early": (in_conditions(".due", "<", "<="), {"aggregate"}, "twice"),
+    "a kill loses rows": (tables_in_memory, {"table", "aggregate"}, "a batch"),
+    "a producer is ignored": (silent_producers_do_not_count, {"two roles"}, "a batch"),
+    "a window comes twice": (windows_are_due_again, {"aggregate"}, "twice"),
+    "a timely row is refused": (in_conditions("stream_late.", "<", "<="), {"ints"}, "too early"),
+    "a round does not wait": (rounds_do_not_wait, {"facts", "aggregate"}, "a batch"),
+}
+"""The mistake, the features that a program needs for it, and some words of the objection."""
+
+
+@pytest.mark.slow
+@pytest.mark.sample("a mark overtakes rows", "rows go too early")
+@pytest.mark.parametrize("name", MISTAKES)
+def test_a_planted_mistake_is_found(name):
+    mistake, features, words = MISTAKES[name]
+    seeds = (seed for seed in range(2_000) if features <= generated(seed).features)
+    found = (seed for seed in islice(seeds, 12) if words in outcome(seed, mistake).why)
+    assert outcome(next(found)).kind == "passed"
+
+
+def test_made_up_rows_come_among_rising_watermarks_and_some_are_late():
+    inserts = random_inserts(load_cluster(f"{streams.__file__}:hopping"), 1, 3, 1_000_000)
+    marks, late = [0], []
+    for one in (one for one in inserts if one.node == "source-0"):
+        ((*_, time),) = one.rows
+        marks.append(time) if one.collection == "watermark" else late.append(time < max(marks))
+    assert any(late) and not all(late) and len(set(marks)) > 4 and marks[-1] > 1 << 39
