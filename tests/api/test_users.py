@@ -171,6 +171,20 @@ def test_a_stream_that_nobody_reads_runs_few_queries(board, monkeypatch):
     board.run(main())
 
 
+def test_one_caller_cannot_take_all_watches(board, monkeypatch):
+    monkeypatch.setattr("bloomish.runtime.web.api.watches.OF_A_CALLER", 2)
+
+    async def main():
+        api = asgi(board.node, caller=user)
+        for _ in range(2):  # the first two have given their room back
+            body, full = reading(*"aaa"), b"has 2 watches already"
+            seen = events(await request(api, "/watch.events", body, ADA, leave=full))
+            assert [one["watch"] for one in seen if "error" in one] == [2]
+            await asyncio.sleep(0.05)
+
+    board.run(main())
+
+
 def test_a_post_takes_its_cursor_in_the_body(board):
     texts, body = [letter.rjust(300_000, "x") for letter in "ab"], {"room": "long", "cursor": None}
     for text in texts:

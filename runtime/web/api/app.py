@@ -37,7 +37,7 @@ from bloomish.runtime.web.api.link import Link
 from bloomish.runtime.web.api.openapi import openapi
 from bloomish.runtime.web.api.problems import SESSION, Problem, json_response
 from bloomish.runtime.web.api.request import StrictRequest
-from bloomish.runtime.web.api.watches import Outlet, Watch, parts_of
+from bloomish.runtime.web.api.watches import OpenWatches, Outlet, Watch, parts_of
 
 SHARED = "watch.events"
 """The route of a stream with several watches.  No query can have this name."""
@@ -62,7 +62,7 @@ class Api(Application):
         self._timeout, self._max_body = timeout, max_body
         self._collections: Mapping[str, CollectionInfo] = {}
         self._calls: dict[str, Call] = {}
-        self._error_details = error_details
+        self._error_details, self._watches = error_details, OpenWatches()
         self._discretion: Discretion | None = None
         self._serve: ASGIApp = super().__call__
         if guard.origins:
@@ -170,7 +170,8 @@ class Api(Application):
             raise Problem("not_found", f"there is no query {shortened(name)}")
         async with self._discreetly(name, caller):
             watch = Watch(node, call, *await _read(request, call, caller), self._timeout, label)
-            await until_one_ends(watch.run(outlet), self._guard.keep_checking(request, caller))
+            with self._watches.one_more(caller):
+                await until_one_ends(watch.run(outlet), self._guard.keep_checking(request, caller))
 
     async def _shared_stream(self, request: StrictRequest) -> Stream:
         """Return the stream of several watches.  The guard decides about each one."""

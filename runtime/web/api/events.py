@@ -18,7 +18,7 @@ Stream = Callable[[Emit], Awaitable[None]]
 
 HEARTBEAT = 15
 """Seconds between two comments, without which a proxy would close a quiet stream."""
-STREAMS = 1_000
+STREAMS = 10_000
 """How many streams an application serves at once."""
 _HEADERS = {**HEADERS, "Content-Type": "text/event-stream", "X-Accel-Buffering": "no"}
 

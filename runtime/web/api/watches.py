@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import aclosing
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import aclosing, contextmanager
 from hashlib import blake2b
 from typing import Any
 
@@ -15,8 +17,34 @@ from bloomish.runtime.web.api.request import StrictRequest
 
 WATCHES = 1_000
 """How many watches share one stream."""
+OF_A_CALLER, OF_ALL = 2_000, 30_000
+"""How many watches an API serves at once."""
 UNSENT = 8
 """How many watches of one stream may run their query, or wait to send its answer, at once."""
+
+
+class OpenWatches:
+    """Counts the watches of an API, so that one caller cannot take the room of all."""
+
+    def __init__(self) -> None:
+        self._of, self._all = Counter[str | None](), 0
+
+    @contextmanager
+    def one_more(self, caller: str | None) -> Iterator[None]:
+        """Count a watch during a block.  Raise Problem if there is no room for it."""
+        if self._all >= OF_ALL:
+            raise Problem("unavailable", f"{OF_ALL:,} watches are open already")
+        if caller is not None and self._of[caller] >= OF_A_CALLER:
+            raise Problem("unavailable", f"this caller has {OF_A_CALLER:,} watches already")
+        self._of[caller] += 1
+        self._all += 1
+        try:
+            yield
+        finally:
+            self._all -= 1
+            self._of[caller] -= 1
+            if not self._of[caller]:
+                del self._of[caller]
 
 
 class Outlet:
