@@ -1,8 +1,31 @@
-"""Pauses Python's garbage collector."""
+"""Decides when Python's garbage collector runs."""
 
+import asyncio
 import gc
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+
+PERIOD, REST = 2.0, 200
+"""The collector runs every so many seconds, but rests for this multiple of its own time."""
+
+
+def collect_regularly() -> None:
+    """Collect garbage from now on, for as long as the event loop runs.
+
+    Python collects after some number of new objects, and the command line raises that number.  But
+    a closed TLS connection is a few objects in a cycle, with buffers of half a megabyte.  A process
+    that makes little else would keep hundreds of them.
+    """
+
+    def collect() -> None:
+        began = time.thread_time()
+        if gc.isenabled():
+            gc.collect()
+        loop.call_later(max(PERIOD, REST * (time.thread_time() - began)), collect)
+
+    loop = asyncio.get_running_loop()
+    loop.call_later(PERIOD, collect)
 
 
 @contextmanager

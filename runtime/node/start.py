@@ -37,6 +37,7 @@ from bloomish.programs.log.interface import (
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.evaluate.garbage import collect_regularly
 from bloomish.runtime.evaluate.plan.shared import SharedPlans
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.context import Context, Limits
@@ -311,6 +312,7 @@ async def serve(
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, told_to_stop.set)
     _allow_many_clients()
+    collect_regularly()
     running_tasks: list[Counter[str]] = []
 
     def starts(node: Node) -> None:

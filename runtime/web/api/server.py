@@ -15,6 +15,7 @@ import uvicorn
 from starlette.types import ASGIApp
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.evaluate.garbage import collect_regularly
 from bloomish.runtime.network.directory import host_port_text
 from bloomish.runtime.network.transport import open_listener
 from bloomish.runtime.web.api.guard import checked_origins, is_loopback
@@ -66,6 +67,7 @@ class WebServer:
     @asynccontextmanager
     async def serving(self, app: ASGIApp, end_streams: Callable[[], None]) -> AsyncIterator[None]:
         """Serve an application during a block."""
+        collect_regularly()
         with self._listener:
             config = uvicorn.Config(
                 app,
