@@ -116,6 +116,8 @@ mod node {
     pub mod system;
     pub mod tls;
     #[cfg(target_os = "linux")]
+    pub mod traffic;
+    #[cfg(target_os = "linux")]
     pub mod updates;
 }
 

@@ -79,6 +79,8 @@ class Awaited(NamedTuple):
     watched_outputs: list[str]
     has_watched_queries: bool
     inserts_wait: bool
+    counts: tuple[bool, bool]
+    """Whether a console wants the counts of calls, and those of rows."""
 
 
 @dataclass(slots=True, eq=False)
@@ -179,12 +181,11 @@ class ClientRequests:
         traffic = self.traffic
         if self._inserts or self._undecided or self._throttled:
             return None
-        if traffic.counts_calls or traffic.counts_rows:
-            return None
         outputs = [name for name in self._watchers if name not in self._observed]
         inserts_wait = bool(self._postponed) or self.congested
+        counts = traffic.counts_calls, traffic.counts_rows
         return Awaited(
-            len(self.questions.asked), outputs, bool(self._watched_queries), inserts_wait
+            len(self.questions.asked), outputs, bool(self._watched_queries), inserts_wait, counts
         )
 
     def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:

@@ -1,7 +1,7 @@
 """Counts the calls of each operation of a service, or the rows on each channel of a program.
 
-Counting looks into each message, which takes time.  So a node counts only while some client keeps
-asking for the counts.
+Counting looks into each message.  So a node counts only while some client keeps asking for the
+counts.  The native loop counts by itself: see `engine/src/node/traffic.rs`.
 """
 
 from __future__ import annotations
@@ -29,6 +29,12 @@ LONGEST_REASON = 300
 _OTHER_INPUTS = (page_input, boundary_input, result_input)
 _OUTCOMES = {records.OK: "ok", records.REFUSED: "refused", records.DECLINED: "refused"}
 """Every other outcome counts as `failed`."""
+Counted = tuple[
+    Sequence[tuple[str, str]],
+    Sequence[tuple[str | None, str, str, str, float, int]],
+    Sequence[tuple[str, int]],
+]
+"""What the native loop reports: its open questions with their inputs, `Replies`, and rows."""
 
 
 class Traffic:
@@ -100,12 +106,25 @@ class Traffic:
         for reply in replies:
             if operation := self._open.pop(reply[0], None):
                 outcome, reason, _ = reply[1]
-                if (
-                    outcome != records.RETRY or reason != records.NOT_REMEMBERED
-                ):  # only a look-up of an id
-                    self._count(operation, _OUTCOMES.get(outcome, "failed"), seconds)
-                    if outcome not in _OUTCOMES:
-                        self._failures[operation] = reason[:LONGEST_REASON]
+                self._replied(operation, outcome, reason, seconds, 1)
+
+    def _replied(self, operation: str, outcome: str, reason: str, seconds: float, n: int) -> None:
+        if outcome != records.RETRY or reason != records.NOT_REMEMBERED:  # only a look-up of an id
+            self._count(operation, _OUTCOMES.get(outcome, "failed"), seconds, n)
+            if outcome not in _OUTCOMES:
+                self._failures[operation] = reason[:LONGEST_REASON]
+
+    def add(self, counted: Counted) -> None:
+        """Add the counts of one run of the native loop."""
+        questions, replies, rows = counted
+        for question, input_ in questions:
+            self.asked(question, input_)
+        for input_or_none, question, outcome, reason, seconds, times in replies:
+            operation = self._operations.get(input_or_none or "") or self._open.pop(question, None)
+            if operation:
+                self._replied(operation, outcome, reason, seconds, times)
+        for wire, number in rows:
+            self._rows[wire] += number
 
     def unanswered(self, question: str, seconds: float) -> None:
         """Count a question that will get no answer."""
@@ -113,9 +132,9 @@ class Traffic:
             self._count(operation, "failed", seconds)
             self._failures[operation] = f"no answer after {seconds:.0f} s"
 
-    def _count(self, operation: str, outcome: str, seconds: float) -> None:
-        self._outcomes[operation][outcome] += 1
-        self._durations[operation].add(seconds)
+    def _count(self, operation: str, outcome: str, seconds: float, times: int = 1) -> None:
+        self._outcomes[operation][outcome] += times
+        self._durations[operation].add(seconds, times)
 
     def sent(self, frames: Sequence[tuple[str, bytes]]) -> None:
         """Count the rows in frames that leave."""

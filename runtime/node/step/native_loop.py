@@ -8,7 +8,7 @@ Python owns all state.  It hands some of it over before a run, and takes note of
 It also finishes a step that has turned out to be unusual, for example one whose tick has failed.
 The engine syncs on the spot, so a step that must commit to a slow disk is unusual, too.
 
-Python takes all steps of a node that writes a trace, or is shown in a console.
+Python takes all steps of a node that writes a trace.
 """
 
 from __future__ import annotations
@@ -28,6 +28,7 @@ from bloomish.runtime.evaluate.native import NativeEvaluator
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.clients.requests import Awaited
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.status.traffic import Counted
 from bloomish.runtime.node.step import commit_schedule
 from bloomish.runtime.node.step.core import Unsaved, Waiting
 from bloomish.runtime.node.step.durable_delivery import Frames
@@ -89,6 +90,7 @@ class Run:
     untold: list[tuple[str, list[Row]]]
     waits: list[tuple[float, int]]
     """For how many seconds answered questions have waited, and how many."""
+    traffic: Counted
 
     @classmethod
     def of(cls, fields: dict[str, Any]) -> Run:
@@ -196,6 +198,7 @@ class NativeLoop:
         for use in run.used:  # first, or the last word after a failed commit could cut into a frame
             self._lender.take_back(use)
         self._count(run)
+        node.clients.traffic.add(run.traffic)
         if node.upkeep.store is not None and (run.commits or run.fault is not None):
             node.upkeep.store.take_back(run.commits, run.fault)
             node.upkeep.committed()

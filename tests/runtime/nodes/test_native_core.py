@@ -221,7 +221,7 @@ class NativeTwin(Twin):
         wants_tick = durable == len(frames) and not requests
         limits = Times(0.0, 60.0, 0.0, 1.0, 0.0, now, wants_tick, clock_runs=False)
         times = self.poller.fileno(), limits
-        awaited = len(self.questions.asked), self.watched, False, False
+        awaited = len(self.questions.asked), self.watched, False, False, (False, False)
         watching = WATCH.set(core.watch)
         has_slow_disk = int(now * 1000) % 4 == 0
         journal = None if store is None or has_slow_disk else store.lend()

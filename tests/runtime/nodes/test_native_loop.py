@@ -113,6 +113,73 @@ async def test_questions_of_any_size_get_their_answers_among_other_requests(
         assert await native_ticks(node) > 20
 
 
+COUNTED = """
+from bloomish import Service, operation, query, table, variables
+(n,) = variables("n")
+class Sums(Service):
+    numbers = table(n=int)
+    add = operation(n=int, ordered=True)
+    part = query(n=int).returns(n=int)
+    add.refuse("odd") <= add(n) & (n % 2 == 1)
+    numbers <+ add
+    part.refuse("negative") <= part(n) & (n < 0)
+    part.answer(12 // n) <= part(n)
+cluster = Cluster(node=Sums)
+"""
+
+
+@pytest.mark.slow
+@async_test
+async def test_it_counts_calls_for_a_console(tmp_path, monkeypatch):
+    monkeypatch.setattr(Store, "is_slow", False)
+    async with (
+        joined(tmp_path, cluster_of(tmp_path, COUNTED)) as (node, port),
+        connect(f"127.0.0.1:{port}") as client,
+    ):
+        await client.ask("add", 0, timeout=60)
+        await client.traffic()
+        before = await native_ticks(node)
+        for number in range(1, 61):
+            calls = [client.ask("add", number), *(client.ask("part", n) for n in (1, 2, -1))]
+            await asyncio.gather(*calls, return_exceptions=True)
+        assert await native_ticks(node) - before > 30
+        await asyncio.gather(client.ask("part", 0), return_exceptions=True)
+        calls = (await client.traffic())["calls"]
+    assert calls["add"]["outcomes"] == {"ok": 30, "refused": 30}
+    assert calls["part"]["outcomes"] == {"ok": 120, "refused": 60, "failed": 1}
+    assert sum(calls["part"]["durations"]) == 181 and "zero" in calls["part"]["last_failure"]
+
+
+RELAY = """
+from bloomish import Address, Program, channel, input, output, roster, variables
+peer, request = variables("peer request")
+class Relay(Program):
+    peers = roster("node")
+    ping = input(request=str)
+    quick = channel(to=Address, request=str)
+    safe = channel(to=Address, request=str, durable=True)
+    pong = output(request=str)
+    quick(peer, request) <~ ping(request) & peers(peer)
+    safe(peer, request) <~ quick(peer, request)
+    pong(request) <= safe(peer, request)
+cluster = Cluster(node=Relay)
+"""
+
+
+@async_test
+async def test_it_counts_rows_for_a_console(tmp_path, monkeypatch):
+    monkeypatch.setattr(Store, "is_slow", False)
+    async with (
+        joined(tmp_path, cluster_of(tmp_path, RELAY)) as (node, port),
+        connect(f"127.0.0.1:{port}") as client,
+    ):
+        await client.traffic()
+        for _ in range(30):
+            await asyncio.gather(client.ask("ping"), client.ask("ping"))
+        assert await native_ticks(node) > 20
+        assert (await client.traffic())["channels"] == {"quick": 60, "safe": 60}
+
+
 @async_test
 async def test_a_forged_record_ends_its_connection_and_no_call(tmp_path):
     write_certificates(tmp_path, {"node-0": "usual", "client": "usual"})

@@ -6,6 +6,7 @@ use crate::node::frames::USUAL;
 use crate::node::links::Links;
 use crate::node::replies::messages;
 use crate::node::system::monotonic;
+use crate::node::traffic::Calls;
 use crate::values::wire::{Reader, Writer};
 use crate::values::word::Mixer;
 use pyo3::prelude::*;
@@ -56,6 +57,8 @@ pub struct Answers<'a> {
     pub waits: Vec<(f64, usize)>,
     /// Rows whose clients only Python can tell.
     pub untold: Shown,
+    /// `None` unless a console looks.
+    pub calls: Option<Calls>,
 }
 
 impl Answers<'_> {
@@ -78,6 +81,9 @@ impl Answers<'_> {
             if socket < 0 {
                 untold.push(row.clone());
                 continue;
+            }
+            if let Some(calls) = &mut self.calls {
+                _ = calls.answered(bytes, now - since); // a call must not fail because of its count
             }
             match self.waits.last_mut() {
                 Some((seconds, count)) if *seconds == now - since => *count += 1,

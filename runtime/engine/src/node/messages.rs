@@ -4,7 +4,7 @@ use crate::store::changes::skip;
 use crate::values::wire::{put_array, put_blob, put_int, put_map, put_str};
 use crate::values::wire::{start_of_frame, Odd, Reader};
 
-const KEPT: &[u8] = b"\x95\x0a";
+pub const KEPT: &[u8] = b"\x95\x0a";
 const COMMITTED: &[u8] = b"\x94\x0b";
 
 /// All messages up to the first number were taken, and those with the other numbers.

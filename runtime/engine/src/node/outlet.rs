@@ -6,6 +6,7 @@ use crate::node::core::{interned, Driver, Frames};
 use crate::node::delivery::{Addressed, Delivery};
 use crate::node::frames::{is_regular, take_frame};
 use crate::node::links::Links;
+use crate::node::traffic::Sent;
 use crate::values::wire::LARGEST;
 use pyo3::prelude::*;
 
@@ -16,9 +17,17 @@ pub struct Outlet<'a> {
     /// Frames that may leave, and whose connections Python has.
     pub unsent: Addressed,
     pub wants_tick: bool,
+    /// `None` unless a console looks. Python counts the frames that it sends.
+    pub sent: Option<Sent>,
 }
 
 impl Outlet<'_> {
+    fn count(&mut self, frame: &[u8]) {
+        if let Some(sent) = &mut self.sent {
+            _ = sent.frame(frame);
+        }
+    }
+
     /// Send the messages of durable channels for which acknowledgements have made room.
     pub fn send_due(&mut self, engine: &mut Engine) {
         let due = interned(engine, self.delivery.due());
@@ -34,16 +43,19 @@ impl Driver for Outlet<'_> {
             let peer = engine.interner.string(to).unwrap_or_default();
             if to == engine.here {
                 if take_frame(engine, &body).is_some() {
+                    self.count(&body);
                     self.wants_tick = true;
                     continue;
                 }
                 if self.delivery.receive(&peer, &body, |rows| is_regular(engine, rows)).is_some() {
+                    self.count(&body);
                     self.wants_tick |= self.delivery.has_waiting();
                     self.send_due(engine);
                     continue;
                 }
                 self.links.need_python = true;
             } else if let Some(socket) = self.links.to(&peer).filter(|_| body.len() <= LARGEST) {
+                self.count(&body);
                 self.links.gather_kept(socket, body);
                 continue;
             }

@@ -20,8 +20,8 @@ const CONFIRM: &[u8] = b"\xa7confirm\x91";
 
 /// Put questions into the next tick, up to the first frame that has anything irregular.
 ///
-/// `is_input` says whether an input takes questions. `taken` gets the name and the number of each
-/// question. No frame may have more than `quota` questions, and none follows when so many are
+/// `is_input` says whether an input takes questions. `taken` gets the name, the number and the
+/// arrival of each question. No frame may have more than `quota` questions, and none follows when so many are
 /// taken: see `runtime/node/clients/intake.py`. Return how many bytes the frames had, and how many questions.
 pub fn take_questions(
     engine: &mut Engine,
@@ -29,7 +29,7 @@ pub fn take_questions(
     session: &str,
     quota: usize,
     is_input: impl Fn(&str) -> bool,
-    mut taken: impl FnMut(&str, i64),
+    mut taken: impl FnMut(&str, i64, usize),
 ) -> (usize, usize) {
     let (mut read, mut rest, mut count) = (Questions { quota, ..Questions::default() }, frames, 0);
     while let Some((body, after)) = first_frame(rest).filter(|_| count < quota) {
@@ -39,7 +39,7 @@ pub fn take_questions(
         count += read.found.len();
         let (mut start, mut words) = (0, &read.words[..]);
         for (number, &(place, width, end)) in numbers.zip(&read.found) {
-            taken(&read.names[start..end], number);
+            taken(&read.names[start..end], number, place);
             engine.arrivals[place].extend_from_slice(&words[..width]);
             (start, words) = (end, &words[width..]);
         }

@@ -147,7 +147,10 @@ impl Steps<'_> {
             let is_input = |name: &str| self.inputs.iter().any(|one| one == name);
             let (mut has_rows, mut quota) = (false, link.quota);
             loop {
-                let note = |name: &str, number| {
+                let note = |name: &str, number, arrival| {
+                    if let Some(calls) = &mut self.answers.calls {
+                        calls.open.insert(name.to_string(), arrival);
+                    }
                     asked.insert(name.to_string(), (socket, number, now));
                     link.last_request = Some(number);
                 };

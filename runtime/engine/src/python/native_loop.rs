@@ -7,6 +7,7 @@ use crate::node::core::{Frames, Policy, State};
 use crate::node::links::{Link, Links, READ};
 use crate::node::outlet::Outlet;
 use crate::node::steps::{Done, Steps, Times, Unfinished};
+use crate::node::traffic::{Calls, Sent};
 use crate::node::updates::Updates;
 use crate::python::delivery::Delivery;
 use crate::python::node::Node;
@@ -45,7 +46,7 @@ struct Unsaved<'py>(bool, bool, bool, Vec<Bound<'py, PyDict>>);
 
 /// `Awaited` of `runtime/node/clients/requests.py`.
 #[derive(FromPyObject)]
-struct Awaited(usize, Vec<String>, bool, bool);
+struct Awaited(usize, Vec<String>, bool, bool, (bool, bool));
 
 #[pyclass]
 pub struct NativeLoop {
@@ -132,7 +133,8 @@ impl NativeLoop {
         let writes = writes.iter().map(|packed| changes_of(&node.engine, packed));
         let writes: Vec<_> = writes.collect::<PyResult<_>>()?;
         let inherited = writes.len();
-        let Awaited(older, watched, writes_are_watched, is_congested) = awaited;
+        let Awaited(older, watched, writes_are_watched, is_congested, counts) = awaited;
+        let (calls, sent) = (counts.0.then(Calls::default), counts.1.then(Sent::default));
         let updates = Updates::new(outputs(&node.engine, &watched));
         let (Node { engine, post, .. }, gil) = (&mut *node, Gil::new(py));
         let mut links = Links::new(&gil, lender.as_unbound());
@@ -152,16 +154,24 @@ impl NativeLoop {
             state: State { must_sync, unsynced, has_voted, writes, ..State::default() },
             journal,
             known: &mut self.known,
-            outlet: Outlet { gil: &gil, links, delivery, unsent: Vec::new(), wants_tick },
-            answers: Answers { asked: self.asked.get(), older, waits: vec![], untold: vec![] },
+            outlet: Outlet { gil: &gil, links, delivery, unsent: Vec::new(), wants_tick, sent },
+            answers: Answers {
+                asked: self.asked.get(),
+                older,
+                waits: vec![],
+                untold: vec![],
+                calls,
+            },
             done: Done::default(),
         };
         // SAFETY: a run has Python objects only within `Gil::with`, and within a tick.
         unsafe { gil.release() };
         let has_other_work = steps.run(poller, &times, &mut self.room);
         gil.py();
-        let Steps { state, outlet, answers: Answers { waits, untold, .. }, done, .. } = steps;
-        let Outlet { links: Links { sockets, peers, error, .. }, unsent, wants_tick, .. } = outlet;
+        let Steps { state, outlet, answers: Answers { waits, untold, calls, .. }, done, .. } =
+            steps;
+        let Outlet { links: Links { sockets, peers, error, .. }, unsent, wants_tick, sent, .. } =
+            outlet;
         if let Some(error) = error {
             return Err(PyRuntimeError::new_err(error));
         }
@@ -188,6 +198,7 @@ impl NativeLoop {
         run.set_item("unsent", unsent)?;
         run.set_item("wants_tick", wants_tick)?;
         run.set_item("waits", waits)?;
+        report_traffic(&run, &node.engine, calls.unwrap_or_default(), sent.unwrap_or_default())?;
         run.set_item("untold", node.untold(py, &untold)?)?;
         Ok((has_other_work, Some(run)))
     }
@@ -234,6 +245,15 @@ fn report<'py>(py: Python<'py>, node: &Node, done: Done) -> PyResult<Bound<'py, 
     };
     run.set_item("unfinished", unfinished)?;
     Ok(run)
+}
+
+fn report_traffic(run: &Bound<PyDict>, engine: &Engine, calls: Calls, sent: Sent) -> PyResult<()> {
+    let input = |arrival: usize| &engine.plan.arrivals[arrival].name;
+    let open: Vec<_> = calls.open.into_iter().map(|(name, at)| (name, input(at))).collect();
+    let replies = calls.replies.into_iter().map(|(at, name, outcome, reason, seconds, count)| {
+        (at.map(input), name, outcome, reason, seconds, count)
+    });
+    run.set_item("traffic", (open, replies.collect::<Vec<_>>(), Vec::from_iter(sent.0)))
 }
 
 /// Return the fields of a `Use` of `runtime/node/step/lender.py`.

@@ -29,7 +29,7 @@ impl Taker<'_> {
         let (mut last, mut noted) = (0, Ok(()));
         let is_input = |name: &str| inputs.contains(name).unwrap_or(false);
         let (size, count) =
-            take_questions(engine, frames, &prefix, quota, is_input, |name, number| {
+            take_questions(engine, frames, &prefix, quota, is_input, |name, number, _| {
                 last = number;
                 if noted.is_ok() {
                     noted = asked.set_item(name, (&session, number, &time));
