@@ -59,13 +59,18 @@ class Entry(NamedTuple):
     - "sent": the original's rules sent it.
     - "skipped": the same, for a command that the coordinated node got only as part of a snapshot.
     - "given": it came from outside the cluster.
-    - "taken": the rules took it, or the node rejected it as the original would.
+    - "taken": the rules took it.
+    - "rejected": it made a tick fail, as it would in the original.
     - "aborted": it was part of a transaction that this node submitted, and that was aborted.
     """
 
-    what: Literal["sent", "skipped", "given", "taken", "aborted"]
+    what: Literal["sent", "skipped", "given", "taken", "rejected", "aborted"]
     message: Message
     tick: int
+    time: float
+    """What `now()` was for the rules."""
+    clock: float
+    """What the clock of the node showed.  That is the same, unless the time is agreed."""
     alone: bool = False
     """Whether only one row has arrived in that tick."""
 

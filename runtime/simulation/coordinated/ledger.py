@@ -23,6 +23,8 @@ from bloomish.runtime.simulation.coordinated.history import Entry, Message, Obje
 from bloomish.runtime.simulation.coordinated.original import ChangedRole, has_lattice, wire_of
 from bloomish.runtime.simulation.coordinated.shadow import Shadow
 
+_COUNTS_AS = {"rejected": "taken"}
+
 
 class Ledger:
     """The messages of a run so far.
@@ -53,12 +55,12 @@ class Ledger:
     def _enter(self, shadow: Shadow, knows_seals: bool) -> None:
         role = shadow.role
         for entry in shadow.journal.entries:
-            self._counts[entry.what][entry.message] += 1
+            self._counts[_COUNTS_AS.get(entry.what, entry.what)][entry.message] += 1
             if entry.what in ("sent", "skipped"):
                 self._senders[entry.message].append((shadow, entry))
         for entry in (*shadow.journal.entries, *shadow.journal.undone):
-            self._ever[entry.what][entry.message] += 1
-            if entry.what != "taken":
+            self._ever[_COUNTS_AS.get(entry.what, entry.what)][entry.message] += 1
+            if entry.what not in ("taken", "rejected"):
                 self._possible.add(entry.message)
         self._repeated |= role.repeating
         for channel, _ in role.sending():
@@ -121,6 +123,25 @@ class Ledger:
                 if first[1] > second[1] and second[2].wire not in self._unknown:
                     text = f"it has overtaken {first[2]} on a FIFO channel"
                     yield self._objection("out of order:", second[2], text)
+
+    def wrong_times(self) -> Iterator[Objection]:
+        """Yield the commands whose agreed time is not between their sending and their delivery.
+
+        Call this only if all clocks are right.
+        """
+        for shadow in self._shadows.values():
+            role = shadow.role
+            for entry in shadow.journal.entries if role.agreed_time and shadow.follows else ():
+                message = entry.message
+                if entry.what == "taken" and role.read[message.wire].name in role.of_logs:
+                    senders = self._senders.get(message, ())
+                    # A crash may have undone the tick that has sent it first.
+                    is_known = len(senders) == self._ever["sent"][message]
+                    is_known &= message.wire not in self._unknown
+                    sent = (one.time for _, one in senders if is_known)
+                    if not min(sent, default=0.0) <= entry.time <= entry.clock:
+                        text = f"its agreed time is {entry.time - entry.clock:+.6f} s off the clock"
+                        yield self._objection("false plan:", message, text)
 
     # ------------------------------------------------------------------ at least
 

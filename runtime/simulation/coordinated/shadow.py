@@ -17,6 +17,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.programs.log.interface import DELIVER, DUE, INSTALLED
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
+from bloomish.runtime.node.step.rejected_rows import PREPARE
 from bloomish.runtime.simulation.coordinated.history import (
     Entry,
     Journal,
@@ -69,7 +70,8 @@ class Shadow:
         self._decoder: Evaluator | None = None
         self._fresh = self._evaluator.snapshot()
         self._incarnation, self._ticks = node.incarnation, 0
-        self._again, self._time, self._is_ahead = True, 0.0, False
+        self._again, self._is_ahead = True, False
+        self._time = self._clock = 0.0
         self._disk: dict[str, dict[Row, None]] | None = None
         self._applied_on_disk: dict[str, int] = {}
         self._unsaved: list[Tick] = []
@@ -92,6 +94,7 @@ class Shadow:
         """Follow a tick of the node, in which its clock showed `now`."""
         if self.node.incarnation != self._incarnation:
             self._restart()
+        self._clock = now
         try:
             self._follow(tick, rejected, now)
         except TickFailed as failure:
@@ -106,7 +109,7 @@ class Shadow:
         role, theirs = self.role, self.node.evaluator
         given = self._contents(theirs, role.stand_ins)
         if role.agreed_time:
-            now = max((row[0] for row in theirs.contents(role.agreed_time)), default=0.0)  # type: ignore[assignment, type-var]
+            now = max((time for (time,) in self._rows(role.agreed_time)), default=0.0)
         self._note_protocols(now, given)
         if self._keeps_inputs:
             arrivals = given | self._contents(theirs, role.ends)
@@ -143,7 +146,8 @@ class Shadow:
         return {name: contents(place) for name, place in places.items() if count(place)}
 
     def _note(self, what: Any, messages: Iterable[Message], alone: bool = False) -> None:
-        self.journal.entries += (Entry(what, one, self._ticks, alone) for one in messages)
+        moment = self._ticks, self._time, self._clock
+        self.journal.entries += (Entry(what, one, *moment, alone) for one in messages)
 
     def _messages(self, rows: Rows) -> list[Message]:
         declared = self.role.declared
@@ -222,7 +226,7 @@ class Shadow:
             for command in round_.commands:
                 given = self._decoded([(log, command)])
                 if self._fails(given, time):
-                    self._note("taken", self._messages(given))
+                    self._note("rejected", self._messages(given))
                     continue
                 for _ in range(STEPS):
                     self._take(given, time, is_skipped=True)
@@ -326,11 +330,15 @@ class Shadow:
                 rows = {one.collection: [one.row]}
                 if one.collection in self._outside:
                     self._note("given", self._messages(rows))
+                elif one.collection.endswith(PREPARE):  # the node puts another row in its place
+                    self._note(
+                        "given", self._messages({one.collection: given.get(one.collection, ())})
+                    )
                 self._check_refusal(rows, given, now)
 
     def _check_refusal(self, refused: Rows, given: Rows, now: float) -> None:
         """Check that the original, too, would reject what the node has rejected or skipped."""
-        self._note("taken", self._messages(refused))
+        self._note("rejected", self._messages(refused))
         together = defaultdict[str, list[Row]](list, {name: [*given[name]] for name in given})
         for name in refused:
             together[name] += refused[name]

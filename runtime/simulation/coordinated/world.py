@@ -153,6 +153,8 @@ class JudgedWorld(ServiceWorld):
         ledger = Ledger(self.shadows, self._inserted, sealed.sent, is_calm)
         yield from ledger.missing()
         yield from ledger.too_many()
+        if not any(fault.kind in ("skew", "jump") for fault in self.planned):
+            yield from ledger.wrong_times()
         yield from sealed.objections(self.outputs)
         for role, rounds in self._rounds.items():
             shadows = [self.shadows[node] for node in self.cluster.rosters[role]]

@@ -96,6 +96,11 @@ def one_node_misses_its_parts(rule):
 
 
 @in_rules
+def the_agreed_time_stands_still(rule):
+    return replace(rule, args=(ir.Const(1.0),)) if rule.head == "agreed_time" else rule
+
+
+@in_rules
 def seals_do_not_wait(rule):
     return without(rule, ".complete") if is_own(rule.head) or ".send" in rule.head else rule
 

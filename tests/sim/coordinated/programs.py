@@ -119,6 +119,8 @@ class _Composer:
                 self.view(role, chance.choice(role.tables))
         mechanism = "" if self.is_batch else chance.choice(("",) * 8 + ("paxos", "2pc"))
         shards = 2 if self.maybe(0.2) else 1
+        if not mechanism and "all" in self.features and self.client.size == 1 and self.maybe(0.3):
+            mechanism = "fifo"
         keys = (LARGE, LARGE + 1, 1) if "float key" in self.features else (0, 1, 2)
         return Generated(self.text(), mechanism, shards, frozenset(self.features), keys)
 

@@ -179,6 +179,7 @@ FAULTS = {
     "commands_are_for_all_nodes": ("shards with a log", "", "invented:", "nobody has sent it"),
     "repetitions_count": ("replicas", LOSSY, "invented:", "it was sent once, and taken"),
     "one_node_misses_its_parts": ("bank", "", "torn transaction:", "it was never taken, unlike"),
+    "the_agreed_time_stands_still": ("leases", "", "false plan:", "its agreed time is"),
     "seals_do_not_wait": ("totals", "", "false verdict:", "the row was taken back"),
     "seals_do_not_count": ("totals", DROPPED, "invented:", "unlike the original with all rows"),
     "seals_never_end": ("totals", "", "lost:", "which the original has with all rows"),
