@@ -7,7 +7,7 @@ compares, sorts and groups Decimals exactly.  `exact.py` rewrites a statement to
 from __future__ import annotations
 
 import sqlite3
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal
 from functools import lru_cache, partial
 from typing import Any
@@ -99,8 +99,8 @@ def _total_of(aggregate: type[_Sum], numbers: str) -> bytes | None:
     return total.value()
 
 
-def define(db: sqlite3.Connection) -> list[str]:
-    """Add the functions.  Return a list that gets their errors, because SQLite drops the text."""
+def define(db: sqlite3.Connection, others: Mapping[str, Callable[..., Any]]) -> list[str]:
+    """Add these functions and others.  Return a list that gets the errors, which SQLite drops."""
     faults: list[str] = []
 
     def call(function: Callable[..., Any], *cells: Any) -> Any:
@@ -114,6 +114,7 @@ def define(db: sqlite3.Connection) -> list[str]:
     for name, aggregate in (("sum", _Sum), ("avg", _Average)):
         db.create_window_function(f"decimal_{name}", 1, aggregate)
         functions[f"{name}_of"] = partial(_total_of, aggregate)
-    for name, function in functions.items():
-        db.create_function(f"decimal_{name}", -1, partial(call, function), deterministic=True)
+    named = {f"decimal_{name}": function for name, function in functions.items()}
+    for name, function in {**named, **others}.items():
+        db.create_function(name, -1, partial(call, function), deterministic=True)
     return faults

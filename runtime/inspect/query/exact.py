@@ -18,6 +18,7 @@ from sqlglot.optimizer.qualify import qualify
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.inspect.query.decimals import encoded
+from bloomish.runtime.inspect.query.dialect import text_of
 
 
 class Kind(IntEnum):
@@ -79,7 +80,7 @@ def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> str:
         for table, one in types.items()
     }
     _Scope(tables).query(tree)
-    return tree.sql("sqlite")
+    return text_of(tree)
 
 
 def _name_quoted_expressions(tree: exp.Query) -> None:
@@ -297,7 +298,7 @@ class _Scope:
             if (kind := self._unify(parts)) != Kind.DECIMAL:
                 return self._note(node, kind)
             op = exp.Literal.string(_OPERATORS[name])
-            return self._call("arithmetic", node, kind, op, node.this, node.expression)
+            return self._call("arithmetic", node, kind, op, *node.iter_expressions())
         for places in parts[1:]:
             self._give(places, node)
         if (kind := self._unify(parts[:1])) != Kind.DECIMAL:

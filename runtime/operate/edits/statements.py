@@ -21,7 +21,8 @@ from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cells import Numbers, cell_parser, holds_json, typed_json
 from bloomish.runtime.input.json_values import shape
-from bloomish.runtime.inspect.query.sql import Select, statements_in
+from bloomish.runtime.inspect.query.dialect import statements_in, text_of
+from bloomish.runtime.inspect.query.sql import Select
 from bloomish.runtime.operate.edits.draft import Draft
 
 _NUMBER = ir.Column("bloomish_row", ir.Plain("int"))
@@ -135,7 +136,7 @@ async def _answer(
     if numbered:
         declared = collections[numbered]
         collections[numbered] = replace(declared, columns=(*declared.columns, _NUMBER))
-    select = Select(query.transform(_in_backticks).sql("sqlite"), collections, draft.values)
+    select = Select(text_of(query.transform(_in_backticks)), collections, draft.values)
     for name in select.unknown:
         draft.editor.source.collection(name)
     for name in select.tables:

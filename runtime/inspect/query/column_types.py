@@ -1,0 +1,139 @@
+"""How SQLite holds the values of each column type.
+
+Values that SQLite lacks are text, and a collation gives them their order.  Decimals are the
+exception: see `decimals.py`.
+"""
+
+from __future__ import annotations
+
+import json
+import sqlite3
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import lru_cache, partial
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.scalars import BY_NAME, TABLE, Scalar, computed, total
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.input.json_values import json_value, shape
+from bloomish.runtime.inspect.query import decimals
+from bloomish.runtime.store.tables import quoted
+
+_DECLARED = {
+    "int": "INTEGER", "float": "REAL", "str": "TEXT", "Address": "TEXT", "bytes": "BLOB", "Any": "",
+    "bool": "bloomish_bool INTEGER",
+    **{name: f"TEXT COLLATE {name}" for name in BY_NAME}, "Decimal": "BLOB",
+}  # fmt: skip
+_JSON = "bloomish_json TEXT"
+
+
+def _from_json(data: bytes) -> Any:
+    try:
+        return json.loads(data)
+    except ValueError:  # UNION puts any value into such a column
+        return data.decode(errors="replace")
+
+
+sqlite3.register_converter("bloomish_json", _from_json)
+sqlite3.register_converter(
+    "bloomish_bool", lambda data: data == b"1" if data in (b"0", b"1") else _from_json(data)
+)
+
+
+def unless_none(type_: ir.Type) -> ir.Type:
+    """Return the type of a column's values other than None."""
+    kind, parts = shape(type_)
+    return unless_none(parts[0]) if kind == "optional" else type_
+
+
+def sql_type(type_: ir.Type) -> str:
+    """Return the name of the type that SQL sees, or "" for a value that it sees as JSON."""
+    type_ = unless_none(type_)
+    name = "" if shape(type_)[0] != "plain" else getattr(type_, "name", "")
+    return "bool" if name == "Bool" else name if name in _DECLARED else ""
+
+
+def fill(db: sqlite3.Connection, table: ir.Collection, parts: Sequence[Sequence[Row]]) -> None:
+    """Create a table with the rows of some selections."""
+    columns = [f"{quoted(c.name)} {_DECLARED.get(sql_type(c.type), _JSON)}" for c in table.columns]
+    db.execute(f"CREATE TABLE {quoted(table.name)} ({', '.join(columns)})")
+    rows = parts[0]
+    if len(parts) > 1:  # they may overlap; `repr` tells 1 from True
+        rows = [*{repr(row): row for part in parts for row in part}.values()]
+    forms = [storing(column.type) for column in table.columns]
+    cells = (
+        map(form, one) if form else one
+        for form, one in zip(forms, zip(*rows, strict=True), strict=False)
+    )
+    marks = ", ".join("?" * len(columns))
+    db.executemany(f"INSERT INTO {quoted(table.name)} VALUES ({marks})", zip(*cells, strict=True))
+
+
+def storing(type_: ir.Type) -> Callable[[Any], Any] | None:
+    """Return what turns a value into one of SQLite, if it is none yet."""
+    kind = sql_type(type_)
+    if kind == "Decimal":
+        return decimals.encoded
+    if kind and kind != "Any" and kind not in BY_NAME:
+        return None
+
+    def stored(value: Any) -> Any:
+        if value is None or (kind and isinstance(value, (int, float, str, bytes))):
+            return value
+        data = json_value(value, type_)
+        return data if kind and isinstance(data, str) else json.dumps(data, ensure_ascii=False)
+
+    return stored
+
+
+def shown(type_: ir.Type, cell: Any) -> Any:
+    """Return a computed bool or JSON text as a column of that type would be shown."""
+    if sql_type(type_) == "bool" and type(cell) is int and cell in (0, 1):
+        return bool(cell)
+    return _from_json(cell.encode()) if not sql_type(type_) and isinstance(cell, str) else cell
+
+
+@lru_cache(1 << 16)
+def value_of(type_: str, text: str) -> Any:
+    """Return the value of a text, or None.  A time without a zone is in UTC."""
+    for attempt in (text, f"{text}Z", f"{text}T00:00Z"):
+        with suppress(ValueError):
+            return BY_NAME[type_].read(attempt)
+    return None
+
+
+def _collated(scalar: Scalar, left: str, right: str) -> int:
+    one, other = value_of(scalar.name, left), value_of(scalar.name, right)
+    if one is None or other is None:
+        one, other = left, right
+    return int(one > other) - int(one < other)
+
+
+def _operand(type_: str, cell: Any) -> Any:
+    value = value_of(type_, str(cell)) if type_ in BY_NAME else cell
+    if value is None:
+        raise ValueError(f"{cell!r} is not a {type_}")
+    return value
+
+
+def _cell(value: Any) -> Any:
+    scalar = BY_NAME.get(type(value).__name__)
+    return scalar.text(value) if scalar else value
+
+
+def _time_arithmetic(op: str, left_type: str, left: Any, right_type: str, right: Any) -> Any:
+    operands = _operand(left_type, left), _operand(right_type, right)
+    return None if op in "/%" and not operands[1] else _cell(computed(op, operands))
+
+
+def _time_total(name: str, durations: str) -> Any:
+    """Return the sum or the average of what `group_concat` has collected."""
+    return _cell(total(name, [_operand("timedelta", one) for one in durations.split(",")]))
+
+
+def define(db: sqlite3.Connection) -> list[str]:
+    """Add collations and functions.  Return a list that gets the errors of the functions."""
+    for scalar in TABLE:
+        db.create_collation(scalar.name, partial(_collated, scalar))
+    return decimals.define(db, {"time_arithmetic": _time_arithmetic, "time_total": _time_total})

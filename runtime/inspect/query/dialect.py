@@ -1,0 +1,48 @@
+"""Reads statements of SQLite into trees, and writes them back with the same meaning.
+
+sqlglot translates between dialects, so it treats some expressions as equal that SQLite does not.
+"""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from sqlglot import Dialect, TokenType, exp
+from sqlglot.errors import SqlglotError
+
+from bloomish.ir.errors import BloomishError
+
+HELP = 'help: write the SQL of SQLite, with double quotes around names such as "order"'
+_MOD = "bloomish_mod"
+"""Hides `mod(a, b)` from the parser.  It would become `a % b`, which drops the fractions."""
+
+
+def statements_in(text: str, kind: str = "query", help_: str = HELP) -> list[exp.Expr]:
+    """Return the statements of a text, or raise BloomishError."""
+    sqlite = Dialect.get_or_raise("sqlite")
+    try:
+        tokens = sqlite.tokenize(text)
+        for name, after in pairwise(tokens):
+            if name.text.lower() == "mod" and after.token_type == TokenType.L_PAREN:
+                name.text = _MOD
+        trees = [tree for tree in sqlite.parser().parse(tokens, text) if tree]
+    except (SqlglotError, RecursionError) as fault:
+        errors = getattr(fault, "errors", None)
+        what = f"{errors[0]['description']}, at `{errors[0]['highlight']}`" if errors else fault
+        raise BloomishError(f"the {kind} cannot be read: {what}\n  {help_}") from None
+    for call in (one for tree in trees for one in tree.find_all(exp.Anonymous)):
+        if call.name == _MOD:
+            call.set("this", "mod")
+    return trees
+
+
+def text_of(tree: exp.Expr) -> str:
+    """Return the text of a statement."""
+    tree = tree.copy()
+    for cast in [*tree.find_all(exp.Cast)]:  # else `DECIMAL` becomes `REAL`, and `DATE` a function
+        cast.set("to", exp.DataType(this=exp.DataType.Type.USERDEFINED, kind=cast.to.sql()))
+    for negation in [*tree.find_all(exp.Not)]:  # `a NOT IN (1) = b` is written with NOT in front
+        if isinstance(negation.parent, exp.Predicate):
+            negation.replace(bracket := exp.Paren())
+            bracket.set("this", negation)
+    return tree.sql("sqlite", copy=False)

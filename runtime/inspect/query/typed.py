@@ -1,0 +1,418 @@
+"""Rewrites a SELECT so that its values keep the types of their columns, or refuses it.
+
+SQLite compares any two values, so `active != 'true'` holds for every row.  It also forgets a
+collation behind a function, and adds times by their first digits.  Here each expression gets a
+type.  A constant is read as a cell of the type that it meets, a computed time gets its collation,
+and arithmetic on times calls the functions of `column_types.py`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from sqlglot import exp
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.scalars import ARITHMETIC
+from bloomish.ir.text import type_text
+from bloomish.lattices.values import Values
+from bloomish.runtime.input.cells import Numbers, cell_parser
+from bloomish.runtime.inspect.query.column_types import sql_type, storing, unless_none, value_of
+
+
+class Typed(NamedTuple):
+    """The type of an expression.  A `mixed` one can give other values: `coalesce(day, 'never')`."""
+
+    type: ir.Type
+    mixed: bool = False
+
+    @property
+    def name(self) -> str:
+        return sql_type(self.type)
+
+
+Columns = list[tuple[str, Typed | None]]
+Sources = Sequence[Mapping[str, Columns]]
+"""The columns in sight by the name of their table, from the innermost query out."""
+
+_TIMES = {"date", "datetime", "timedelta"}
+_COLLATED = {*_TIMES, "UUID"}
+_NUMBERS = {"int", "float", "Decimal"}
+_TEXTS = {"str", "Address"}
+_WIDENING = ["int", "Decimal", "float"]
+_OPERATORS = {"add": "+", "sub": "-", "mul": "*", "div": "/", "mod": "%"}
+_EQUALITIES = {"eq", "neq", "is", "nullsafeeq", "nullsafeneq", "in", "nullif", "case"}
+_ORDERINGS = {"lt", "lte", "gt", "gte", "between"}
+_PASSING = {"paren", "alias", "window", "filter", "firstvalue", "lastvalue", "nthvalue", "nullif"}
+"""Expressions that give their first argument."""
+_CHOICES = {"min", "max", "least", "greatest", "coalesce", "lag", "lead", "distinct", "if"}
+_RESULTS = {
+    "date": "date", "currentdate": "date", "datetime": "datetime", "currenttimestamp": "datetime",
+    "count": "int", "length": "int", "unixepoch": "int", "julianday": "float",
+}  # fmt: skip
+_PREFIX = re.compile(r"\d{4}(-(\d\d(-(\d\d[T ])?)?)?)?")
+"""The beginning of a date.  It is less than all dates that begin with it."""
+
+
+class Typing:
+    """Rewrites a query in place.  `columns` are those of its answer."""
+
+    def __init__(
+        self, tree: exp.Query, tables: Mapping[str, ir.Collection], values: Values
+    ) -> None:
+        self._values = values
+        self._types: dict[int, tuple[exp.Expr, Typed | None]] = {}
+        self._tables: dict[str, Columns] = {
+            name.lower(): [(one.name.lower(), _of_column(one)) for one in table.columns]
+            for name, table in tables.items()
+        }
+        self.has_changed = False
+        self.columns = self._query(tree, ())
+
+    # ---------------------------------------------------------------- queries
+
+    def _query(self, node: exp.Expr, outer: Sources) -> Columns:
+        before = dict(self._tables)
+        for table in getattr(node, "ctes", ()):
+            if isinstance(table.this, exp.SetOperation):  # a recursion begins with its first part
+                first = self._query(table.this.this.copy(), outer)
+                self._tables.setdefault(table.alias.lower(), _renamed(first, table))
+            self._tables[table.alias.lower()] = _renamed(self._query(table.this, outer), table)
+        found: Columns = []
+        if isinstance(node, exp.Select):
+            found = self._select(node, outer)
+        elif isinstance(node, exp.Subquery):
+            found = self._query(node.this, outer)
+        elif isinstance(node, exp.SetOperation):
+            sides = self._query(node.this, outer), self._query(node.expression, outer)
+            found = [(name, _common([a, b])) for (name, a), (_, b) in zip(*sides, strict=False)]
+        self._tables = before
+        return _renamed(found, node)
+
+    def _select(self, node: exp.Select, outer: Sources) -> Columns:
+        own: dict[str, Columns] = {}
+        sources = (own, *outer)
+        for source in _sources(node):
+            is_table = isinstance(source, exp.Table)
+            columns = (
+                self._tables.get(source.name.lower()) if is_table else self._query(source, outer)
+            )
+            own[source.alias_or_name.lower()] = columns or [("*", None)]
+        found: Columns = []
+        for cell in [*node.expressions]:
+            if isinstance(cell, exp.Column) and cell.is_star:
+                found += own.get(cell.table.lower(), ())
+            elif isinstance(cell, exp.Star):
+                found += _all_columns(node, own)
+            else:
+                found.append((cell.alias_or_name.lower(), self._type(self._value(cell, sources))))
+        own[" results"] = found
+        for join in node.find_all(exp.Join):
+            if join.parent_select is node and (condition := join.args.get("on")):
+                self._value(condition, sources)
+        for clause in [*node.iter_expressions()]:
+            if clause.arg_key not in ("with_", "from_", "joins", "expressions"):
+                self._value(clause, sources)
+        return found
+
+    # ------------------------------------------------------------ expressions
+
+    def _type(self, node: exp.Expr) -> Typed | None:
+        return self._types.get(id(node), (node, None))[1]
+
+    def _note(self, node: exp.Expr, typed: Typed | None) -> exp.Expr:
+        self._types[id(node)] = node, typed
+        return node
+
+    def _replace(self, old: exp.Expr, new: exp.Expr, typed: Typed | None) -> exp.Expr:
+        self.has_changed = True
+        old.replace(new)
+        return self._note(new, typed)
+
+    def _value(self, node: exp.Expr, sources: Sources) -> exp.Expr:
+        """Rewrite an expression, and return what stands in its place."""
+        if isinstance(node, exp.Column):
+            return self._note(node, _column(node, sources))
+        if _is_constant(node):
+            return node
+        if isinstance(node, (exp.Select, exp.Subquery, exp.SetOperation)):
+            columns = self._query(node, sources)
+            self._note(node, columns[0][1] if len(columns) == 1 else None)
+            is_a_list = node.arg_key == "query" or isinstance(node.parent, exp.Exists)
+            return node if is_a_list else self._collate(node)
+        parts = [self._value(part, sources) for part in [*node.iter_expressions()]]
+        name = node.name.lower() if isinstance(node, exp.Anonymous) else node.key
+        if isinstance(node, exp.Case):
+            branches = node.args["ifs"]
+            if node.this is not None:
+                self._compare(name, [node.this, *(branch.this for branch in branches)])
+            results = [*(branch.args["true"] for branch in branches), node.args.get("default")]
+            return self._collate(self._note(node, self._choose([*filter(None, results)])))
+        if name in _EQUALITIES or name in _ORDERINGS:
+            if not (isinstance(node, exp.Is) and isinstance(node.expression, exp.Boolean)):
+                self._compare(name, parts)
+        if name in _OPERATORS:
+            return self._arithmetic(node, _OPERATORS[name], parts)
+        if name in ("sum", "avg", "total", "neg", "abs") and parts:
+            return self._amount(node, name, parts[0])
+        if name in _PASSING:
+            self._note(node, self._type(node.this))
+        elif name in _CHOICES and node.arg_key != "ifs":
+            tested = {"if": "this", "lag": "offset", "lead": "offset"}.get(name)
+            self._note(node, self._choose([one for one in parts if one.arg_key != tested]))
+        elif name in _RESULTS:
+            self._note(node, _plain(_RESULTS[name]))
+        return node if name in ("alias", "paren", "distinct") else self._collate(node)
+
+    def _collate(self, node: exp.Expr, by: str = "") -> exp.Expr:
+        """Let a computed value compare as its type does."""
+        typed = self._type(node)
+        is_part = node.arg_key == "this" and isinstance(node.parent, (exp.Window, exp.Filter))
+        if typed is None or typed.name not in _COLLATED or is_part:
+            return node
+        collated = exp.Collate(expression=exp.Var(this=by or typed.name))
+        self._replace(node, collated, typed)
+        collated.set("this", exp.Paren(this=node))
+        return collated
+
+    def _choose(self, parts: Sequence[exp.Expr]) -> Typed | None:
+        """Return the type of an expression that gives one of these."""
+        typed = _common([self._type(one) for one in parts if not _is_constant(one)])
+        if typed is None:
+            return None
+        for part in parts:
+            if not _is_constant(part) or isinstance(part, exp.Null):
+                continue
+            try:
+                constant = self._constant(part, typed)
+            except ValueError:
+                typed = typed._replace(mixed=True)
+            else:
+                if constant != part and typed.name not in _TEXTS:
+                    self._replace(part, constant, typed)
+                elif constant != part:  # `coalesce(name, 0)` gives the number
+                    typed = typed._replace(mixed=True)
+        return typed
+
+    # ------------------------------------------------------------ comparisons
+
+    def _compare(self, name: str, parts: Sequence[exp.Expr]) -> None:
+        if all(isinstance(part, exp.Tuple) for part in parts):
+            for column in [*zip(*(part.expressions for part in parts), strict=False)]:
+                self._compare(name, column)
+            return
+        typed = [(part, found) for part in parts if (found := self._type(part))]
+        if not typed:
+            return
+        first, wanted = typed[0]
+        for part, other in typed[1:]:
+            if {wanted.name, other.name} == {"date", "datetime"}:
+                self._collate(first, "datetime")
+                break
+            if not (wanted.mixed or other.mixed or _are_comparable(wanted.name, other.name)):
+                raise _refuse(
+                    f"{_said(first, wanted)} cannot be compared with {_said(part, other)}",
+                    "put a constant into single quotes, or convert one side with a function",
+                )
+        for part in filter(_is_constant, parts):
+            self._compared_constant(part, first, wanted, name in _EQUALITIES)
+
+    def _compared_constant(
+        self, part: exp.Expr, other: exp.Expr, typed: Typed, is_equality: bool
+    ) -> None:
+        if isinstance(part, exp.Null):
+            return
+        if not is_equality:
+            text = _text(part)
+            if typed.name in ("date", "datetime") and _PREFIX.fullmatch(text):
+                self._replace(part, exp.Literal.string(text.replace(" ", "T")), None)
+                return
+            if typed.name == "date" and value_of("datetime", text) and not value_of("date", text):
+                self._collate(other, "datetime")
+                return
+            if not typed.name:  # JSON is ordered as a text
+                return
+            if getattr(typed.type, "choices", ()):  # a bound need not be one of the choices
+                typed = _plain(typed.name)
+        try:
+            constant = self._constant(part, typed)
+        except ValueError as fault:
+            if typed.mixed:
+                return
+            why, _, fix = str(fault).partition("\n  help: ")
+            raise _refuse(
+                f"{_said(other, typed)} cannot be compared with {part.sql('sqlite')}: {why}",
+                fix or "write the value as in a file for `bloomish load`",
+            ) from None
+        if constant != part and not (typed.mixed and typed.name in _TEXTS):
+            self._replace(part, constant, typed)
+
+    def _constant(self, node: exp.Expr, typed: Typed) -> exp.Expr:
+        """Return a constant as SQLite holds the values of a type.  Raise ValueError."""
+        name, text = typed.name, _text(node)
+        is_free = not getattr(typed.type, "choices", ())
+        if name in _NUMBERS and is_free and not node.is_string:
+            return node
+        if name in _TEXTS and is_free:
+            return exp.Literal.string(text) if node.is_number else node
+        if name == "Decimal":
+            return exp.Literal.string(str(Numbers().exact(text)))
+        if name == "bytes" and isinstance(node, exp.HexString):
+            return node
+        type_ = ir.Plain("float") if name == "int" and is_free and "." in text else typed.type
+        value = self._cell(text, type_)
+        if form := storing(type_):
+            value = form(value)
+        if isinstance(value, bytes):
+            return exp.HexString(this=value.hex())
+        return exp.Literal.number("9e999") if value == float("inf") else exp.convert(value)
+
+    def _cell(self, text: str, type_: ir.Type) -> object:
+        parse = cell_parser(ir.Column("", type_), Numbers())
+        for zone in ("Z", "T00:00Z") if sql_type(type_) == "datetime" else ():
+            with suppress(ValueError):
+                return parse(text + zone)
+        return self._values.lift(parse(text), type_)
+
+    # ------------------------------------------------------------- arithmetic
+
+    def _number_or_type(self, node: exp.Expr) -> str:
+        if node.is_number:
+            return "int" if node.is_int else "float"
+        return typed.name if (typed := self._type(node)) else ""
+
+    def _arithmetic(self, node: exp.Expr, op: str, parts: Sequence[exp.Expr]) -> exp.Expr:
+        names = [*map(self._number_or_type, parts)]
+        if _COLLATED.isdisjoint(names) or len(parts) != 2:
+            is_known = _NUMBERS.issuperset(names)
+            return self._note(node, _plain(max(names, key=_WIDENING.index)) if is_known else None)
+        for at, part in enumerate(parts):
+            if part.is_string:
+                kind = "timedelta" if value_of("timedelta", part.name) else names[1 - at]
+                names[at] = kind
+        result = ARITHMETIC.get((names[0], op, names[1]))
+        if result is None:
+            raise _refuse(
+                f"`{_short(node)}` cannot be computed: it takes "
+                f"{' and '.join(name or 'an unknown type' for name in names)}",
+                "add a duration such as 'P1D' to a time, or use `date`, `datetime` or `julianday`",
+            )
+        left, right = ((exp.Literal.string(n), p) for n, p in zip(names, parts, strict=True))
+        call = exp.Anonymous(this="time_arithmetic")
+        self._replace(node, call, _plain(result))
+        call.set("expressions", [exp.Literal.string(op), *left, *right])
+        return self._collate(call)
+
+    def _amount(self, node: exp.Expr, name: str, part: exp.Expr) -> exp.Expr:
+        """Rewrite a sum, an average or a change of sign."""
+        typed = self._type(part)
+        if typed is None or typed.name not in _COLLATED:
+            is_number = typed is not None and typed.name in _NUMBERS
+            return self._note(node, _plain("float") if is_number else None)
+        is_windowed = isinstance(node.parent, (exp.Window, exp.Filter)) and node.arg_key == "this"
+        if typed.name != "timedelta" or name not in ("sum", "avg") or is_windowed:
+            raise _refuse(
+                f"`{_short(node)}` cannot be computed: it takes a {typed.name}",
+                "only durations have a `sum` and an `avg`, and only without OVER and FILTER",
+            )
+        call = exp.Anonymous(this="time_total")
+        self._replace(node, call, typed)
+        call.set("expressions", [exp.Literal.string(name), exp.GroupConcat(this=part)])
+        return self._collate(call)
+
+
+def _plain(name: str) -> Typed:
+    return Typed(ir.Plain(name))  # type: ignore[arg-type]
+
+
+def _of_column(column: ir.Column) -> Typed | None:
+    return None if sql_type(column.type) == "Any" else Typed(unless_none(column.type))
+
+
+def _common(types: Sequence[Typed | None]) -> Typed | None:
+    """Return the type of an expression that gives a value of one of these types."""
+    known = [one for one in types if one]
+    if not known:
+        return None
+    mixed = len(known) < len(types) or any(one.mixed for one in known)
+    names = {one.name for one in known}
+    if len({one.type for one in known}) == 1:
+        return Typed(known[0].type, mixed)
+    if names == {"date", "datetime"} or names <= _NUMBERS or (len(names) == 1 and "" not in names):
+        widest = max(names, key=_WIDENING.index) if names <= _NUMBERS else max(names)
+        return _plain(widest)._replace(mixed=mixed)
+    return None
+
+
+def _are_comparable(one: str, other: str) -> bool:
+    """Return whether SQLite compares these types rightly.  A text may spell any value."""
+    names = {one, other}
+    return one == other or names <= {*_NUMBERS, "bool"} or not names.isdisjoint(_TEXTS)
+
+
+def _is_constant(node: exp.Expr) -> bool:
+    return node.is_number or isinstance(node, (exp.Literal, exp.Boolean, exp.Null, exp.HexString))
+
+
+def _text(constant: exp.Expr) -> str:
+    return constant.name if constant.is_string else constant.sql()
+
+
+def _sources(node: exp.Expr) -> Iterator[exp.Expr]:
+    """Yield the tables and the subqueries of a FROM, also from joins in brackets."""
+    first = node.args.get("from_")
+    for clause in [*([first] if first else ()), *(node.args.get("joins") or ())]:
+        source = clause.this
+        while isinstance(source, exp.Subquery) and not isinstance(source.unnest(), exp.Query):
+            source = source.this
+        yield source
+        if isinstance(source, exp.Table):
+            yield from _sources(source)
+
+
+def _all_columns(node: exp.Select, sources: Mapping[str, Columns]) -> Columns:
+    """Return what `*` stands for.  `("*", None)` stands for columns that are not known."""
+    found = [column for columns in sources.values() for column in columns]
+    if any(one.method or one.args.get("using") for one in node.args.get("joins") or ()):
+        found.append(("*", None))  # such a join leaves some columns out
+    return found
+
+
+def _column(node: exp.Column, sources: Sources) -> Typed | None:
+    table, name = node.table.lower(), node.name.lower()
+    is_sorted_by = isinstance(node.parent, exp.Ordered)  # there, the name of a result wins
+    for own in sources:
+        order = sorted(own, key=lambda one: one != " results") if is_sorted_by else [*own]
+        near = [one for source in order if table in ("", source) for one in own[source]]
+        for column, typed in near:
+            if column == name:
+                return typed
+        if table in own or ("*", None) in near:
+            break
+    return None
+
+
+def _renamed(columns: Columns, node: exp.Expr) -> Columns:
+    names = [name.lower() for name in node.alias_column_names]
+    if ("*", None) in columns and names:
+        return [(name, None) for name in names]
+    return [(name, typed) for name, (_, typed) in zip(names, columns, strict=False)] or columns
+
+
+def _short(node: exp.Expr) -> str:
+    def without_collation(part: exp.Expr) -> exp.Expr:
+        return part.this.unnest() if isinstance(part, exp.Collate) else part
+
+    return node.transform(without_collation).sql("sqlite")[:60]
+
+
+def _said(node: exp.Expr, typed: Typed) -> str:
+    return f"`{_short(node)}` ({type_text(typed.type)})"
+
+
+def _refuse(what: str, fix: str) -> BloomishError:
+    return BloomishError(f"{what}\n  help: {fix}")
