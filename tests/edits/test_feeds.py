@@ -22,6 +22,7 @@ from benchmarks import postgres
 from bloomish import CursorExpired, Key, Program, RequestFailed, connect, remember, table
 from bloomish.runtime.client.client import RemoteNode
 from bloomish.runtime.evaluate.changes import pack_changes
+from bloomish.runtime.node.clients import reading
 from bloomish.runtime.node.step import upkeep
 from bloomish.runtime.simulation.random.runs import run_seed
 from tests.edits.sites import site_of
@@ -82,6 +83,33 @@ def test_changes_come_once_and_in_order_at_any_replica_and_after_restarts(tmp_pa
             assert repr(again) == repr(found[start + 1 : start + 6])  # each has its own Enum class
         with pytest.raises(RequestFailed, match="is no cursor"):
             taken(site.nodes["replica-1"], 1, found[0].cursor[:-3])
+
+
+def test_the_changes_of_a_round_follow_the_references(tmp_path):
+    new = "addresses = table(address=Key(str), guest=str)\n    change_feed(addresses, guests)\n"
+    new += '    of_guest = reference(addresses, "guest", to=guests, cascade=True)\n'
+    changes = [
+        ("operation, table", "operation, reference, table"),
+        ("change_feed(guests, hours=24)\n", new),
+        (
+            "    guests(guest) <-",
+            "    addresses(email, guest) <+- register(guest, email)\n    guests(guest) <-",
+        ),
+    ]
+    with site_of(tmp_path, hotel(tmp_path, "linked", *changes, ("* 3", "* 1")), THREE[0]) as site:
+        node = site.nodes[THREE[0]]
+        node.ask("register", "ann", "a@example.org")
+        node.decided()
+        node.ask("forget", "ann")
+        tables = [one.table for one in taken(node, 4)]
+    assert tables == ["guests", "addresses", "addresses", "guests"]
+
+
+def test_changes_that_no_single_answer_can_hold_come_in_parts(tmp_path, monkeypatch):
+    with site_of(tmp_path, "library.py:library", THREE[0]) as site:
+        site.load(authors="author,name\n" + "\n".join(f"{n},{'a' * 9000}" for n in range(40)))
+        monkeypatch.setattr(reading, "ANSWER_MAXIMUM", 200_000)
+        assert [one.new.author for one in taken(site.nodes[THREE[0]], 40)] == [*range(40)]
 
 
 def test_a_snapshot_is_exact_although_calls_come_while_it_is_read(tmp_path, monkeypatch):

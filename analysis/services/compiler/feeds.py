@@ -7,6 +7,7 @@ The calls of one round touch different keys, so each key has one row before, and
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from hashlib import blake2b
 
 from bloomish import ir
@@ -22,8 +23,10 @@ from bloomish.analysis.services.compiler.builder import (
     unkeyed,
 )
 from bloomish.analysis.services.compiler.states import ALL, fed
+from bloomish.checks.strata import components
 from bloomish.ir.service import Written
 from bloomish.ir.text import type_text
+from bloomish.ir.walk import atoms_of
 
 _TAG, _NONE = ir.Column("all", INT), ir.Const(None)
 
@@ -35,8 +38,26 @@ def add_feed(out: Builder, service: Written) -> None:
     if tables:
         digest = blake2b(repr(shape).encode(), digest_size=8).hexdigest()
         out.state("feed_shape", (digest, service.service.feed_hours * 3600))
+    order = _parents_first(service)
     for table in tables:
-        _add_table(out, service, table)
+        # Rows come from the parents down.  Then rows go from the children up.
+        place = order.index(table) if order else 0
+        _add_table(out, service, table, (place, 2 * len(order) - place))
+
+
+def _parents_first(service: Written) -> list[str]:
+    """Return the tables of the feed, each after those that it refers to, if any does."""
+    tables = service.service.feed
+    parents: dict[str, list[str]] = {table: [] for table in tables}
+    for rule in (rule for name in service.invariants for rule in service.views.get(name, ())):
+        atoms = sorted(atoms_of(rule), key=lambda one: one.negated)
+        if [one.negated for one in atoms] == [False, True]:
+            child, parent = (one.collection for one in atoms)
+            if child in parents and parent in parents:
+                parents[child].append(parent)
+    if not any(parents.values()):
+        return []
+    return [table for circle in components(tables, parents) for table in sorted(circle)]
 
 
 def _shape(columns: Sequence[ir.Column]) -> list[object]:
@@ -46,7 +67,7 @@ def _shape(columns: Sequence[ir.Column]) -> list[object]:
     return [*((one.name, one.key, type_text(one.type)) for one in columns), *swaps]
 
 
-def _add_table(out: Builder, service: Written, table: str) -> None:
+def _add_table(out: Builder, service: Written, table: str, stages: tuple[int, int]) -> None:
     columns, size = unkeyed(service.collections[table].columns), service.key_size(table)
     going = out.scratch(fed(table, "going"), (_TAG, *columns[:size]))
     coming, before, after = (
@@ -61,12 +82,13 @@ def _add_table(out: Builder, service: Written, table: str) -> None:
     if service.merges(table):
         out.rule(after(ALL, *row), before(ALL, *row), absent(going(ALL, *key)))
 
-    change, whole = serving("new_change"), ir.TupleExpr(row)
-    out.rule(atom(change, name, _NONE, whole), after(ALL, *row), absent(before(ALL, *key, *rest)))
-    out.rule(atom(change, name, whole, _NONE), before(ALL, *row), absent(after(ALL, *key, *rest)))
+    put, drop = (partial(atom, serving("new_change"), ir.Const(stage), name) for stage in stages)
+    whole = ir.TupleExpr(row)
+    out.rule(put(_NONE, whole), after(ALL, *row), absent(before(ALL, *key, *rest)))
+    out.rule(drop(whole, _NONE), before(ALL, *row), absent(after(ALL, *key, *rest)))
     if rest:
         new = ir.TupleExpr(other)
         differ = test("!=", whole, new)
-        out.rule(atom(change, name, whole, new), before(ALL, *row), after(ALL, *other), differ)
+        out.rule(put(whole, new), before(ALL, *row), after(ALL, *other), differ)
     any_row = atom(table, *(WILD for _ in row))
     out.rule(atom(serving("filled_table"), name), atom(serving("new_origin"), WILD), any_row)

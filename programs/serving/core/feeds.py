@@ -19,7 +19,7 @@ from bloomish.programs.serving.records import BLOCK
 block, clock, cluster, end, first, last, name, new, number, offset, old, origin, rank = variables(
     "block clock cluster end first last name new number offset old origin rank"
 )
-seconds, shape, start, time, whole = variables("seconds shape start time whole")
+seconds, shape, stage, start, time, whole = variables("seconds shape stage start time whole")
 
 SLACK = 1.0
 """For how many seconds a change may be overdue, so that not every round looks for such changes."""
@@ -43,7 +43,8 @@ class Feeds(Program):
     # --- accepts
 
     feed_shape = const(shape=str, seconds=float)    # a hash of its tables; how long changes stay
-    new_change = scratch(table=str, old=Any, new=Any)   # this round makes it
+    # This round makes it. Changes of a lower `stage` come first, so that foreign keys hold.
+    new_change = scratch(stage=int, table=str, old=Any, new=Any)
     filled_table = scratch(table=str)       # the feed begins, and this table has rows already
 
 
@@ -80,8 +81,10 @@ class FeedRules(Answers, Clocks, Feeds, Rounds, LogPort):
     ranked_change = scratch(rank=int, table=str, old=Any, new=Any)      # its place in the round
     change_count = scratch(changes=int)                                 # how many the round has
 
-    ranked_change(index((name, old, new)), name, old, new) <= Feeds.new_change(name, old, new)
-    change_count(count()) <= Feeds.new_change(_, _, _)
+    ranked_change(index((stage, name, old, new)), name, old, new) <= (
+        Feeds.new_change(stage, name, old, new)
+    )
+    change_count(count()) <= Feeds.new_change(_, _, _, _)
     Feeds.stored_change(number // BLOCK, number, time, name, old, new, last) <+ (
         ranked_change(rank, name, old, new) & current_span(_, start) & (number == start + rank)
         & change_count(end) & (last == (rank + 1 == end)) & Rounds.round_time(time)

@@ -99,6 +99,8 @@ class _Group:
         self.rows: Mapping[str, Callable[[Any], Any]] = {}
         """For each table of the feed: what makes a named tuple of a row."""
         self._keys: Mapping[str, int] = {}
+        self._most = BLOCK
+        """For how many changes one request asks."""
 
     async def _learn(self) -> None:
         """Learn the tables of the feed, unless the connection is the same as before."""
@@ -154,8 +156,7 @@ class _Group:
                 return await self._after(place)
 
     async def _after(self, place: _Place, is_current: bool = False) -> list[Any]:
-        tests = Comparison(0, "==", place.number // BLOCK), Comparison(1, ">=", place.number)
-        span, (changes,) = await self._select(Selection(CHANGES, tests))
+        span, changes = await self._page(place.number)
         is_behind = (span.origin, span.end) < (place.origin, place.number)
         if (is_behind or span.cluster != place.cluster) and not is_current:
             await self._catch_up()
@@ -169,6 +170,25 @@ class _Group:
         if place.number < span.first:
             raise _expired("the cursor is older than the changes that the service keeps")
         return changes
+
+    async def _page(self, first: int) -> tuple[_Span, list[Any]]:
+        """Return the span, and as many changes from a number on as one answer can hold."""
+        if first % BLOCK == 0:
+            self._most = min(BLOCK, 2 * self._most)
+        while True:
+            tests = (
+                Comparison(0, "==", first // BLOCK),
+                Comparison(1, ">=", first),
+                Comparison(1, "<", first + self._most),
+            )
+            try:
+                span, (changes,) = await self._select(Selection(CHANGES, tests))
+            except RequestFailed as fault:
+                if self._most == 1 or "is too big" not in str(fault):
+                    raise
+                self._most = max(1, self._most // 16)
+            else:
+                return span, changes
 
     async def snapshot(self) -> tuple[dict[str, list[Any]], _Place]:
         """Return all rows, and the place after them."""
