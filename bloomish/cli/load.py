@@ -38,6 +38,11 @@ REPORT = 5.0
     is_flag=True,
     help="Leave out a row if the table has its key. Otherwise only an equal row may be there.",
 )
+@click.option(
+    "--postgresql",
+    is_flag=True,
+    help="The files are from PostgreSQL's COPY: CSV if named `.csv`, and else its text format.",
+)
 @PATIENCE
 def load(
     pairs: Sequence[str],
@@ -45,6 +50,7 @@ def load(
     node: str,
     program: str | None,
     skip_existing: bool,
+    postgresql: bool,
     patience: float,
 ) -> int:
     """Put the rows of files into the tables of a running service.
@@ -54,9 +60,10 @@ def load(
         bloomish load guests guests.csv --cluster cluster.toml
         bloomish load orders orders.jsonl lines lines.csv --cluster cluster.toml
 
-    FILE is CSV, TSV, JSON or JSON lines. All files are checked first. Then their rows pass the log
-    in steps, with keys and invariants enforced. Name all tables at once if their rows need each
-    other. A row that is there already changes nothing, so an interrupted load can be repeated.
+    FILE is CSV, TSV, JSON or JSON lines, and may be compressed with gzip. All files are checked
+    first. Then their rows pass the log in steps, with keys and invariants enforced. Name all tables
+    at once if their rows need each other. A row that is there already changes nothing, so an
+    interrupted load can be repeated.
 
     Exit status: 0 if all rows are loaded, 1 if the service has refused some or was not reached.
     """
@@ -66,11 +73,13 @@ def load(
         )
     paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
     return asyncio.run(
-        _run(Place(cluster_file, node, None, program), paths, skip_existing, patience)
+        _run(Place(cluster_file, node, None, program), paths, skip_existing, postgresql, patience)
     )
 
 
-async def _run(place: Place, paths: Sequence[tuple[str, str]], skips: bool, patience: float) -> int:
+async def _run(
+    place: Place, paths: Sequence[tuple[str, str]], skips: bool, are_dumps: bool, patience: float
+) -> int:
     with ProgressLine() as line:
         progress = line if sys.stderr.isatty() else _now_and_then()
         async with place.open(any_group=True) as source:
@@ -78,7 +87,7 @@ async def _run(place: Place, paths: Sequence[tuple[str, str]], skips: bool, pati
             node = editor.node
             groups: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
         with collector_paused():
-            files = read_files(editor, paths, progress)
+            files = read_files(editor, paths, progress, are_dumps)
         work, problem = Load(files, skips, progress), ""
         try:
             for number, role in groups or [(0, place.node)]:

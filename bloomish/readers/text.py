@@ -10,15 +10,18 @@ is UTF-8, and its first line ends in a bare `\\n`.
 from __future__ import annotations
 
 import codecs
+import gzip
 import io
 import logging
 import re
 import sys
+import zlib
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from functools import cache, partial
 from itertools import chain
 from pathlib import Path
-from typing import IO
+from typing import IO, cast
 
 from bloomish.ir import limits
 from bloomish.ir.errors import BloomishError
@@ -74,12 +77,26 @@ def read_standard_input() -> str:
 
 def file_lines(path: str | Path, report: Report | None = None) -> Iterator[str]:
     """Yield the lines of a file, or raise BadText."""
+    with _opened(path) as stream:
+        yield from lines(stream, str(path), report, is_table=suffix(path) == ".csv")
+
+
+def _opened(path: str | Path) -> io.BufferedReader:
     try:
-        stream = open(path, "rb")  # noqa: SIM115
+        return open(path, "rb")
     except (OSError, ValueError) as fault:  # ValueError: a NUL in the name
         raise BadText(f"{path}: {getattr(fault, 'strerror', fault)}") from None
-    with stream:
-        yield from lines(stream, str(path), report, is_table=suffix(path) == ".csv")
+
+
+@contextmanager
+def unpacked(path: str) -> Iterator[IO[bytes]]:
+    """Open a file that may be compressed with gzip.  Raise BadText."""
+    with _opened(path) as stream:
+        is_packed = stream.peek(2).startswith(b"\x1f\x8b")
+        try:
+            yield cast(IO[bytes], gzip.GzipFile(fileobj=stream)) if is_packed else stream
+        except (gzip.BadGzipFile, EOFError, zlib.error) as fault:
+            raise BadText(f"{path}: the file is damaged: {fault}\n  help: copy it again") from None
 
 
 def input_lines(report: Report | None = None) -> Iterator[str]:

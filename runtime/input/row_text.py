@@ -31,7 +31,7 @@ from bloomish.runtime.input.cells import (
     may_be_empty,
     typed_json,
 )
-from bloomish.runtime.input.json_values import json_value
+from bloomish.runtime.input.json_values import json_value, shape
 from bloomish.runtime.input.layout import (
     ABSENT,
     Layout,
@@ -60,6 +60,8 @@ BATCH = 1000
 """So many rows for a table are read column by column.  Other rows must not wait for later ones."""
 _BUILTIN: dict[ir.Type, Callable[[str], object]] = {ir.Plain("int"): int, ir.Plain("str"): str}
 """Python reads most cells of these types as their parsers do, and faster."""
+_IF_A_DUMP = "; if the file is from PostgreSQL's COPY, add `--postgresql`"
+_ESCAPED = re.compile(r"\\[\\bfnrtv]")
 _STEMS = ("total", "sum", "gesamt")
 """Each word for a total has one of these."""
 _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum(me)?:?|gesamt(summe|ergebnis)?:?", re.IGNORECASE)
@@ -100,6 +102,11 @@ class RowReader:
         self.names = Names([column.name for column in columns], optional)
         self.conform = [_conforming(column, values) for column in columns]
         self._from_json = [partial(typed_json, type_=one.nullable or one.type) for one in columns]
+        self._durations = [
+            at
+            for at, one in enumerate(columns)
+            if for_table and ir.Plain("timedelta") in (one.type, *shape(one.type)[1])
+        ]
         self._noted: set[str] = set()
 
     def rows(
@@ -153,7 +160,7 @@ class RowReader:
         return BadRow("\n".join(filter(None, lines)))
 
     def note(self, line: int, what: str) -> None:
-        """Tell of something that is left out, once."""
+        """Tell of something that is left out or changed, once."""
         if what not in self._noted and len(self._noted) < 10:
             self._noted.add(what)
             logging.getLogger("bloomish.text").warning("NOTE: %s:%s: %s", self._source, line, what)
@@ -227,6 +234,10 @@ class RowReader:
                 data = [data]
             if len(data) != len(names):
                 raise ValueError(f"{len(data)} values for {len(names)} columns")
+            for at in self._durations:
+                if type(data[at]) is int or isinstance(data[at], float):
+                    what = f"a number in {names[at]} is read as seconds; pandas writes milliseconds"
+                    self.note(line, what)
             return self.row(data, self._from_json)
         except ValueError as fault:
             return self.bad(line, f"{item}{fault}")
@@ -265,7 +276,9 @@ class _Table:
         quotes_all = layout.header and dict(head)[layout.start].startswith('"')
         marks = self._dialect.separator == "," and not quotes_all
         dialect = replace(self._dialect, quotes_mark_text=marks)
-        rest = dropwhile(lambda one: one[0] < layout.start, lines)
+        rest: Iterator[Line] = dropwhile(lambda one: one[0] < layout.start, lines)
+        if reader.for_table and not all(map(holds_numbers, reader.columns)):
+            rest = self._noting_changes(rest)
         records = dialect.records(rest)
         if layout.header:
             self._header(next(records))
@@ -284,6 +297,22 @@ class _Table:
                 yield Batch(batch.lines, rows)
             else:
                 yield from self._one_by_one(batch.records(), layout)
+
+    def _noting_changes(self, lines: Iterator[Line]) -> Iterator[Line]:
+        """Yield the lines, and tell of those whose cells are not stored as they stand."""
+        mark, in_quotes = self._dialect.separator, False
+        before, after = f" {mark}", f"{mark} "
+        for number, line in lines:
+            bare = line
+            if self._dialect.quoting and (in_quotes or '"' in line):
+                parts = line.split('"')
+                bare = '"'.join(parts[in_quotes::2])
+                in_quotes ^= len(parts) % 2 == 0
+            if before in bare or after in bare or bare[:1] == " " or bare.endswith((" \n", " ")):
+                self._reader.note(number, f"spaces around cells are cut{_IF_A_DUMP}")
+            if mark == "\t" and "\\" in line and _ESCAPED.search(line):
+                self._reader.note(number, f"a backslash is read as itself{_IF_A_DUMP}")
+            yield number, line
 
     def _by_columns(self, cells: Sequence[Sequence[str]]) -> list[Row]:
         """Return the rows of a grid.  Return none if one may need more than its parsers."""

@@ -1,6 +1,7 @@
 """`bloomish load` and `bloomish exec` on real nodes."""
 
 import getpass
+import gzip
 import random
 import re
 import socket
@@ -63,9 +64,31 @@ def test_tables_that_need_each_other_load_together_and_in_parts(site, small_step
     assert (
         status == 1 and "series.csv:92: this would violate an invariant: empty_series(90)" in said
     )
-    assert site.rows("series") == []
+    assert 0 < 2 * len(site.rows("series")) == len(site.rows("volumes")) < 180
     assert site.load(**files)[0] == 0
     assert (site.rows("series"), site.rows("volumes")) == (series, volumes)
+
+
+def test_rows_that_need_each_other_share_a_small_step(site, small_steps, caplog):
+    series, volumes = [(n, "s") for n in range(90)], [(n % 90, n) for n in range(180)]
+    files = {"series": lines("series,name", series), "volumes": lines("series,number", volumes)}
+    assert site.load(**files)[0] == 0
+    assert (site.rows("series"), site.rows("volumes")) == (series, sorted(volumes))
+    assert max(map(int, re.findall(r"(\d+) rows from", caplog.text))) < 30
+
+
+def test_gzip_is_unpacked_and_each_kind_of_change_gets_a_note(site, caplog):
+    file = site.folder / "authors.tsv.gz"
+    file.write_bytes(packed := gzip.compress(b"author\tname\n1\t ann\n2\ta\\nb\n"))
+    assert site.run("load", "authors", file)[0] == 0
+    assert site.rows("authors") == [(1, "ann", None), (2, "a\\nb", None)]
+    assert ":2: spaces around cells are cut" in caplog.text and ":3: a backslash" in caplog.text
+    assert site.run("exec", "DELETE FROM authors", "--yes")[0] == 0
+    assert site.run("load", "authors", file, "--postgresql")[0] == 0
+    assert site.rows("authors") == [(1, " ann", None), (2, "a\nb", None)]
+    file.write_bytes(packed[:-9])
+    status, said = site.run("load", "authors", file)
+    assert status == 2 and "the file is damaged" in said
 
 
 BAD_FILES = [

@@ -50,3 +50,26 @@ def curing_tables(service: Written, invariant: str) -> set[str]:
         or service.merges(rule.head)
         for table in service.tables_below(atom.collection)
     }
+
+
+def grouping_columns(service: Written, invariant: str) -> dict[str, tuple[int, ...]]:
+    """Return columns of each table below an invariant, such that only equal rows need each other.
+
+    For "the postings of an entry sum to zero", that is the entry.  Return nothing if none is found.
+    """
+    marks = [object() for _ in service.collections[invariant].columns]
+    for rule in service.rules_below([invariant]):
+        read = {
+            atom.collection for one in service.rules_below([rule.head]) for atom in atoms_of(one)
+        }
+        has_constant = any(isinstance(arg, ir.Const) for arg in rule.args)
+        if has_constant or service.merges(rule.head) or rule.head in read:
+            return {}  # `suspects` does not find all rows behind such a rule
+    found = [*suspects(service, invariant, marks)]
+    shared = [mark for mark in marks if all(mark in pattern.values() for _, pattern in found)]
+    columns: dict[str, tuple[int, ...]] = {}
+    for table, pattern in found:
+        places = tuple(next(at for at in pattern if pattern[at] is mark) for mark in shared)
+        if not places or columns.setdefault(table, places) != places:
+            return {}
+    return columns

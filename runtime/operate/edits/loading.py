@@ -2,18 +2,19 @@
 
 All files are read and checked first.  Then their rows go through the log in *steps*, each of which
 takes effect whole or not at all.  A row that is there already changes nothing, so a load may be
-repeated.  If an invariant refuses a step and later rows may satisfy it, the step grows by these.
+repeated.  If an invariant refuses a step and later rows may satisfy it, the rows that need each
+other are put into the same steps.  If these are not known, the step grows by all later rows.
 """
 
 from __future__ import annotations
 
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain
 from operator import itemgetter
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from bloomish.checks.strata import components
 from bloomish.ir.errors import BloomishError, counted
@@ -21,12 +22,13 @@ from bloomish.ir.order import order_key
 from bloomish.ir.service import Written
 from bloomish.ir.text import row_text
 from bloomish.programs.serving.records import TableChange
-from bloomish.readers.text import file_lines, suffix
+from bloomish.readers.text import lines, suffix, unpacked
 from bloomish.runtime.client.service.answers import Refused
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.row_text import SUFFIXES, RowReader
+from bloomish.runtime.input.postgresql import dump_batches
+from bloomish.runtime.input.row_text import SUFFIXES, Batch, RowReader
 from bloomish.runtime.network.framing import pack, unpack
-from bloomish.runtime.operate.edits.blame import curing_tables, suspects
+from bloomish.runtime.operate.edits.blame import curing_tables, grouping_columns, suspects
 from bloomish.runtime.operate.edits.editor import SHOWN, Editor, note_of, pieces
 
 STEP = 1 << 19
@@ -63,23 +65,35 @@ class _Piece(NamedTuple):
     file: File
     numbers: Sequence[int]
     size: int
+    joins: bool = False
+    """Whether it belongs into the step of the piece before it."""
 
     @property
     def change(self) -> TableChange:
         return TableChange(self.file.table, (), [*map(self.file.rows.__getitem__, self.numbers)])
 
 
-def read_files(editor: Editor, paths: Sequence[tuple[str, str]], progress: Progress) -> list[File]:
+def _batches(reader: RowReader, path: str, is_dump: bool) -> Iterator[Batch]:
+    form = SUFFIXES.get(suffix(path.lower().removesuffix(".gz")), "")
+    with unpacked(path) as stream:
+        if is_dump:
+            yield from dump_batches(reader, stream, form == "csv")
+        else:
+            yield from reader.batches(lines(stream, path, is_table=form == "csv"), form)
+
+
+def read_files(
+    editor: Editor, paths: Sequence[tuple[str, str]], progress: Progress, are_dumps: bool = False
+) -> list[File]:
     """Read a file for each table.  Return them in an order in which they can be loaded."""
     service, values = editor.service, editor.source.values()
     files = [File(editor.table(table), path) for table, path in paths]
     for file in files:
         columns = service.collections[file.table].columns
         reader = RowReader(file.path, file.table, columns, values, for_table=True)
-        form = SUFFIXES.get(suffix(file.path), "")
-        for lines, rows in reader.batches(file_lines(file.path), form):
+        for numbers, rows in _batches(reader, file.path, are_dumps):
             file.rows += rows
-            file.lines.extend(lines)
+            file.lines.extend(numbers)
             if len(file.rows) % PROGRESS < len(rows):
                 progress(f"{file.path}: {len(file.rows):,} rows read")
     for table in dict.fromkeys(one.table for one in files):
@@ -123,6 +137,8 @@ class Load:
         self._files, self._skips, self._progress = files, skips, progress
         self.total = sum(len(one.rows) for one in files)
         self.loaded = self.skipped = 0
+        self._grouped: list[str] = []
+        """The invariants for which the rows were regrouped.  Their order is that of the last."""
 
     async def into(self, editor: Editor, belongs: Callable[[str, Row], bool] | None = None) -> None:
         """Load the rows into one log; with groups, those that belong there."""
@@ -135,6 +151,7 @@ class Load:
                 numbers = await self._new_keys(editor, file, numbers)
             rows = map(file.rows.__getitem__, numbers)
             left += (_Piece(file, numbers[some], size) for some, size in pieces(rows, STEP))
+        self._grouped.clear()
         while left:
             del left[: await self._step(editor, left)]
 
@@ -147,10 +164,10 @@ class Load:
         self.skipped += len(numbers) - len(new)
         return new
 
-    async def _step(self, editor: Editor, left: Sequence[_Piece]) -> int:
-        """Load the first pieces, and return how many."""
+    async def _step(self, editor: Editor, left: list[_Piece]) -> int:
+        """Load the first pieces, and return how many.  Or regroup all pieces, and return 0."""
         end, size = 1, left[0].size
-        while end < len(left) and (size := size + left[end].size) <= STEP:
+        while end < len(left) and ((size := size + left[end].size) <= STEP or left[end].joins):
             end += 1
         while True:
             step = left[:end]
@@ -160,17 +177,42 @@ class Load:
             except Refused as refusal:
                 curing = curing_tables(editor.service, refusal.reason)
                 helping = [at for at, one in enumerate(left) if one.file.table in curing]
-                if max(helping, default=0) < end:
+                if max(helping, default=0) < end or self._grouped[-1:] == [refusal.reason]:
                     raise LoadRefused(_blamed(editor, step, refusal)) from None
+                columns = grouping_columns(editor.service, refusal.reason)
+                if columns and refusal.reason not in self._grouped:
+                    self._grouped.append(refusal.reason)
+                    left[:] = _regrouped(left, columns)
+                    return 0
                 end = helping[-1] + 1
             else:
                 self.loaded += sum(len(one.numbers) for one in step)
                 return end
 
 
+def _regrouped(left: Sequence[_Piece], columns: Mapping[str, Sequence[int]]) -> list[_Piece]:
+    """Return the same rows, cut so that all with equal values in these columns share a step."""
+    groups: dict[object, list[tuple[File, int]]] = {}
+    for file, numbers, *_ in (one for one in left if one.file.table in columns):
+        for number in numbers:
+            key = order_key(tuple(file.rows[number][at] for at in columns[file.table]))
+            groups.setdefault(key, []).append((file, number))
+    whole, found = [*groups.values()], []
+    for some, size in pieces((tuple(file.rows[n] for file, n in one) for one in whole), STEP):
+        by_file: dict[int, _Piece] = {}
+        for file, number in chain.from_iterable(whole[some]):
+            if id(file) not in by_file:
+                by_file[id(file)] = _Piece(file, [], 0 if by_file else size, bool(by_file))
+            cast(list[int], by_file[id(file)].numbers).append(number)
+        found += by_file.values()
+    last = max(at for at, one in enumerate(left) if one.file.table in columns)
+    before = [one for one in left[:last] if one.file.table not in columns]
+    return [*before, *found, *left[last + 1 :]]
+
+
 def _summary(step: Sequence[_Piece]) -> str:
     counts: dict[tuple[str, str], int] = {}
-    for file, numbers, _ in step:
+    for file, numbers, *_ in step:
         counts[file.table, file.path] = counts.get((file.table, file.path), 0) + len(numbers)
     loaded = (
         f"{counted(n, 'row')} from {path} into {table}" for (table, path), n in counts.items()
@@ -194,26 +236,26 @@ def _blamed(editor: Editor, step: Sequence[_Piece], refusal: Refused) -> str:
                 wanted.setdefault((table, tuple(pattern)), {}).setdefault(cells, evidence)
     found = [
         (order, number, evidence)
-        for order, (file, numbers, _) in enumerate(step)
+        for order, (file, numbers, *_) in enumerate(step)
         for (table, places), patterns in wanted.items()
         if table == file.table
         for number, row in zip(numbers, _as_sent(step[order].change.new), strict=True)
         if (evidence := patterns.get(tuple(row[place] for place in places))) is not None
     ]
     if not found:
-        (first, numbers, _), (last, others, _) = step[0], step[-1]
+        (first, numbers, *_), (last, others, *_) = step[0], step[-1]
         span = f"from {first.place(numbers[0])} to {last.place(others[-1])}"
         return f"the rows {span} are refused: {editor.explained(refusal)}"
     found.sort(key=itemgetter(0, 1))
     *_, evidence = found[0]
     places = [*dict.fromkeys(step[at].file.place(n) for at, n, one in found if one == evidence)]
-    lines = [f"{places[0]}: {editor.explained(Refused(reason, [evidence]))}"]
+    said = [f"{places[0]}: {editor.explained(Refused(reason, [evidence]))}"]
     if others_ := places[1:]:
         more = f" and {len(others_) - SHOWN:,} more" * (len(others_) > SHOWN)
-        lines.append(f"  it may also be about {', '.join(others_[:SHOWN])}{more}")
+        said.append(f"  it may also be about {', '.join(others_[:SHOWN])}{more}")
     if len(refusal.rows) > 1:
-        lines.append("  later rows are refused for the same reason")
+        said.append("  later rows are refused for the same reason")
     fix = "correct the row, or the stored one with `bloomish exec`; then run the command again"
     if reason in service.tables:
         fix = "correct the row, or keep the stored ones with `--skip-existing`"
-    return "\n".join([*lines, f"  help: {fix}"])
+    return "\n".join([*said, f"  help: {fix}"])
