@@ -61,6 +61,7 @@ class Partitioning:
     def __init__(self, service: Written, span: ir.Span | None = None) -> None:
         assert service.service.partition is not None
         self._service, self.by = service, service.service.partition.by
+        self._groups = service.service.partition.groups
         self.split = [*filter(service.is_split, service.tables)]
         self._check_type(span or service.program.span)
         self._paths: dict[str, Path | None] = {}
@@ -228,6 +229,20 @@ class Partitioning:
                 raise self._spans(rule, whose, "it aggregates over all values of it")
             if all(one.negated for one, _ in sources):
                 raise self._spans(rule, whose, "it asks for the absence of rows in all groups")
+            if self._groups > 1 and self._holds_without_rows(rule, ()):
+                why = f"its violations lack a column for the `{self.by}` whose rows are absent"
+                raise self._spans(rule, whose, why)
+
+    def _holds_without_rows(self, rule: ir.Rule, above: tuple[str, ...]) -> bool:
+        """Return whether a rule can derive a row for a key of which this group has no rows."""
+        return rule.head not in above and all(
+            atom.negated
+            or any(
+                self._holds_without_rows(one, (*above, rule.head))
+                for one in self._service.views.get(atom.collection, ())
+            )
+            for atom, _ in self._sources(rule)
+        )
 
     def _spans(self, rule: ir.Rule, whose: str, why: str) -> ProgramError:
         return self._prevents(

@@ -65,6 +65,14 @@ def _has_only_numbers(value: Any) -> bool:
 
 
 @function
+def has_an_untyped_set(value: Any) -> bool:
+    """Return whether a value of type `Any` has a set, which a message would turn into a tuple."""
+    if isinstance(value, tuple):
+        return any(map(has_an_untyped_set.__wrapped__, value))
+    return isinstance(value, frozenset)
+
+
+@function
 def too_large_to_carry(value: Any) -> bool:
     """Return whether a value has more bytes than a command may have."""
     return size_of(value) > LARGEST

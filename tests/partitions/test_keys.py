@@ -61,6 +61,11 @@ def load(rules, tmp_path):
         ("total('all', sum_(n)) <= cash(_, n); bad(a) <= total(a, 7)", "aggregates over all"),
         ("view(b, b) <= friends(_, b); bad(a) <= view(a, _)", "`view` do not keep their `user`"),
         ("bad('none') <= notin(cash(_, _))", "absence of rows in all groups"),
+        (
+            "team = const(user=str); team <= [('a',)]; view(a, a) <= team(a) & notin(cash(a, _)); "
+            "bad('none') <= view(_, _)",
+            "lack a column for the `user`",
+        ),
         ("tick.due(b) <= friends(_, b)", "`tick.due` must keep to one `user`"),
     ],
 )

@@ -212,6 +212,9 @@ class Calls:
             message = ir.Const(f"the counter `{one.table}` would go beyond 2**62")
             for body in one.overflows(early):
                 out.rule(self._its("failure", CALL, message), *body)
+            # A call that fails early goes through the log, which carries arguments and no writes.
+            for body in one.untyped_sets() if early else ():
+                out.rule(self._its("failure", CALL, ir.Const("a set needs its type")), *body)
             if reports:
                 for write, body in one.packed():
                     out.rule(self._its("write", CALL, write), *body)

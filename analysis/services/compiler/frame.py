@@ -22,6 +22,7 @@ from bloomish.analysis.services.compiler.builder import (
 from bloomish.analysis.services.compiler.pages import LAST, PAGE, PAGING, START, has_pages
 from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.views import Views
+from bloomish.analysis.services.compiler.writes import may_store_untyped_sets
 from bloomish.ir import limits
 from bloomish.ir.embedding import embedded
 from bloomish.ir.errors import ProgramError
@@ -42,6 +43,7 @@ from bloomish.ir.service import (
 from bloomish.notation.columns import column_type
 from bloomish.notation.elaborate import Compiled, compiled, source_of
 from bloomish.programs.serving.assembly import base_tables, replica_with
+from bloomish.programs.serving.functions import has_an_untyped_set
 from bloomish.programs.serving.records import (
     BARRIER,
     DECIDED,
@@ -73,9 +75,10 @@ def protocol_of(service: Written, **more: object) -> type:
 def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.Program:
     """Return a protocol, with the tables and consts of a service."""
     source, protocol = service.program, compiled(cls).program
-    paging = [one._decl for one in PAGING] * any(map(has_pages, service.operations.values()))
+    called = [one._decl for one in PAGING] * any(map(has_pages, service.operations.values()))
+    called += [has_an_untyped_set._decl] * may_store_untyped_sets(service)
     for one in source.functions:
-        if any(one.name == other.name for other in (*protocol.functions, *paging)):
+        if any(one.name == other.name for other in (*protocol.functions, *called)):
             what = f"the protocol of services has a function `{one.name}`, too"
             raise ProgramError(one.span, what, "rename your function", code="FUN12")
     roles = () if role == "replica" else (("replica", role),)
@@ -91,7 +94,7 @@ def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.
         collections=(*stored, *inner.collections),
         facts=(*source.facts, *inner.facts),
         lattices=source.lattices,
-        functions=(*source.functions, *inner.functions, *paging),
+        functions=(*source.functions, *inner.functions, *called),
         doc=source.doc,
         service=replace(service.service, source=_meaning(source), free=tuple(sorted(free))),
         span=source.span,
@@ -100,8 +103,8 @@ def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.
 
 def externals_of(source: Compiled, protocol: type) -> Externals:
     """Return the Python that the replicas of a service call."""
-    paging = {one._decl.name: one.__wrapped__ for one in PAGING}
-    functions = {**paging, **compiled(protocol).externals.functions, **source.externals.functions}
+    called = {one._decl.name: one.__wrapped__ for one in (*PAGING, has_an_untyped_set)}
+    functions = {**called, **compiled(protocol).externals.functions, **source.externals.functions}
     return Externals(functions, source.externals.lattices)
 
 

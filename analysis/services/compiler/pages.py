@@ -18,6 +18,7 @@ from bloomish.ir.binding import is_positive
 from bloomish.ir.service import ANSWER, Written, part
 from bloomish.ir.stops import with_head
 from bloomish.ir.walk import atoms_of
+from bloomish.lattices.structure import has_any
 from bloomish.programs.serving.functions import (
     page_prefix_between,
     page_row_follows,
@@ -88,6 +89,8 @@ def _limited(
     by, start = rule.args[columns.index(operation.by)], START.name * has_pages(operation)
     if not isinstance(by, ir.Var):
         return
+    if start and has_any(service.collections[rule.head].columns[columns.index(operation.by)].type):
+        return  # the page may begin at a value of another type than that of an index
     if not aggregates_of(rule) and not service.merges(rule.head):
         yield for_first(service, operation, rule, by, start)
         return

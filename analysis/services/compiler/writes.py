@@ -27,6 +27,8 @@ from bloomish.ir.binding import is_positive
 from bloomish.ir.service import ID, Written, part
 from bloomish.ir.updates import set_places
 from bloomish.ir.walk import variables_of
+from bloomish.lattices.structure import leaves
+from bloomish.programs.serving.functions import has_an_untyped_set
 
 Body = list[ir.Literal]
 LARGEST = 1 << 62
@@ -47,6 +49,19 @@ def beyond(value: ir.Expr, limit: int) -> ir.Condition:
     """Return the test that a number is further from 0 than a limit."""
     above, below = ir.Binary(">", value, ir.Const(limit)), ir.Binary("<", value, ir.Const(-limit))
     return ir.Condition(ir.Binary("or", above, below))
+
+
+def may_store_untyped_sets(service: Written) -> bool:
+    """Return whether a service has a source of sets, and a column of type `Any` in a table."""
+    program = service.program
+    types = [column.type for one in program.collections for column in one.columns]
+    has_sets = (
+        any(isinstance(leaf, ir.Lattice) for type_ in types for leaf in leaves(type_))
+        or any("collect" in aggregates_of(rule) for rule in program.rules)
+        or program.functions
+    )
+    stored = (column for table in service.tables for column in service.collections[table].columns)
+    return bool(has_sets) and any(ANY in leaves(column.type) for column in stored)
 
 
 def _has_one_value(service: Written, rule: ir.Rule) -> bool:
@@ -244,6 +259,22 @@ class Writes:
             zero = ir.Const(0)
             yield [added, sums, test(">", total, ir.Const(LARGEST)), test(">", amount, zero)]
             yield [added, sums, test("<", total, ir.Const(-LARGEST)), test("<", amount, zero)]
+
+    def untyped_sets(self) -> Iterator[Body]:
+        """Yield bodies that hold if a write has a set in a column of type `Any`."""
+        if not may_store_untyped_sets(self._service):
+            return
+        made, row, key = self._made, self._row, self.key
+        written = [(made[name], row) for name in ("put", "insert", "add", "merge") if name in made]
+        written += ((cells, (*key, row[place])) for place, cells in self._cells.items())
+        written += [(made["drop"], key)] if "drop" in made else []
+        untyped = [
+            v for v, column in zip(row, self._columns, strict=True) if ANY in leaves(column.type)
+        ]
+        for rows, values in written:
+            if tested := tuple(one for one in values if one in untyped):
+                call = ir.Call(has_an_untyped_set._decl.name, (ir.TupleExpr(tested),))
+                yield [rows(CALL, *values), ir.Condition(call)]
 
     def lowered(self) -> tuple[ir.Expr, ir.Expr, Body]:
         """Return by how much a call lowers `key` of a counter, what is left, and the body."""
