@@ -115,6 +115,7 @@ def _parser(type_: ir.Type) -> Callable[[Any], object]:
     if kind in ("list", "tuple"):
         parse = partial(_sequence, type_, [*map(_parser, parts)], kind == "list")
     else:
+        own: dict[str, Callable[[Any], object]]
         own = {"timedelta": _interval, "float": float, "Decimal": _decimal}
         parse = own.get(getattr(type_, "name", "")) or cell_parser(ir.Column("", type_), Numbers())
 
@@ -148,8 +149,8 @@ def _array(text: str) -> list[Any]:
     while (found := _ARRAY_PART.match(text, at)) and (len(open_) > 1 or not at):
         at = found.end()
         if found[1] == "{":
-            open_[-1].append(inner := [])
-            open_.append(inner)
+            open_.append([])
+            open_[-2].append(open_[-1])
         elif found[1] and len(open_) > 1:
             open_.pop()
         elif found[2] is not None:

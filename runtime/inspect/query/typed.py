@@ -326,7 +326,7 @@ class Typing:
 
 
 def _plain(name: str) -> Typed:
-    return Typed(ir.Plain(name))  # type: ignore[arg-type]
+    return Typed(ir.Plain(name))
 
 
 def _of_column(column: ir.Column) -> Typed | None:

@@ -197,7 +197,8 @@ def _regrouped(left: Sequence[_Piece], columns: Mapping[str, Sequence[int]]) -> 
         for number in numbers:
             key = order_key(tuple(file.rows[number][at] for at in columns[file.table]))
             groups.setdefault(key, []).append((file, number))
-    whole, found = [*groups.values()], []
+    whole = [*groups.values()]
+    found: list[_Piece] = []
     for some, size in pieces((tuple(file.rows[n] for file, n in one) for one in whole), STEP):
         by_file: dict[int, _Piece] = {}
         for file, number in chain.from_iterable(whole[some]):
