@@ -9,10 +9,18 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Mapping
 from typing import NamedTuple, Self
 
+import msgpack
+
 from bloomish import _engine, ir
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.native import NativeEvaluator
-from bloomish.runtime.network.framing import Kind, Malformed, unpack
+from bloomish.runtime.network.framing import (
+    Kind,
+    Malformed,
+    channels_in_frame,
+    frame_of_rows,
+    unpack,
+)
 from bloomish.runtime.node.step import durable_delivery as protocol
 from bloomish.runtime.node.step.durable_delivery import Frames, StoredRow
 
@@ -69,7 +77,7 @@ class NativeDelivery(_engine.Delivery):
     def receive(self, peer: str, frame: bytes) -> None:
         """Handle a message of kind KEPT or COMMITTED."""
         if (message := unpack(frame))[0] == Kind.KEPT:
-            protocol.waiting_in(peer, message, {})  # no tick must get rows that nobody can read
+            _check_channels(peer, message[-1])
         if not self._receive(peer, frame):
             raise Malformed(protocol.NO_MESSAGE)
 
@@ -90,3 +98,11 @@ class NativeDelivery(_engine.Delivery):
         tables = dict(stored)
         self._load(tuple([*tables.pop(one.name, ())] for one in protocol.TABLES), int(now * 1e6))
         return tables
+
+
+def _check_channels(peer: str, packed: bytes) -> None:
+    """Raise Malformed unless a message has rows by channel.  A tick refuses any bad row."""
+    try:
+        channels_in_frame(frame_of_rows(peer, packed))
+    except (ValueError, TypeError, msgpack.UnpackException) as fault:
+        raise Malformed(protocol.NO_MESSAGE) from fault

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from bloomish.runtime.network.context import NodeTransport
 from bloomish.runtime.node.status.recorder import Recorder
 from bloomish.runtime.node.step.core import Core
@@ -13,6 +15,11 @@ RESEND_ROUND_TRIPS = 4
 """The first repetition waits for this many round trips, or half of it: see `Resend`."""
 LONGEST_FIRST_RESEND = 1.0
 """It waits no longer than this.  A peer that was paused for a moment looks like a slow network."""
+BUSY = 1.0
+"""A receiver that works through its messages gets no repetitions until it is silent for so long.
+
+They would only add to its work.  If a connection breaks, all messages are repeated at once.
+"""
 
 
 class Repeats:
@@ -32,6 +39,9 @@ class Repeats:
         self._durable = Resend(self._find_unacknowledged, self._repeat_unacknowledged, *waits)
         self._oldest: dict[str, int] = {}
         """For each receiver, the oldest unacknowledged message when the timer last looked."""
+        self._busy_until: dict[str, float] = {}
+        self._stuck: dict[str, int] = {}
+        """Those of the oldest messages that are to be repeated."""
         self._standing: Resend | None = None
         if has_standing_sends:
             self._standing = Resend(self._find_standing, self._send_standing, *waits)
@@ -88,14 +98,19 @@ class Repeats:
 
     def _find_unacknowledged(self) -> int | None:
         """Find the durable rows that are not new.  `Resend` explains the result."""
-        before, now = self._oldest, self._core.delivery.unacknowledged()
-        self._oldest = now
-        if not now:
+        before, self._oldest = self._oldest, self._core.delivery.unacknowledged()
+        now, self._stuck = asyncio.get_running_loop().time(), {}
+        for receiver, number in self._oldest.items():
+            if before.get(receiver, number) != number:
+                self._busy_until[receiver] = now + BUSY
+            elif receiver in before and self._busy_until.get(receiver, now) <= now:
+                self._stuck[receiver] = number
+        if not self._oldest:
             return None
-        return hash(frozenset(before.items() & now.items())) if before.items() & now.items() else 0
+        return hash(frozenset(self._stuck.items())) if self._stuck else 0
 
     def _repeat_unacknowledged(self) -> None:
-        self._core.delivery.repeat(self._oldest)
+        self._core.delivery.repeat(self._stuck)
         self._sender.send(self._core.delivery.due(), resend=True)
         # A receiver that has fallen behind may be down by now.
         self._transport.context.clients.congestion_changed()
