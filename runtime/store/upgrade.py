@@ -54,6 +54,7 @@ from bloomish.runtime.store.shapes import (
 )
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import quoted
+from bloomish.runtime.store.windows import changed_windows
 from bloomish.version import __version__
 
 log = logging.getLogger("bloomish.store")
@@ -134,6 +135,8 @@ def open_store(
     _refuse_newer(path)
     text = saved_note(path, PROGRAM)
     saved = None if text == stored_text(program) else _program_in(text)
+    if saved:
+        _refuse([*changed_windows(saved, program)], path)
     if saved and migrate is None and new_migrations(saved, program):
         _refuse(["it has no log\n  help: a migration takes the tables of a service"], path)
     if saved and migrate is None:
@@ -341,7 +344,7 @@ def check_upgrade(old: ir.Program, new: ir.Program, path: Path) -> None:
     before, after = durable_tables(old), durable_tables(new)
     sources = {name: old_name(table, before) for name, table in after.items()}
     written = {rule.head for rule in old.rules}
-    problems = _all_misfits(old, new)
+    problems = [*_all_misfits(old, new), *changed_windows(old, new)]
     problems += [
         _gone(
             before[name],

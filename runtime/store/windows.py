@@ -1,0 +1,34 @@
+"""Refuses a new version of a stream's program if the stored progress does not fit its windows.
+
+A store says up to which window each rule has emitted, and lacks the rows of these windows.  With
+other windows, that number would skip results.  A new rule would emit its first window in part.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bloomish import ir
+
+PREFIX, BOUNDS = "stream_", (".given", ".least")
+"""How the names of the inserted collections begin and end that say how far a rule may emit."""
+
+
+def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield a problem for each rule or channel whose windows are new or have changed."""
+    before, after = _bounds(old), _bounds(new)
+    for head in sorted({head for head, *_ in after - before}) if before else ():
+        name = head.partition(".")[0].removeprefix(PREFIX).removeprefix("marks_")
+        yield (
+            f"the windows of {name} are new or have changed, and the rows of closed windows are "
+            "gone\n  help: give all nodes of the new version empty data folders, and insert the "
+            "stream again from the beginning of a window"
+        )
+
+
+def _bounds(program: ir.Program) -> set[tuple[str, object, object]]:
+    return {
+        (rule.head, rule.args, rule.body)
+        for rule in program.rules
+        if rule.head.startswith(PREFIX) and rule.head.endswith(BOUNDS)
+    }
