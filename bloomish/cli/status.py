@@ -142,7 +142,8 @@ def _frontiers(statuses: Statuses) -> Iterator[str]:
     for name, one in statuses.items():
         for stream in () if isinstance(one, str) else one.get("frontiers", ()):
             reached = f"has reached {stream['time']}" if stream["time"] else "has no frontier yet"
-            yield f"{name}: {stream['stream']} {reached}, held by {', '.join(stream['held_by'])}"
+            holders = ", ".join(stream["held_by"]) or "its clients"
+            yield f"{name}: {stream['stream']} {reached}, held by {holders}"
 
 
 def _commits(statuses: Statuses) -> Iterator[str]:

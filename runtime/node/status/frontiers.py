@@ -8,25 +8,38 @@ from typing import Any
 from bloomish import ir
 from bloomish.runtime.evaluate.evaluator import Evaluator
 
-MARKS, ROUNDS, LATE = "stream_marks_", "stream_rounds.", "stream_late.rows_in_all"
+INPUT, MARKS, ROUNDS = "stream_input_", "stream_marks_", "stream_rounds."
+LATE = "stream_late.rows_in_all"
 
 
 def frontiers(program: ir.Program, evaluator: Evaluator) -> list[dict[str, Any]]:
-    """Return each frontier as text and as a number, or None, with the producers that hold it."""
+    """Return each frontier as text and as a number, or None, with the producers that hold it.
+
+    No producer holds the frontier of a watermark input, because the node's own clients do.
+    """
     found = []
-    for name in (one.name for one in program.collections if one.name.endswith(".holders")):
-        path, holders = name.removesuffix("holders"), sorted(map(str, _column(evaluator, name)))
-        if path.startswith(MARKS):
-            reached = min(_column(evaluator, f"{path}frontier"), default=None)
-            text = reached.isoformat() if isinstance(reached, date) else str(reached)
-            shown = {"time": None if reached is None else text, "number": _number(reached)}
-            found.append({"stream": path[len(MARKS) : -1], **shown, "held_by": holders})
-        elif path == ROUNDS and holders:
-            step = min(_column(evaluator, f"{path}current", 1))
-            found.append(
-                {"stream": "rounds", "time": f"step {step}", "number": step, "held_by": holders}
-            )
+    for name in (one.name for one in program.collections):
+        path, _, own = name.rpartition(".")
+        if path.startswith(INPUT) and own == "passed":
+            found.append(_frontier(path[len(INPUT) :], _column(evaluator, name, 1), []))
+        elif path.startswith(MARKS) and own == "holders":
+            times = _column(evaluator, f"{path}.frontier")
+            found.append(_frontier(path[len(MARKS) :], times, _column(evaluator, name)))
+        elif name == f"{ROUNDS}holders" and (holders := _column(evaluator, name)):
+            (step,) = _column(evaluator, f"{ROUNDS}current", 1)
+            found.append(_frontier("rounds", [step], holders) | {"time": f"step {step}"})
     return found
+
+
+def _frontier(stream: str, times: list[Any], holders: list[Any]) -> dict[str, Any]:
+    reached = min(times, default=None)
+    text = reached.isoformat() if isinstance(reached, date) else str(reached)
+    return {
+        "stream": stream,
+        "time": text if times else None,
+        "number": _number(reached),
+        "held_by": sorted(map(str, holders)),
+    }
 
 
 def late_rows(program: ir.Program, evaluator: Evaluator) -> dict[str, Any]:

@@ -34,7 +34,7 @@ SLOW = 0.5
 
 
 def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
-    """Return the findings, the nodes, the groups, the escrow rights, and the tasks and timers."""
+    """Return the findings, nodes, groups, escrow rights and frontiers, and the tasks and timers."""
     found = [*health(statuses).findings, *_failed_calls(recent)]
     found.sort(key=lambda one: bool(one.node))  # what concerns a whole group comes first
     services = led_services(statuses)
@@ -50,6 +50,11 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
         ],
         "groups": list(_groups(statuses)),
         "rights": list(escrow_rights(statuses)),
+        "frontiers": [
+            {"node": name, **frontier}
+            for name, status in statuses.items()
+            for frontier in (() if isinstance(status, str) else status.get("frontiers", ()))
+        ],
         "scheduled": [
             {"name": name, "node": node, **state}
             for node, service in services.items()

@@ -153,6 +153,10 @@ REFUSED = {
         COUNT + "; rows(i, k, t) <- rows(i, k, t) & given(_, k, _)",
         "rows_2 deletes or replaces rows",
     ),
+    "half an interval": (
+        "result(t // 10, count()) <= rows(_, _, t) & rows(_, _, u) & (u < t + 5)",
+        "it mixes windows",
+    ),
     "a rank over all windows": ("result(t // 10, index(i)) <= rows(i, _, t)", "ranks the rows"),
 }
 
@@ -165,10 +169,76 @@ def test_other_shapes_are_refused_with_the_rule_and_the_reason(name, tmp_path):
     assert not made.runs and why in {one.rule: one.why for one in made.plan.refusals}["result_1"]
 
 
+ACCEPTED = {
+    "listed hops": "result(w, count()) <= rows(_, _, t) & each(w, (t // 10 - 1, t // 10))",
+    "hops from a const": (
+        "starts = const(start=int); starts <= [(0,), (5,), (10,)]; "
+        "result(w, count()) <= rows(_, _, t) & starts(w) & (w <= t) & (t < w + 10)"
+    ),
+    "an interval": "result(t, count()) <= rows(_, k, t) & rows(_, k, u) & (abs(u - t) < 4)",
+    "a key": (
+        "sales = table(id=Key(int), time=int); sales(i, t) <= given(i, _, t); "
+        "result(t // 10, count()) <= sales(_, t)"
+    ),
+    "a lattice": (
+        "best = table(window=Key(int), key=Max(int)); best(t // 10, k) <= rows(_, k, t); "
+        "result(w // 2, sum_(k + 0)) <= best(w, k)"
+    ),
+    "events": (
+        "counted = channel(to=Address, window=int, count=int); "
+        "shown = output(window=int, count=int); "
+        "counted(here, t // 10, count()) <~ rows(_, _, t); shown(w, n) <= counted(_, w, n)"
+    ),
+    "a log beside it": (
+        COUNT + "; claim = input(key=int, id=int); owner = table(key=Key(int), id=int); "
+        "owner(k, i) <+ claim(k, i) & notin(owner(k, _))"
+    ),
+}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ACCEPTED)
+def test_other_spellings_end_as_a_batch_does(name, tmp_path):
+    path = written(tmp_path, ACCEPTED[name])
+    made = coordinate(path)
+    assert made.after.status == 0 and made.plan.insertions[0].reclaimed
+    assert run(["sim", path, "--coordinate", "--seeds", "5", "--faults", "restart=2"]) == 0
+
+
+@pytest.mark.slow
+def test_a_failing_view_keeps_its_windows_open(tmp_path):
+    rules = (
+        "later = table(key=int, time=int); later(k, t) <+ given(_, k, t); "
+        "result(t // 10, sum_(6 // k)) <= later(k, t)"
+    )
+
+    @simulate(written(tmp_path, rules), coordinate=True, seeds=1, faults="none")
+    def attempt(run):
+        run.insert("node-0", "given", (0, 0, 5), (1, 2, 15))
+        run.go(0.1)
+        run.insert("node-0", "watermark", (30,))
+        run.go(0.1)
+        assert len(run.rows("node-0", "later")) == 2
+        assert not run.rows("node-0", "stream_result_1.passed")
+
+    attempt()
+
+
+def test_check_points_to_the_watermark_and_says_why_a_rule_cannot_wait(tmp_path):
+    def fixes(rules):
+        (point,) = (one for one in check(written(tmp_path, rules)).points if one.rule == "result_1")
+        assert not {"seal", "consensus"} & {fix.cost for fix in point.fixes}
+        return " ".join(fix.text for fix in point.fixes if fix.cost == "watermark")
+
+    assert "run it with `--coordinate`" in fixes(COUNT)
+    assert "`t % 10` is not computed from" in fixes(REFUSED["a remainder"][0])
+
+
 def test_a_table_that_another_rule_reads_keeps_its_rows(tmp_path):
     live = "; total = output(rows=int); total(count()) <= rows(_, _, _)"
-    (insertion,) = coordinate(written(tmp_path, COUNT + live)).plan.insertions
-    assert (insertion.reclaimed, insertion.growing) == ((), ("rows", "result"))
+    plan = coordinate(written(tmp_path, COUNT + live)).plan
+    assert (plan.insertions[0].reclaimed, plan.insertions[0].growing) == ((), ("rows", "result"))
+    assert [one.rule for one in plan.proposals if "never deleted" in one.text] == ["total_1"]
 
 
 def test_the_verdicts_say_what_loses_rows_and_what_is_assumed(tmp_path):

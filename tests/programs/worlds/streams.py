@@ -89,6 +89,7 @@ class Dated(Program):
 
 
 hopping = Cluster(source=Source * 2, shard=Hopping * 2)
+paired = Cluster(source=Source * 2, shard=Hopping)
 absent = Cluster(source=Source * 2, shard=Absent * 2)
 stages = Cluster(source=Source * 2, shard=Counting * 2, collector=Collector)
 dated = Cluster(source=Dated)

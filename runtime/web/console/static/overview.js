@@ -108,6 +108,18 @@ function rightTable({ rights }) {
   return rights.length > 0 && card("Escrow rights", "what a replica may spend alone", table(columns, rights));
 }
 
+function frontierTable({ frontiers, nodes }) {
+  const isDown = (name) => nodes.some((one) => one.name === name && one.state === "down");
+  const holder = (name) => [isDown(name) ? badge(`${name} is down`, "bad") : name, " "];
+  const columns = [
+    ["Node", (one) => el("b", one.node)],
+    ["Stream", (one) => one.stream],
+    ["Frontier", (one) => one.time ?? badge("none yet", "warn"), "number"],
+    ["Held by", (one) => (one.held_by.length ? one.held_by.map(holder) : "its clients"), "wraps"],
+  ];
+  return frontiers.length > 0 && card("Frontiers", "all earlier windows are closed", table(columns, frontiers));
+}
+
 function changeTable({ changes }) {
   const columns = [["Time", (one) => clock(one.time)], ["Change", (one) => [el("b", one.node), " ", one.text]]];
   return changes.length > 0 && card("Changes", "while the console has looked", table(columns, changes));
@@ -120,7 +132,7 @@ export function overview(place, roles) {
     elements: [top, charts.length > 0 && el("div.pair", charts.map((one) => one.element)), bottom],
     update(state) {
       show(top, findings(state), nodeTable(state));
-      show(bottom, groupTable(state), rightTable(state), changeTable(state));
+      show(bottom, groupTable(state), rightTable(state), frontierTable(state), changeTable(state));
       charts.forEach((one) => one.update(state));
     },
   };
