@@ -106,7 +106,15 @@ class Batch:
     def _is_timed(self, role: str, rule: ir.Rule) -> bool:
         replaces = rule.op == "<+-" and (role, rule.name) not in self._waiting
         is_delayed = rule.op in ("<+", "<+-") and self.declared[role][rule.head].kind != "table"
-        return rule.op == "<-" or replaces or is_delayed or is_volatile(rule)
+        head = self.place(role, rule.head)
+        # A table that is changed by what it holds has a history.  Only rounds make that a batch.
+        is_circle = rule.op == "<+" and head not in self.promised and self._feeds(role, rule)
+        return rule.op == "<-" or replaces or is_delayed or is_circle or is_volatile(rule)
+
+    def _feeds(self, role: str, rule: ir.Rule) -> bool:
+        """Return whether a rule reads what it derives, directly or through other rules."""
+        fed = _reached([self.place(role, rule.head)], self._edges)
+        return any(self.place(role, atom.collection) in fed for atom in atoms_of(rule))
 
     @cached_property
     def fragile(self) -> set[Place]:

@@ -14,6 +14,30 @@ from tests.programs.worlds import streams
 LINKS = streams.LINKS
 FAULTS = "loss=0.1,duplicate=0.1,reorder=0.5"
 RESTARTS = "restart worker-0 0.02-0.3; restart worker-1 0.4-0.5"
+DONE = 'done = input(yes=bool); assume("ends", done)'
+SUMS = """
+from bloomish import *
+from bloomish import _
+k, r, to, x = variables("k r to x")
+class Worker(Program):
+    workers = roster("worker")
+    home = scratch(number=Key(int), node=Address)
+    given = input(key=int, value=int)
+    {end}
+    sent = channel(to=Address, round=int, key=int, value=int)
+    got = table(round=int, key=int, value=int)
+    seeds = table(key=int, value=int)
+    state = scratch(round=int, key=int, value=int)
+    home(index(to), to) <= workers(to)
+    seeds <= given
+    state(0, k, x) <= seeds(k, x)
+    sent(to, r, k, x) <~ state(r, k, x) & home(k % 2, to)
+    got(r, k, x) <= sent(_, r, k, x)
+    state(r + 1, k + 1, sum_(x)) <= got(r, k, x) & (r < 3)
+    shown = output(round=int, key=int, value=int)
+    shown <= state
+cluster = Cluster(worker=Worker * 2)
+"""
 
 
 def ranking():
@@ -78,3 +102,11 @@ def test_a_key_that_cannot_be_proved_becomes_an_invariant(tmp_path):
         simulate(f"{tmp_path}/twice.py:ranking", coordinate=True, seeds=1)(
             lambda run: run.quiet()
         )()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("end", "mechanism"), [("", "local order"), (DONE, "rounds")])
+def test_rounds_replace_an_order_if_the_program_says_when_its_input_ends(end, mechanism, tmp_path):
+    (tmp_path / "sums.py").write_text(SUMS.format(end=end))
+    first = coordinate(str(tmp_path / "sums.py")).plan.insertions[0]
+    assert first.mechanism == mechanism and ('assume("ends", done)' in first.warning) == (not end)
