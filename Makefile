@@ -34,7 +34,7 @@ RELEASED := build/release
 	clean help
 
 help:
-	@echo "make demo    a shop on three replicas, in a cut network: under a minute"
+	@echo "make demo    a lattice, an inserted log and commit, and a shop in a cut network: a minute"
 	@echo "make test    test every part of the product: 4 minutes; IN=tests/programs narrows it"
 	@echo "make test-all    also the pages, the site, packaging and all releases: 14 minutes"
 	@echo "make test-slow   only what test-all adds"
@@ -49,7 +49,9 @@ help:
 	@echo "make clean   remove everything that these commands have created"
 
 demo: .venv/for-demo
-	$(BIN)/bloomish demo
+	$(BIN)/bloomish demo programs
+	@echo
+	$(BIN)/bloomish demo shop
 
 test quick: .venv/for-test
 	$(BIN)/python $(PYTEST) --tier quick $(IN)

@@ -1,6 +1,6 @@
 """`bloomish demo`: a shop that pays only where it must, and carts whose replicas disagree.
 
-`shop.py` has the story of the shop.  This is that of the carts:
+`shop.py` and `programs.py` have the other stories.  This is that of the carts:
 
 A cart that changes quantities in place runs on six processes, and its replicas disagree. `check`
 names the rule to blame, and two schedules of the same two messages show it. With coordination
@@ -36,6 +36,7 @@ from bloomish.cli.demo.carts import (
     recorded,
     run_cart,
 )
+from bloomish.cli.demo.programs import play_programs
 from bloomish.cli.demo.story import Story
 from bloomish.cli.options import EVALUATOR, FORMAT, Number
 from bloomish.cli.terminal import unfiltered
@@ -54,7 +55,7 @@ MESSAGES = (("replica-0", "ann", 1, "milk", 2), ("replica-0", "ann", 2, "milk", 
 
 
 @click.command()
-@click.argument("story", type=click.Choice(["shop", "carts"]), required=False)
+@click.argument("story", type=click.Choice(["shop", "programs", "carts"]), required=False)
 @click.option(
     "--actions",
     type=Number(1),
@@ -75,23 +76,41 @@ def demo(story: str | None, actions: int | None, web: str | None, evaluator: str
     \b
     Examples:
         bloomish demo
+        bloomish demo programs
         bloomish demo --web
         bloomish demo carts --actions 500 --format json
 
     The shop is a service on three processes: its plan, then a cut network, and the last item is
-    sold once. The carts are three programs: one whose replicas disagree, the same one with
-    coordination inserted, and one that needs none. The default is the shop, or the carts with
-    --actions or --format json.
+    sold once. The programs show a lattice, an inserted log and an inserted commit. The carts replay
+    thousands of actions: on replicas that disagree, with coordination inserted, and on a lattice.
+    The default is the shop, or the carts with --actions or --format json.
     """
-    if story == "shop" and actions is not None:
+    if story in ("shop", "programs") and actions is not None:
         raise click.UsageError("--actions is for the carts\n  help: write `bloomish demo carts`")
-    if web is not None and (story == "carts" or actions is not None or form != "text"):
+    if web is not None and (
+        story in ("carts", "programs") or actions is not None or form != "text"
+    ):
         raise click.UsageError(
             "--web is for the shop, as text\n  help: write `bloomish demo --web`"
         )
+    if story == "programs":
+        return _programs(evaluator, form)
     if story == "shop" or (story is None and actions is None and form == "text"):
         return _shop(evaluator, form, web)
     return _carts(actions, evaluator, form)
+
+
+def _programs(evaluator: str, form: str) -> int:
+    scenes = asyncio.run(play_programs(evaluator, click.echo if form == "text" else lambda _: None))
+    if form == "json":
+        click.echo(json.dumps(asdict(scenes), indent=1))
+    return _status(scenes.contradictions)
+
+
+def _status(contradictions: list[str]) -> int:
+    for line in contradictions:
+        click.echo(f"this must not happen: {line}", err=True)
+    return 1 if contradictions else 0
 
 
 def _shop(evaluator: str, form: str, web: str | None) -> int:
@@ -112,9 +131,7 @@ def _shop(evaluator: str, form: str, web: str | None) -> int:
     story = asyncio.run(shop.play_shop(evaluator, say, then))
     if form == "json":
         click.echo(json.dumps({"plan": services.as_data(explained), **asdict(story)}, indent=1))
-    for line in story.contradictions:
-        click.echo(f"this must not happen: {line}", err=True)
-    return 1 if story.contradictions else 0
+    return _status(story.contradictions)
 
 
 def _carts(actions: int | None, evaluator: str, form: str) -> int:

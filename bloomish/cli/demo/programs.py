@@ -1,0 +1,135 @@
+"""Three programs on real processes: a lattice, an inserted log and an inserted commit."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.operate.cluster.cluster import launch
+
+PATIENCE = 60.0
+"""Seconds for which a scene waits for its rows."""
+Tables = dict[str, list[Any]]
+"""The rows of one collection, by node."""
+
+
+@dataclass
+class Scenes:
+    """What the nodes of each program hold at the end."""
+
+    carts: dict[str, list[str]] = field(default_factory=dict)
+    owners: dict[str, str] = field(default_factory=dict)
+    balances: dict[str, int] = field(default_factory=dict)
+    contradictions: list[str] = field(default_factory=list)
+
+
+class _Play:
+    def __init__(self, evaluator: str, say: Callable[[str], None]) -> None:
+        self._evaluator, self._say, self.scenes = evaluator, say, Scenes()
+
+    @asynccontextmanager
+    async def _running(self, name: str, coordinate: bool) -> AsyncIterator[dict[str, RemoteNode]]:
+        self._say(f"  $ bloomish run bloomish.programs.{name}{' --coordinate' * coordinate}")
+        launching = launch(
+            f"bloomish.programs.{name}", coordinate=coordinate, evaluator=self._evaluator
+        )
+        async with launching as cluster, AsyncExitStack() as stack:
+            yield {
+                one: await stack.enter_async_context(cluster.connect(one))
+                for one in cluster.members
+            }
+
+    async def _until(
+        self, nodes: dict[str, RemoteNode], role: str, name: str, is_done: Callable[[Tables], bool]
+    ) -> Tables:
+        """Return a collection of all nodes of a role, when it is complete or the time is over."""
+        time = asyncio.get_running_loop().time
+        end = time() + PATIENCE
+        while True:
+            found = {n: await node.contents(name) for n, node in nodes.items() if role in n}
+            if is_done(found):
+                return found
+            if time() > end:
+                self.scenes.contradictions.append(f"`{name}` stays incomplete: {found}")
+                return found
+            await asyncio.sleep(0.05)
+
+    def _expect(self, holds: bool, what: str) -> None:
+        if not holds:
+            self.scenes.contradictions.append(what)
+
+    async def lattice(self) -> None:
+        self._say("A. A lattice needs no coordination. Three devices fill one cart at once.\n")
+        items = ("milk", "tea", "rice")
+        async with self._running("cart:lattice", False) as nodes:
+            rows = {f"shopper-{n}": ("ann", n, item, 1) for n, item in enumerate(items)}
+            await _at_once(nodes, "do", rows)
+            carts = await self._until(
+                nodes,
+                "replica",
+                "cart",
+                lambda found: all(len(_items(one)) == 3 for one in found.values()),
+            )
+        for replica, cart in carts.items():
+            self.scenes.carts[replica] = _items(cart)
+            self._say(f"  {replica}   {', '.join(_items(cart))}")
+
+    async def log(self) -> None:
+        self._say(
+            "\nB. Two users claim one name at once. The program has a race, so it gets Paxos.\n"
+        )
+        async with self._running("user_names", True) as nodes:
+            await _at_once(nodes, "want", {"client-0": ("root", "ada"), "client-1": ("root", "bo")})
+            owners = await self._until(
+                nodes, "registry", "owners", lambda found: all(found.values())
+            )
+        for registry, rows in owners.items():
+            for name, owner in rows:
+                self.scenes.owners[registry] = owner
+                self._say(f"  {registry}  {name} belongs to {owner}")
+        self._expect(len({*self.scenes.owners.values()}) == 1, "the name has two owners")
+
+    async def commit(self) -> None:
+        self._say(
+            "\nC. Alice has 100, and sends 70 to Bob and 70 to Carol at another bank. A debit and"
+            "\n   its credit must both happen or neither, so the program gets two-phase commit.\n"
+        )
+        async with self._running("bank", True) as nodes:
+            rows = {
+                f"teller-{n}": (n + 1, "bank-0", "alice", "bank-1", payee, 70)
+                for n, payee in enumerate(("bob", "carol"))
+            }
+            await _at_once(nodes, "transfer", rows)
+            await self._until(nodes, "teller", "short", lambda found: any(found.values()))
+            for table in ("drawn", "paid"):
+                await self._until(nodes, "bank", table, lambda found: any(found.values()))
+            for bank, accounts in (("bank-0", ["alice"]), ("bank-1", ["bob", "carol"])):
+                balances: dict[Any, Any] = dict(await nodes[bank].contents("balance"))
+                for account in accounts:
+                    self.scenes.balances[account] = balances[account]
+                    self._say(f"  {bank}      {account} has {balances[account]}")
+        moved = sorted(self.scenes.balances.values())
+        self._expect(moved == [30, 100, 170], "not exactly one transfer has happened")
+
+
+async def _at_once(nodes: dict[str, RemoteNode], name: str, rows: dict[str, Any]) -> None:
+    await asyncio.gather(*(nodes[node].insert(name, [row]) for node, row in rows.items()))
+
+
+def _items(cart: Sequence[Any]) -> list[str]:
+    return sorted(
+        item for _, asked in cart for changes in dict(asked).values() for item, _ in changes
+    )
+
+
+async def play_programs(evaluator: str, say: Callable[[str], None]) -> Scenes:
+    """Run the three programs, and `say` each part when it has happened."""
+    play = _Play(evaluator, say)
+    await play.lattice()
+    await play.log()
+    await play.commit()
+    return play.scenes
