@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal as OneOf
 
@@ -58,7 +59,7 @@ class Edit:
 class Fix:
     """A change that would remove a point of order, with the names of the user's rule.
 
-    A fix with `edits` has been tried: they can be applied to the program.
+    Its `edits` can be applied to the program.
     """
 
     cost: Cost
@@ -70,6 +71,13 @@ class Fix:
     """Whether the program may then end differently than in any schedule now; `text` says how."""
     promises: bool = False
     """Whether the fix relies on something about the data that `text` names, such as unique ids."""
+    confirmed: bool = False
+    """Whether the program has been checked with the edits, and the point of order was gone."""
+
+    @property
+    def is_coordination(self) -> bool:
+        """Whether `coordinate` would insert this, so that the user need not edit a rule."""
+        return self.cost in ("delivery", "seal", "consensus", "atomic commit")
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +86,8 @@ class Hop:
 
     collection: str
     rule: str = ""
+    protocol: str = field(default="", compare=False)
+    """The protocol that the rule belongs to, if that comes with bloomish."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +98,9 @@ class Point:
     means the whole collection. `entry` is the path from a channel or input to the head of the rule.
     `inference` is the label of the inference rule that found the point. `guards` names what guards
     the order, if the rule belongs to a protocol that declares it.
+
+    `missing` is the fact about the rule that has no proof. `why` says what could go wrong without
+    that fact. It is known to go wrong only if the point has a `counterexample`.
     """
 
     id: str
@@ -103,7 +116,15 @@ class Point:
     entry: tuple[Hop, ...]
     fixes: tuple[Fix, ...]
     guards: tuple[str, ...] = ()
+    missing: str = ""
+    counterexample: Counterexample | None = None
     mends = former_name("mends", "fixes")
+
+    @property
+    def reason(self) -> str:
+        """What is known: what goes wrong if runs have shown it, and else what is not proved."""
+        is_open = self.missing and self.counterexample is None and not self.guards
+        return f"not proved that {self.missing}" if is_open else self.why
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +152,7 @@ class Counterexample:
     """
 
     schedules: tuple[Schedule, ...]
+    collection: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,6 +207,8 @@ class Verdict:
     proof: str = ""
     steps: tuple[ProofStep, ...] = ()
     """The proof of a green verdict, if an explanation was asked for."""
+    protocol: str = ""
+    """The protocol whose inner collection this is, if that comes with bloomish."""
 
     @property
     def points(self) -> tuple[Point, ...]:
@@ -226,6 +250,7 @@ class Report:
     `too_large` names the collections that depend on too many rules to try schedules.
     `notes` has rules that may lose a row without any effect on a verdict.
     `only_unproved` names the flagged collections that lack a proof although no race is known.
+    `searched` names the flagged collections for which runs were tried; it is None without a search.
     """
 
     name: str
@@ -241,6 +266,7 @@ class Report:
     too_large: tuple[str, ...] = ()
     notes: tuple[Point, ...] = ()
     only_unproved: frozenset[str] = frozenset()
+    searched: frozenset[str] | None = None
 
     @property
     def needs_coordination(self) -> bool:
@@ -268,6 +294,18 @@ class Report:
     def status(self) -> int:
         """The exit status of `check`: 1 if coordination is needed, else 0."""
         return int(self.needs_coordination)
+
+    def with_points(self, points: Mapping[str, Point]) -> Report:
+        """Return the report with these points of order in place of those with the given ids."""
+
+        def flags(verdict: Verdict) -> tuple[Flag, ...]:
+            return tuple(Flag(points.get(f.point.id, f.point), f.path) for f in verdict.flags)
+
+        return replace(
+            self,
+            verdicts=tuple(replace(one, flags=flags(one)) for one in self.verdicts),
+            points=tuple(points.get(point.id, point) for point in self.points),
+        )
 
     def verdict(self, collection: str) -> Verdict:
         """Return the verdict on a collection; a KeyError lists the collections that have one."""

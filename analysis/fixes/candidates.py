@@ -5,11 +5,11 @@ Whether an edit helps is not decided here: `tried.py` applies it and looks.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 
 from bloomish import ir
 from bloomish.analysis.fixes.acknowledgement import acknowledge_whole_row
-from bloomish.analysis.fixes.declarations import with_lattices
+from bloomish.analysis.fixes.declarations import with_key, with_lattices
 from bloomish.analysis.fixes.growth import compare_for_good, keep_deletions, merge_all
 from bloomish.analysis.fixes.promises import declare_key, state_sign, state_value
 from bloomish.analysis.graph import System, Unit
@@ -36,6 +36,24 @@ def candidates(system: System, point: Point) -> Iterator[Fix]:
         yield from state_value(system, unit)
         if not merging and unit.op != "<-":
             yield from declare_key(system, unit)
+
+
+def can_drop_key(system: System, id: str) -> bool:
+    """Return whether a key only rejects rows: no rule replaces a row by it, or merges one."""
+    node = system.nodes[id]
+    replaces = any(unit.op == "<+-" for unit in system.producers[id])
+    return bool(node.keys) and not node.lattices and not replaces
+
+
+def drop_keys(system: System, ids: Sequence[str]) -> Fix:
+    """Return the fix that declares these collections without a key."""
+    return Fix(
+        "rewrite",
+        f"drop `Key` from {' and '.join(_name(system, id) for id in ids)}; this changes the "
+        "program if two rows ever differ and have the same key: both then stay",
+        edits=tuple(edit for id in ids for edit in with_key(system, id, frozenset())),
+        changes=True,
+    )
 
 
 # ---------------------------------------------------------------- lattice columns

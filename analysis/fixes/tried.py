@@ -8,14 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from functools import partial
+from functools import cache, partial
 
 from bloomish import ir
-from bloomish.analysis.fixes.candidates import candidates
+from bloomish.analysis.findings import PointKind
+from bloomish.analysis.fixes.candidates import can_drop_key, candidates, drop_keys
 from bloomish.analysis.fixes.edits import apply
 from bloomish.analysis.graph import System
-from bloomish.analysis.inference import infer
-from bloomish.analysis.result import Fix, Flag, Point, Report, Verdict
+from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.result import Fix, Point, Report
+from bloomish.analysis.verdicts.deliveries import Deliveries
 from bloomish.analysis.verdicts.evidence import Evidence
 from bloomish.analysis.verdicts.verdict import Judge
 from bloomish.checks.passes import check
@@ -34,23 +36,63 @@ def with_tried_fixes(report: Report, target: ir.Program | ir.Deployment) -> Repo
     points: dict[str, Point] = {}
     for point in report.unguarded:
         found = _found(system, point, partial(settles, system, report, point), tries)
-        if found:
-            certain = any(not fix.promises and not fix.changes for fix in found)
-            general = (
-                fix for fix in point.fixes if fix.edits or fix.cost != "rewrite" or not certain
-            )
-            fixes = sorted((*found, *general), key=lambda fix: fix.changes)
-            points[point.id] = replace(point, fixes=tuple(fixes))
-    return replace(
-        report,
-        verdicts=tuple(_with_points(verdict, points) for verdict in report.verdicts),
-        points=tuple(points.get(point.id, point) for point in report.points),
+        certain = any(not fix.promises and not fix.changes for fix in found)
+        general = (
+            replace(fix, confirmed=bool(fix.edits) and _delivers(system, point, fix, tries))
+            for fix in point.fixes
+            if fix.edits or fix.cost != "rewrite" or not certain
+        )
+        points[point.id] = replace(point, fixes=(*found, *general))
+    for id, fix in _without_keys(system, report, tries):
+        points[id] = replace(points[id], fixes=(*points[id].fixes, fix))
+    return report.with_points(
+        {
+            id: replace(point, fixes=tuple(sorted(point.fixes, key=lambda fix: fix.changes)))
+            for id, point in points.items()
+        }
     )
 
 
-def _with_points(verdict: Verdict, points: dict[str, Point]) -> Verdict:
-    flags = (Flag(points.get(flag.point.id, flag.point), flag.path) for flag in verdict.flags)
-    return replace(verdict, flags=tuple(flags))
+def _without_keys(
+    system: System, report: Report, tries: Iterator[int]
+) -> Iterator[tuple[str, Fix]]:
+    """Yield each key race that is gone without a `Key`, with that fix.
+
+    Rows that no longer compete in one collection may do so in the next.  So if it does not help to
+    drop one key, those of all key races are dropped together.
+    """
+    races: dict[str, list[Point]] = {}
+    for point in report.unguarded:
+        head = point.entry[-1].collection if point.kind == PointKind.KEY_RACE.value else ""
+        if head and can_drop_key(system, head):
+            races.setdefault(head, []).append(point)
+
+    @cache
+    def left(heads: tuple[str, ...]) -> set[tuple[str, str, str]]:
+        """Return the points that are left without these keys, or all if a new one comes up."""
+        edited = (
+            _edited(system, drop_keys(system, heads)) if next(tries, None) is not None else None
+        )
+        if edited is None:
+            return _kinds(report)
+        after = _kinds(Judge(edited, Evidence(edited.system, report.replicas)).report())
+        return after if after <= _kinds(report) else _kinds(report)
+
+    for head, points in races.items():
+        for point in points:
+            choices = dict.fromkeys([(head,), tuple(races)])
+            settled = (one for one in choices if _kind(point) not in left(one))
+            if heads := next(settled, None):
+                yield point.id, replace(drop_keys(system, heads), confirmed=True)
+
+
+def _delivers(system: System, point: Point, fix: Fix, tries: Iterator[int]) -> bool:
+    """Return whether a crash can then lose no row of the rule.  Proofs know no crashes."""
+    after = _edited(system, fix) if next(tries, None) is not None else None
+    if after is None:
+        return False
+    losing = (loss.unit for loss in Deliveries(after).losses.values() if loss.differs)
+    return (point.role, point.rule) not in {(unit.role, unit.rule.name) for unit in losing}
 
 
 def _found(
@@ -85,21 +127,28 @@ def _settling(proposed: list[Fix], works: Callable[[Fix], bool], tries: Iterator
         if next(tries, None) is None:
             break
         if works(fix):
-            found.append(fix)
+            found.append(replace(fix, confirmed=True))
             edited.append(parts)
     return found
 
 
-def settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
-    """Return whether the point is then gone, and no other one comes up."""
+def _edited(system: System, fix: Fix) -> Inference | None:
+    """Return the inference for the program with a fix, or None if that is not well formed."""
     edited = apply(system.target, fix.edits)
     roles = [edited] if isinstance(edited, ir.Program) else [r.program for r in edited.roles]
     try:
         for program in roles:
             check(program)
     except ProgramError:
+        return None
+    return infer(System(edited))
+
+
+def settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
+    """Return whether the point is then gone, and no other one comes up."""
+    after, settled = _edited(system, fix), _kind(point)
+    if after is None:
         return False
-    after, settled = infer(System(edited)), (point.role, point.rule, point.kind)
     evidence = Evidence(after.system, report.replicas)
     for one in after.conclusions:  # this saves most questions to the solver
         if settled in {(one.unit.role, one.unit.rule.name, f.kind.value) for f in one.findings}:
@@ -110,4 +159,8 @@ def settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
 
 
 def _kinds(report: Report) -> set[tuple[str, str, str]]:
-    return {(one.role, one.rule, one.kind) for one in report.unguarded}
+    return set(map(_kind, report.unguarded))
+
+
+def _kind(point: Point) -> tuple[str, str, str]:
+    return point.role, point.rule, point.kind

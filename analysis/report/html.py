@@ -16,7 +16,7 @@ from typing import Any
 from bloomish.analysis.modes import label_of
 from bloomish.analysis.report.colours import MODE_COLOURS, MODE_MEANING, MODE_NAMES, RED
 from bloomish.analysis.report.picture import Picture
-from bloomish.analysis.report.text import gate, judged
+from bloomish.analysis.report.text import fix_text, gate, judged
 from bloomish.analysis.result import Flag, Hop, Verdict
 from bloomish.ir.errors import where
 
@@ -124,10 +124,13 @@ def _data(picture: Picture) -> dict[str, Any]:
                 "id": point.id,
                 "rule": rules.get((point.role, point.rule), ""),
                 "kind": point.kind,
-                "why": point.why,
+                "why": point.reason,
                 "gate": gate(point) if point.rule else "",
                 "guards": list(point.guards),
-                "fixes": [f"{fix.cost}: {fix.text}" for fix in point.fixes],
+                "fixes": [
+                    f"{fix.cost}: {fix_text(fix) if point.rule else fix.text}"
+                    for fix in point.fixes
+                ],
             }
             for point in report.points
         ],

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Any
 
 from bloomish.analysis.convergence.local_inputs import local_inputs
@@ -12,10 +12,14 @@ from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.graph import System
 from bloomish.analysis.proofs.replicas import SKIPPED
 from bloomish.analysis.report.json import as_json
-from bloomish.analysis.result import Point
+from bloomish.analysis.result import Report
 from bloomish.ir.errors import counted, where
 
 WIDTH = 100
+ONLY_UNPROVED = (
+    "no race is known: this is inserted only because a proof is missing. `bloomish check` may "
+    "have a cheaper fix"
+)
 UNEQUAL = "replicas with equal logs are not proved to be equal in these"
 
 
@@ -28,6 +32,10 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
     """Return the plan for programs."""
     return {
         **as_json(coordinated.plan),
+        "insertions": [
+            as_json(one) | {"only_not_proved": _is_only_unproved(one, coordinated.before)}
+            for one in coordinated.plan.insertions
+        ],
         "before": {v.collection: v.word for v in coordinated.before.verdicts},
         "after": {v.collection: v.word for v in coordinated.after.verdicts},
         "status": coordinated.after.status,
@@ -59,7 +67,7 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
         yield ""
     for number, insertion in enumerate(plan.insertions, 1):
         yield f"{number}. {insertion.mechanism} at {insertion.role}: {insertion.what}"
-        yield from _insertion(insertion, coordinated.before.points)
+        yield from _insertion(insertion, coordinated.before)
         yield ""
     for refusal in plan.refusals:
         yield f"refused  {where(refusal.span) or refusal.rule}: {refusal.rule}"
@@ -97,11 +105,27 @@ def _per_node(coordinated: Coordinated) -> Iterator[str]:
         yield from (*_wrapped(f"{', '.join(names)}: per node: {reason}", "  "), "")
 
 
-def _insertion(insertion: Insertion, points: Sequence[Point]) -> Iterator[str]:
+def _is_only_unproved(insertion: Insertion, before: Report) -> bool:
+    """Return whether runs were asked for, and show no race that an insertion would settle."""
+    affected = [
+        verdict
+        for verdict in before.verdicts
+        if any(point.rule in insertion.rules for point in verdict.points)
+    ]
+    has_race = any(verdict.counterexample for verdict in affected or before.verdicts)
+    return before.searched is not None and not has_race
+
+
+def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
+    is_unproved = _is_only_unproved(insertion, before)
+    if is_unproved:
+        yield from _field("evidence", ONLY_UNPROVED)
     if insertion.why_layout:
         yield from _field("nodes", f"{insertion.layout}: {insertion.why_layout}")
-    own_role_last = sorted(points, key=lambda point: point.role == insertion.role)
-    reasons = {point.rule: f": {point.why}" for point in own_role_last}
+    own_role_last = sorted(before.points, key=lambda point: point.role == insertion.role)
+    reasons = {
+        point.rule: f": {point.reason if is_unproved else point.why}" for point in own_role_last
+    }
     for reason in dict.fromkeys(reasons.get(rule, "") for rule in insertion.rules):
         rules = [rule for rule in insertion.rules if reasons.get(rule, "") == reason]
         yield from _field("rules", ", ".join(rules) + reason)

@@ -16,11 +16,10 @@ from typing import Any
 from bloomish import ir
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report.sarif_log import log, uri
-from bloomish.analysis.report.text import gate, judged, render_verdict, way
+from bloomish.analysis.report.text import fix_text, gate, judged, render_verdict, runs, way
 from bloomish.analysis.result import Point, Report, Verdict
+from bloomish.analysis.verdicts.blame import SHIPPED
 
-OURS = Path(__file__).resolve().parents[2] / "programs"
-"""The folder of the modules that come with bloomish."""
 KINDS: dict[PointKind, str] = {
     PointKind.LATCH: "A table stores rows that may still change.",
     PointKind.EXPORT: "A message contains rows that may still change.",
@@ -80,13 +79,14 @@ def _rule(kind: PointKind) -> dict[str, Any]:
 
 def _result(report: Report, point: Point, index: int) -> dict[str, Any]:
     reached = [verdict.collection for verdict in report.verdicts if point in verdict.points]
-    lines = [f"{point.kind}: {point.why}."]
-    if point.kind != PointKind.SENT_ONCE.value:
+    lines = [f"{point.kind}: {point.reason}."]
+    lines += runs(point.counterexample)
+    if point.kind != PointKind.SENT_ONCE.value and point.reason == point.why:
         lines.append(f"Order matters {gate(point)}.")
     if reached:
         lines.append(f"It affects {', '.join(reached)}.")
     lines.append(f"Path: {way(point.entry)}.")
-    lines += [f"Fix ({fix.cost}): {fix.text}." for fix in point.fixes]
+    lines += [f"Fix ({fix.cost}): {fix_text(fix)}." for fix in point.fixes]
     result: dict[str, Any] = {
         "ruleId": rule_id(PointKind(point.kind)),
         "ruleIndex": index,
@@ -105,7 +105,7 @@ def _result(report: Report, point: Point, index: int) -> dict[str, Any]:
 
 def _is_ours(span: ir.Span) -> bool:
     """Return whether a place is in a module of bloomish, which a user's review cannot change."""
-    return bool(span.file) and Path(span.file).resolve().is_relative_to(OURS)
+    return bool(span.file) and Path(span.file).resolve().is_relative_to(SHIPPED)
 
 
 def _place(report: Report, point: Point) -> ir.Span:

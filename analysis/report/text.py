@@ -1,13 +1,15 @@
 """The report as text: one line per collection, then the points of order.
 
-By default the report fits on a screen.  Long lists are cut, and each protocol that guards its own
-order is one line.  With `--explain`, the report has every line, and how each mode was inferred.
+A flagged verdict is a race, which two runs show, or it is not proved.  By default, long lists are
+cut, and each protocol is one line, and one step of a path.
+With `--explain`, the report has every line, and how each mode was inferred.
 """
 
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
+from itertools import groupby
 
 from bloomish.analysis.modes import label_of
 from bloomish.analysis.result import (
@@ -33,7 +35,9 @@ DISAGREEMENT = {
     "Inst": "replicas may differ for a while",
     "Diverge": "replicas may differ for good",
 }
-"""What a label says about a collection that needs coordination."""
+"""What a label says about a collection that has a race."""
+FLAGGED = "needs coordination"
+CHANGES = "this changes the program"
 
 
 def render(report: Report) -> str:
@@ -45,9 +49,9 @@ def render_verdict(verdict: Verdict) -> str:
     """Return one verdict with its points of order."""
     lines = [
         _verdict(verdict, len(verdict.collection)),
-        *_counterexample(None if verdict.flags else verdict.counterexample),
+        *runs(None if _has_race_in(verdict, {verdict.collection}) else verdict.counterexample),
     ]
-    lines += (line for flag in verdict.flags for line in ("", *_point(flag)))
+    lines += (line for flag in verdict.flags for line in ("", *_point(flag, {}, True, True)))
     return "\n".join(lines)
 
 
@@ -72,6 +76,7 @@ def _lines(report: Report) -> Iterator[str]:
     if report.too_large:
         count = f"{len(report.too_large)} of the verdicts"
         yield f"no schedules were tried for {count}: they depend on too many rules"
+    yield from _left_open(report)
     yield _summary(report)
 
 
@@ -84,18 +89,24 @@ def _verdicts(report: Report, explained: bool) -> Iterator[str]:
         single = list(report.verdicts)
     else:
         protocols = _protocols(report)
-        single = [verdict for verdict in report.verdicts if verdict.word != "protocol"]
-    flagged = [verdict for verdict in single if verdict.word == "needs coordination"]
-    harmless = [verdict for verdict in single if verdict.word != "needs coordination"]
+        single = [one for one in report.verdicts if one.word != "protocol" and not one.protocol]
+    flagged = [verdict for verdict in single if verdict.word == FLAGGED]
+    harmless = [verdict for verdict in single if verdict.word != FLAGGED]
     if not explained:
         flagged, harmless = flagged[:VERDICTS], harmless[:VERDICTS]
     shown = [verdict for verdict in single if verdict in flagged or verdict in harmless]
-    wide = max(map(len, (*protocols, *(verdict.collection for verdict in shown))), default=0)
+    inner = {} if explained else _inner(report)
+    names = (*protocols, *inner, *(verdict.collection for verdict in shown))
+    wide = max(map(len, names), default=0)
     for verdict in shown:
         yield _verdict(verdict, wide, explained)
         yield from _evidence(verdict) if explained else ()
     if len(shown) < len(single):
         yield f"and {len(single) - len(shown)} more collections: see --explain"
+    for name, inside in inner.items():
+        evidence = "race" if any(one.counterexample for one in inside) else "not proved"
+        text = f"{evidence}: {counted(len(inside), 'inner collection')} of a shipped protocol"
+        yield f"{name:<{wide}}  {FLAGGED:<18}  {text}{_ids(inside)}"
     for name, inside in protocols.items():
         guards = ", ".join(dict.fromkeys(g for v in inside for p in v.points for g in p.guards))
         text = f"{counted(len(inside), 'collection')}, guarded by {guards}"
@@ -113,12 +124,29 @@ def _protocols(report: Report) -> dict[str, list[Verdict]]:
     return protocols
 
 
+def _inner(report: Report) -> dict[str, list[Verdict]]:
+    """Return the flagged inner collections of shipped protocols, by role or embedded module."""
+    inner: dict[str, list[Verdict]] = {}
+    for verdict in report.verdicts:
+        if verdict.protocol:
+            inner.setdefault(verdict.collection.rpartition(".")[0] or report.name, []).append(
+                verdict
+            )
+    return inner
+
+
+def _ids(verdicts: Sequence[Verdict]) -> str:
+    """Return the points of order of verdicts, for the end of a line."""
+    ids = dict.fromkeys(point.id for one in verdicts for point in one.points if not point.guards)
+    return f": {', '.join(ids)}" if ids else ""
+
+
 def _verdict(verdict: Verdict, wide: int, explained: bool = False) -> str:
     advice = verdict.advice
-    if verdict.word == "needs coordination" and verdict.flags:
-        advice = advice if advice == verdict.proof else DISAGREEMENT.get(verdict.label, advice)
-        ids = ", ".join(flag.point.id for flag in verdict.flags if not flag.point.guards)
-        advice += f": {ids}" if ids else ""
+    if verdict.word == FLAGGED:
+        advice = DISAGREEMENT.get(verdict.label, advice) if verdict.flags else advice
+        advice = f"race: {advice}" if verdict.counterexample else verdict.proof
+        advice += _ids([verdict])
     if verdict.assumes and not explained and verdict.word not in ("protocol", "ordered"):
         advice += " (assumed)"
     if explained and verdict.label:
@@ -128,10 +156,7 @@ def _verdict(verdict: Verdict, wide: int, explained: bool = False) -> str:
 
 def _evidence(verdict: Verdict) -> Iterator[str]:
     """Yield what is proved about a verdict, how, and on which promises it rests."""
-    if verdict.word == "needs coordination":
-        if verdict.counterexample is None and verdict.proof != verdict.advice:
-            yield from _field("open", verdict.proof)
-    elif verdict.facts:
+    if verdict.facts:
         yield from _field("proved", f"{', '.join(verdict.facts)}, by {verdict.proof}")
     for one in verdict.assumes:
         yield from _field(
@@ -162,56 +187,83 @@ def judged(verdict: Verdict) -> str:
 
 
 def _counterexamples(report: Report, explained: bool) -> Iterator[str]:
-    """Yield the witnesses.  By default, these are left out if a point of order says it all."""
+    """Yield the races.  By default, one is left out if a point of order of its verdict has one."""
+    names = {verdict.collection for verdict in report.verdicts}
     refuted = [
         verdict
         for verdict in report.verdicts
-        if verdict.counterexample
-        and (explained or not verdict.flags or verdict.advice == verdict.proof)
+        if verdict.counterexample and (explained or not _has_race_in(verdict, names))
     ]
     for verdict in refuted if explained else refuted[:POINTS]:
         yield ""
         yield verdict.collection
-        yield from _counterexample(verdict.counterexample)
+        yield from runs(verdict.counterexample)
         yield from () if verdict.flags else _field("why", verdict.proof)
-    if refuted:
+    if refuted and not report.unguarded:
         yield ""
 
 
-def _counterexample(found: Counterexample | None) -> Iterator[str]:
+def _has_race_in(verdict: Verdict, collections: Container[str]) -> bool:
+    """Return whether a point of order of a verdict has a race in one of these collections."""
+    races = (point.counterexample for point in verdict.points)
+    return any(race and race.collection in collections for race in races)
+
+
+def runs(found: Counterexample | None) -> Iterator[str]:
+    """Yield the runs of a race.  The ticks with which both begin are told once."""
     if found is None:
         return
-    names = ("first", "second") if len(found.schedules) > 1 else ("run",)
-    for name, schedule in zip(names, found.schedules, strict=True):
-        for number, tick in enumerate(schedule.ticks, 1):
-            yield from _field(name if number == 1 else "", f"{number}. {tick}")
-        yield from _field("", f"then {schedule.end}")
+    ticks = [[f"{n}. {tick}" for n, tick in enumerate(one.ticks, 1)] for one in found.schedules]
+    names = ("first", "second") if len(ticks) > 1 else ("run",)
+    shared = 0
+    while len(ticks) > 1 and shared < min(map(len, ticks)) and ticks[0][shared] == ticks[1][shared]:
+        shared += 1
+    yield from _fields("both", ticks[0][:shared])
+    for name, own, schedule in zip(names, ticks, found.schedules, strict=True):
+        yield from _fields(name, [*own[shared:], f"then {schedule.end}"])
+
+
+def _left_open(report: Report) -> Iterator[str]:
+    """Yield what "not proved" means, if a verdict says so."""
+    open_ = {v.collection for v in report.verdicts if v.word == FLAGGED and not v.counterexample}
+    if open_ & (report.searched or set()):
+        yield "not proved: a short search found no race, but there may be one; see --witness"
+    elif open_:
+        yield "not proved: no runs were tried, so there may or may not be a race"
 
 
 # -------------------------------------------------------------- points of order
 
 
 def _points(report: Report, explained: bool) -> Iterator[str]:
-    """Yield each point of order once.  Fixes that are the same as for the point before are cut."""
+    """Yield each point of order once, those with a race first."""
     affected: dict[str, list[Flag]] = {}
     for verdict in report.verdicts:
         for flag in verdict.flags:
-            if explained or (verdict.word == "needs coordination" and not flag.point.guards):
+            if explained or (verdict.word == FLAGGED and not flag.point.guards):
                 affected.setdefault(flag.point.id, []).append(flag)
-    told: dict[tuple[Fix, ...], str] = {}
+    inner = {verdict.collection for verdict in report.verdicts if verdict.protocol}
+    ranked = sorted(affected.values(), key=lambda flags: flags[0].point.counterexample is None)
+    searched = {
+        point.id
+        for verdict in report.verdicts
+        if verdict.collection in (report.searched or ())
+        for point in verdict.points
+    }
+    told: dict[object, str] = {}
     full = len(affected) if explained else POINTS
-    for flags in [*affected.values()][:full]:
+    for flags in ranked[:full]:
+        flags.sort(key=lambda flag: any(hop.collection in inner for hop in flag.path[-1:]))
         point = flags[0].point
         yield ""
-        yield from _point(flags[0], told.get(point.fixes, ""))
-        told.setdefault(point.fixes, point.id)
+        yield from _point(flags[0], told, explained, explained or point.id not in searched)
         if explained and not point.guards:
             yield from _field("scope", gate(point))
             for flag in flags[1:]:
                 yield from _field("path", way(flag.path))
     if affected:
         yield ""
-    others = [flags[0].point for flags in affected.values()][full:]
+    others = [flags[0].point for flags in ranked[full:]]
     yield from map(_place, others[:PLACES])
     if len(others) > PLACES:
         yield f"and {len(others) - PLACES} more points of order: see --explain"
@@ -220,20 +272,42 @@ def _points(report: Report, explained: bool) -> Iterator[str]:
 
 
 def _place(point: Point) -> str:
-    return f"{point.id}  {where(point.span) or point.rule}: {point.kind}"
+    evidence = "" if point.counterexample or point.guards or not point.rule else " (not proved)"
+    return f"{point.id}  {where(point.span) or point.rule}: {point.kind}{evidence}"
 
 
-def _point(flag: Flag, same_fixes: str = "") -> Iterator[str]:
+def _point(flag: Flag, told: dict[object, str], explained: bool, with_risk: bool) -> Iterator[str]:
+    """Yield a point of order.  `told` has the runs and fixes of earlier points, with their ids.
+
+    With `with_risk`, a point without a race also says what could go wrong, and what could help.
+    """
     point = flag.point
     yield _place(point)
     for line in point.text.splitlines():
         yield f"    {line}"
-    yield from _field("why", point.why)
+    yield from _field("why", point.reason)
     if point.guards:
         yield from _field("guarded", "by " + ", ".join(point.guards))
         return
-    yield from _field("path", way(flag.path))
-    yield from _field("fix", f"as for {same_fixes}") if same_fixes else _fixes(point.fixes)
+    if with_risk and point.reason != point.why:
+        yield from _field("risk", point.why)
+    if (race := point.counterexample) is not None:
+        first = told.setdefault(race, point.id)
+        yield from runs(race) if first == point.id else _field("runs", f"as for {first}")
+    yield from _field("path", way(flag.path if explained else _folded(flag.path)))
+    fixes = point.fixes if race or with_risk else [fix for fix in point.fixes if fix.confirmed]
+    if lines := tuple(_fixes(fixes, explained)):
+        first = told.setdefault(lines, point.id)
+        yield from lines if first == point.id else _field("fix", f"as for {first}")
+
+
+def _folded(path: tuple[Hop, ...]) -> tuple[Hop, ...]:
+    """Return a path in which the rules of a shipped protocol are one step."""
+    hops: list[Hop] = []
+    for is_shipped, group in groupby(path, key=lambda hop: bool(hop.protocol)):
+        some = list(group)
+        hops += [Hop(some[-1].collection, f"protocol {some[-1].protocol}")] if is_shipped else some
+    return tuple(hops)
 
 
 def _notes(notes: Sequence[Point], explained: bool) -> Iterator[str]:
@@ -245,7 +319,7 @@ def _notes(notes: Sequence[Point], explained: bool) -> Iterator[str]:
         yield f"note  {place}: a crash can lose a row of {channel}; `durable=True` keeps it"
         if explained:
             yield from _field("why", note.why)
-            yield from _fixes(note.fixes)
+            yield from _fixes(note.fixes, explained)
     if len(shown) < len(notes):
         yield f"and {len(notes) - len(shown)} more notes: see --explain"
 
@@ -274,9 +348,27 @@ def _field(name: str, text: str) -> Iterator[str]:
         yield f"    {label:<9}{line}".rstrip()
 
 
-def _fixes(fixes: Sequence[Fix]) -> Iterator[str]:
-    for number, fix in enumerate(fixes, 1):
-        yield from _field("fix" if number == 1 else "", f"{number}. {fix.cost}: {fix.text}")
+def _fields(name: str, texts: Sequence[str]) -> Iterator[str]:
+    for number, text in enumerate(texts):
+        yield from _field("" if number else name, text)
+
+
+def _fixes(fixes: Sequence[Fix], explained: bool) -> Iterator[str]:
+    """Yield fixes, the confirmed ones first.  By default, untried coordination is one line."""
+    left = [fix for fix in fixes if fix.is_coordination and not fix.confirmed and not explained]
+    shown = sorted((fix for fix in fixes if fix not in left), key=lambda fix: not fix.confirmed)
+    texts = [f"{number}. {fix.cost}: {fix_text(fix)}" for number, fix in enumerate(shown, 1)]
+    yield from _fields("fix", texts)
+    if left:
+        costs = " or ".join(dict.fromkeys(fix.cost for fix in left))
+        yield from _field("next", f"`bloomish coordinate --plan` says whether {costs} settles it")
+
+
+def fix_text(fix: Fix) -> str:
+    """Return the text of a fix, which says whether it changes the program, and if it is untried."""
+    changes = fix.changes or not (fix.confirmed or fix.is_coordination)
+    text = f"{fix.text}; {CHANGES}" if changes and CHANGES not in fix.text else fix.text
+    return text if fix.confirmed else f"{text} (not tried)"
 
 
 # ------------------------------------------------------- invariants and derivations
@@ -288,7 +380,7 @@ def _invariance(invariance: Invariance, explained: bool) -> Iterator[str]:
     yield f"invariant {invariance.collection}  {state}" + (f"  ({place})" if place else "")
     if not invariance.confluent:
         yield from _field("why", invariance.why)
-        yield from _fixes(invariance.fixes) if explained else ()
+        yield from _fixes(invariance.fixes, explained) if explained else ()
 
 
 def _derivation(derivation: Derivation) -> Iterator[str]:
@@ -301,7 +393,7 @@ def _derivation(derivation: Derivation) -> Iterator[str]:
 
 
 def _summary(report: Report) -> str:
-    flagged = sum(verdict.word == "needs coordination" for verdict in report.verdicts)
+    flagged = sum(verdict.word == FLAGGED for verdict in report.verdicts)
     total = counted(len(report.verdicts), "verdict")
     if not flagged:
         return f"{total}, none needs coordination"

@@ -273,7 +273,7 @@ def t11_key_race(case: Case) -> None:
         return
     values = ", ".join(head.columns[i].name for i in head.plain_values)
     why = (
-        f"two rows with the same key may differ in {values}: the first one to arrive wins, and the "
+        f"if two rows with the same key differ in {values}, the first one to arrive wins, and the "
         "other is rejected"
     )
     case.flag(PointKind.KEY_RACE, "T11", why, case.keys(), _through(case) or _through_part(case))

@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from functools import cached_property
+from functools import cache, cached_property
+from pathlib import Path
 
 from bloomish.analysis.findings import Finding, Origin, PointKind
-from bloomish.analysis.graph import Unit
+from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.inference import Conclusion, Inference
 from bloomish.analysis.modes import FLUX, NONDET, label_of
 from bloomish.analysis.result import Hop
 from bloomish.analysis.verdicts.rejections import rejections
+
+SHIPPED = Path(__file__).resolve().parents[2] / "programs"
+"""The folder of the modules that come with bloomish."""
 
 
 class Blame:
@@ -139,14 +143,19 @@ class Blame:
             ),
             lambda node: system.nodes[node].kind in ("channel", "input"),
         )
-        hops = [Hop(node, _name(by)) for node, by in _as_hops(way)]
+        hops = [self._hop(node, by) for node, by in _as_hops(way)]
         if origin and origin.unit != finding.unit:
             first = system.units[origin.unit]
-            hops.append(Hop(first.head, first.rule.name))
+            hops.append(self._hop(first.head, first))
             onward = self._onward(first.head, finding.through or unit.head)
             hops += onward[1:]
-        last = Hop(unit.head, unit.rule.name)
+        last = self._hop(unit.head, unit)
         return tuple(hops) if hops[-1:] == [last] else (*hops, last)
+
+    def _hop(self, collection: str, by: Unit | None) -> Hop:
+        if by is None:
+            return Hop(collection)
+        return Hop(collection, by.rule.name, shipped_protocol(self.system, by))
 
     def _onward(self, start: str, goal: str) -> list[Hop]:
         if start not in self._trees:
@@ -156,7 +165,7 @@ class Blame:
             )[0]
         if (start, goal) not in self._hops:
             way = _way_to(goal, self._trees[start])
-            self._hops[start, goal] = [Hop(node, _name(by)) for node, by in reversed(way)]
+            self._hops[start, goal] = [self._hop(node, by) for node, by in reversed(way)]
         return self._hops[start, goal]
 
     def path(self, finding: Finding, collection: str) -> tuple[Hop, ...]:
@@ -165,8 +174,18 @@ class Blame:
         return (*self.entry(finding), *self._onward(unit.head, collection)[1:])
 
 
-def _name(unit: Unit | None) -> str:
-    return unit.rule.name if unit else ""
+def shipped_protocol(system: System, unit: Unit) -> str:
+    """Return the module of a rule if it is part of a protocol that comes with bloomish, or ""."""
+    return _shipped_module(unit.rule.span.file) if system.program(unit.role).guards else ""
+
+
+@cache
+def _shipped_module(file: str) -> str:
+    """Return the module of bloomish that a file belongs to, or "".  The book is for reading."""
+    path = Path(file).resolve()
+    if not file or not path.is_relative_to(SHIPPED) or path.is_relative_to(SHIPPED / "book"):
+        return ""
+    return path.relative_to(SHIPPED).parts[0].removesuffix(".py")
 
 
 Way = list[tuple[str, Unit | None]]

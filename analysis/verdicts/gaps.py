@@ -1,4 +1,4 @@
-"""Points of order for a verdict without a proof, for which the inference has none."""
+"""What lacks a proof: the fact about a point of order, and the points behind a gap."""
 
 from __future__ import annotations
 
@@ -13,6 +13,36 @@ from bloomish.analysis.verdicts.evidence import Evidence, gap_text
 from bloomish.analysis.verdicts.rejections import RACES
 
 LATE = "the log may deliver the next command before the last one has taken full effect"
+MISSING = {
+    PointKind.LATCH: "this rule adds the same rows to {head} in every order of arrival",
+    PointKind.EXPORT: "this rule sends the same rows on {head} in every order of arrival",
+    PointKind.FINAL_OUTPUT: "this rule hands out the same rows in every order of arrival",
+    PointKind.DELETE_RACE: "the order of inserts and deletions does not matter for {head}",
+    PointKind.OVERWRITE: "the order of the writes to {head} does not matter",
+    PointKind.KEY_RACE: "all rows for {head} with the same key are equal",
+    PointKind.UNGUARDED_JOIN: "the rows that this rule joins always meet in one tick",
+    PointKind.CLOCK: "{head} ends the same whenever this rule runs",
+    PointKind.CHOICE: "the choice is the same whichever rows share a tick",
+    PointKind.PARTIAL_TOTAL: "the aggregate is the same whichever rows share a tick",
+    PointKind.LATE_EFFECT: "each command takes full effect before the log delivers the next one",
+    PointKind.SENT_ONCE: "a lost row of {head} is sent again, or does not matter",
+    PointKind.FORGOTTEN: "the rows of {through} come back after a crash, or do not matter",
+}
+"""For each kind of point of order, the fact that would make the rule harmless."""
+IRREVERSIBLE = (PointKind.LATCH, PointKind.EXPORT, PointKind.FINAL_OUTPUT)
+
+
+def missing_fact(system: System, finding: Finding) -> str:
+    """Return the fact about a rule that has no proof, or "" if the finding says that itself."""
+    if finding.why.startswith("not proved"):
+        return ""
+    head, through = (
+        system.nodes[id].collection.name if id else ""
+        for id in (system.units[finding.unit].head, finding.through)
+    )
+    if finding.kind in IRREVERSIBLE and through and finding.rule == "T5":
+        return f"{through} is final when this rule reads it"
+    return MISSING[finding.kind].format(head=head, through=through)
 
 
 def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[Finding, ...]:

@@ -22,7 +22,7 @@ from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Derivation, Flag, Invariance, Point, Report, Verdict, Word
 from bloomish.analysis.rules.case import Proved
 from bloomish.analysis.streams.splice import is_inserted
-from bloomish.analysis.verdicts.blame import Blame
+from bloomish.analysis.verdicts.blame import Blame, shipped_protocol
 from bloomish.analysis.verdicts.deliveries import Deliveries
 from bloomish.analysis.verdicts.evidence import (
     FLAGGED,
@@ -32,7 +32,7 @@ from bloomish.analysis.verdicts.evidence import (
     gap_text,
 )
 from bloomish.analysis.verdicts.fixes import fixes
-from bloomish.analysis.verdicts.gaps import findings_of
+from bloomish.analysis.verdicts.gaps import findings_of, missing_fact
 from bloomish.analysis.verdicts.invariants import invariances
 from bloomish.analysis.verdicts.labels import labels
 from bloomish.analysis.verdicts.protocols import Protocols, guards
@@ -56,6 +56,7 @@ LIVE = "live: rows may be taken back; ends the same in every order"
 """The advice on an eventual output, whose readers see each change."""
 RECLAIMED = "loses the rows of closed windows; ends the same in every order"
 LOSSY = "depends on rows that a crash can lose"
+NO_LOSS = "not proved that it ends the same if a row is lost"
 REJECTED = "misses the messages that a key conflict rejects"
 OWN = "depends on the decided log, and on what each node has of its own"
 IN_ORDER = "depends only on the order in which {} sent its messages"
@@ -116,7 +117,7 @@ class Judge:
         ]
         verdicts = tuple(map(self.verdict, counted("judging", sinks)))
         flagged = (one for one in verdicts if one.word == FLAGGED)
-        return Report(
+        report = Report(
             self.system.name,
             tuple(self.system.roles),
             verdicts,
@@ -130,6 +131,7 @@ class Judge:
             notes=tuple(self._notes()),
             only_unproved=frozenset(one.collection for one in flagged if not self._is_racy(one)),
         )
+        return _renumbered(report)
 
     def races(self) -> list[str]:
         """Return the flagged collections that have a point of order.  No others are judged."""
@@ -227,7 +229,9 @@ class Judge:
             id, node.role, node.kind, word, mode.word, span, advice, tuple(flags), label
         )
         if word == FLAGGED:
-            return replace(verdict, proof=gap_text(gap) if gap else f"not proved: it {LOSSY}")
+            return replace(
+                verdict, proof=gap_text(gap) if gap else NO_LOSS, protocol=_inside(self.system, id)
+            )
         if word == "monotone" and self._is_reclaimed(id):
             verdict = replace(verdict, word="eventual", mode=FLUX.word, advice=RECLAIMED)
             found = found._replace(facts=tuple(one for one in found.facts if one != "KEEPS"))
@@ -362,6 +366,7 @@ class Judge:
             blame.entry(finding),
             fixes(self.system, finding, origin),
             self._guards(finding.unit),
+            missing_fact(self.system, finding),
         )
 
     def _final_anyway(self) -> Iterator[str]:
@@ -384,6 +389,23 @@ class Judge:
             for c in self.inference.conclusions
             if c.steps
         )
+
+
+def _renumbered(report: Report) -> Report:
+    """Give the first numbers to the points that no protocol guards: the short report has these."""
+    ranked = sorted(report.points, key=lambda point: bool(point.guards))
+    if ranked == list(report.points):
+        return report
+    numbered = {point.id: replace(point, id=f"P{n}") for n, point in enumerate(ranked, 1)}
+    return replace(report.with_points(numbered), points=tuple(numbered.values()))
+
+
+def _inside(system: System, id: str) -> str:
+    """Return the shipped protocol that keeps a collection for itself, or ""."""
+    units = (*system.producers[id], *system.readers[id])
+    protocols = [shipped_protocol(system, unit) for unit in units]
+    is_inner = protocols and all(protocols) and system.nodes[id].kind != "output"
+    return protocols[0] if is_inner else ""
 
 
 def _is_explained(inference: Inference) -> bool:

@@ -52,7 +52,7 @@ LARGE = 15
 @click.option(
     "--explore/--no-explore",
     default=True,
-    help="Try a few schedules, and report verdicts that they refute.",
+    help="Try a few schedules, to show races and to test the other verdicts.",
 )
 @click.option(
     "--witness",
@@ -69,7 +69,7 @@ LARGE = 15
 @click.option(
     "--page",
     type=click.Path(path_type=Path),
-    help="Draw the schedules that --witness finds, as an HTML page.",
+    help="Draw the two runs of each race, as an HTML page.",
 )
 @click.option(
     "--against",
@@ -98,9 +98,11 @@ def check(
         bloomish check programs/cart.py:disorderly --explain
         bloomish check views.sql --dialect postgres
         bloomish check models/
-        bloomish check programs/kvs.py --witness --page kvs.html
+        bloomish check programs/kvs.py --page kvs.html
         bloomish check programs/cart.py:destructive --coordinate
         bloomish check hotel.py --against monday.backup
+
+    A collection that needs coordination has a race, which two runs show, or it lacks a proof.
 
     For a service, say which operations are free and which are ordered, with a counterexample for
     each ordered one.
@@ -125,8 +127,10 @@ def check(
             "--coordinate cannot be combined with --witness, --page or --dialect."
         )
     if (witness or page is not None) and not parts_of(target.text):
-        from bloomish.cli.witness import check_with_witness
+        from bloomish.cli.witness import check_with_page, check_with_witness
 
+        if page is not None and not witness and form == "text":
+            return check_with_page(target.text, replicas, explain, page)
         return check_with_witness(target.text, replicas, explain, form, states, page)
     if form in FORMATS and not target.coordinate:
         from bloomish.analysis.sql.files import is_sql

@@ -9,18 +9,18 @@ from pathlib import Path
 import click
 
 from bloomish import ir
-from bloomish.analysis.coordinate import Coordinated
+from bloomish.analysis.coordinate import Coordinated, deployed_of
 from bloomish.analysis.coordinate import coordinate as insert
 from bloomish.analysis.coordination.plan import Refusal
 from bloomish.analysis.load import missing_coordination
-from bloomish.analysis.replicated import replicated
+from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
 from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.runtime.simulation.explain.targets import Parts, parts_of
-from bloomish.runtime.simulation.explore.checking import without_refuted
+from bloomish.runtime.simulation.explore.checking import with_races, without_refuted
 from bloomish.targets.load import Target, load
 
 ALONE = "nothing is inserted into a cluster that has a service; give it a cluster of its own"
@@ -91,6 +91,9 @@ def coordinate(
     coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
     coordinated = _without_refuted(coordinated, loaded)
     only_plan = plan or form == "json"
+    if only_plan or output is not None or coordinated.after.status:  # the plan is printed
+        original = target_of(loaded.spec, deployed_of(loaded, replicas))
+        coordinated = replace(coordinated, before=with_races(coordinated.before, original))
     if form == "json":
         click.echo(json.dumps(as_data(coordinated), ensure_ascii=False, indent=2))
     elif plan or output is not None:

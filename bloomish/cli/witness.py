@@ -14,17 +14,17 @@ from pathlib import Path
 
 import click
 
-from bloomish.analysis.checking import check
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report.text import render
 from bloomish.analysis.result import Report, Verdict
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import row_text
-from bloomish.runtime.simulation.explore.checking import without_refuted
+from bloomish.runtime.simulation.explore.checking import check_with_races
 from bloomish.runtime.simulation.explore.nodes import FAILING, REJECTED
+from bloomish.runtime.simulation.explore.races import Race
 from bloomish.runtime.simulation.explore.space import ExplorationLimits
 from bloomish.runtime.simulation.explore.witness import Witness, WitnessSearch, find_witness
-from bloomish.runtime.simulation.explore.witness_page import witness_page
+from bloomish.runtime.simulation.explore.witness_page import race_page, witness_page
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.load import Target, load
 
@@ -59,8 +59,8 @@ def check_with_witness(
 ) -> int:
     """Print the report and its executions; return 1 if a verdict is refuted or asks for more."""
     loaded = load(target)
-    report = without_refuted(check(loaded, replicas, explain), loaded)
-    found = back(report, clusters(loaded), states)
+    report, races = check_with_races(loaded, replicas, explain)
+    found = [_or_race(one, races) for one in back(report, clusters(loaded), states)]
     if form == "json":
         click.echo(json.dumps([_data(one) for one in found], ensure_ascii=False, indent=2))
     else:
@@ -69,11 +69,33 @@ def check_with_witness(
             _print(one)
     if page is not None:
         points = [(f"{one.point}  {one.text}", one.searched) for one in found if one.point]
-        try:
-            page.write_text(witness_page(report.name, points), encoding="utf-8")
-        except OSError as failure:
-            raise BloomishError(f"cannot write {page}: {failure.strerror}") from None
+        _write(page, witness_page(report.name, points))
     return 1 if any(one.contradicts for one in found) else report.status
+
+
+def check_with_page(target: str, replicas: int, explain: bool, page: Path) -> int:
+    """Print the report, and draw its races."""
+    report, races = check_with_races(load(target), replicas, explain)
+    click.echo(render(report), nl=False)
+    drawn = {race.title: race.witness for race in races}
+    flagged = (one for one in report.verdicts if one.word == FLAGGED)
+    unproved = {one.collection: one.proof for one in flagged if not one.counterexample}
+    _write(page, race_page(report.name, drawn, unproved))
+    return report.status
+
+
+def _write(page: Path, text: str) -> None:
+    try:
+        page.write_text(text, encoding="utf-8")
+    except OSError as failure:
+        raise BloomishError(f"cannot write {page}: {failure.strerror}") from None
+
+
+def _or_race(one: Backed, races: Sequence[Race]) -> Backed:
+    """Give a point the race of the report, if that lies deeper than the explorer has come."""
+    known = (race.witness for race in races if one.point in race.points)
+    witness = one.searched.witness or next(known, None)
+    return replace(one, searched=replace(one.searched, witness=witness))
 
 
 def clusters(loaded: Target) -> list[SimulatedCluster]:

@@ -306,7 +306,7 @@ def test_the_report_shows_both_schedules(
 ) -> None:
     assert run(["check", wrong_inference]) == 1
     text = capsys.readouterr().out
-    assert "needs coordination  two schedules of the same messages end differently" in text
+    assert "needs coordination  race: two schedules of the same messages end differently" in text
     assert "first    1. register-0 receives" in text and "then register-0 has" in text
     assert run(["check", wrong_inference, "--no-explore"]) == 0
     capsys.readouterr()

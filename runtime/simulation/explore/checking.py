@@ -1,8 +1,8 @@
 """`check` with witnesses: the explorer tries to show what a flagged verdict warns of.
 
 It also tries to refute each verdict that promises the same result for every order of messages,
-because a prover can have a bug.  The work is bounded by numbers of states and rules, not by time:
-the same program gets the same answer on every machine.
+because a prover can have a bug.  The work is bounded by numbers of states, ticks and rules, not by
+time: the same program gets the same answer on every machine.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from bloomish.analysis.coordinate import deployed_of
 from bloomish.analysis.fixes.tried import with_tried_fixes
 from bloomish.analysis.report.service import with_verdicts
 from bloomish.analysis.result import Counterexample, Report, Schedule, Verdict, Word
+from bloomish.analysis.verdicts.verdict import ADVICE
 from bloomish.checks.endless import endless_warnings
 from bloomish.ir.externals import Externals
 from bloomish.ir.text import row_text
@@ -38,6 +39,7 @@ from bloomish.runtime.simulation.explore.promises import (
     honest,
     keeps_assumptions,
 )
+from bloomish.runtime.simulation.explore.races import Race, RaceSearch, heads_of, receivers
 from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
 from bloomish.runtime.simulation.explore.witness import (
     Witness,
@@ -60,8 +62,8 @@ AGREEMENT: frozenset[Word] = frozenset({"monotone", "eventual", "convergent"})
 FLAGGED: Word = "needs coordination"
 STATES = 3_000
 """The most states that are explored for all verdicts together."""
-WITNESS_STATES = 600
-"""The same for the witnesses of all flagged verdicts."""
+RACE_TICKS, FEWEST_TICKS, MOST_TICKS = 100, 1_000, 4_000
+"""The ticks of the search for all races: so many for each collection, within these limits."""
 STATES_OF_INPUT = 150
 """The most states that are explored for one input."""
 RULES = 400
@@ -89,28 +91,67 @@ def check(
     if (parts := parts_of(target)) is not None:  # the verdict on an operation is its class
         others = check(parts.others, replicas, explain, explore) if parts.others else parts.empty
         return with_verdicts(others, parts.explained())
+    return check_with_races(target, replicas, explain, explore)[0]
+
+
+def check_with_races(
+    target: Checkable, replicas: int | Mapping[str, int], explain: bool, explore: bool = True
+) -> tuple[Report, list[Race]]:
+    """Return the report on a target without services, and its races as data."""
     source = loaded(target)
     report = with_tried_fixes(infer(target, replicas, explain), source.data)
     endless = [text for program, _ in source.programs for text in endless_warnings(program)]
     if endless:  # schedules would only run into the limit, again and again
-        return replace(report, warnings=(*report.warnings, *dict.fromkeys(endless)))
-    return without_refuted(report, target) if explore else report
+        return replace(report, warnings=(*report.warnings, *dict.fromkeys(endless))), []
+    return _with_runs(report, target) if explore else (report, [])
 
 
 def without_refuted(report: Report, target: Checkable) -> Report:
     """Return the report with witnesses, and without the verdicts that a few schedules refute."""
+    return _with_runs(report, target)[0]
+
+
+def _with_runs(report: Report, target: Checkable) -> tuple[Report, list[Race]]:
     promising = [verdict for verdict in report.verdicts if verdict.word in ONE_OUTCOME | AGREEMENT]
-    flagged = [verdict for verdict in report.verdicts if verdict.word == FLAGGED]
-    clusters = _clusters(target) if promising or flagged else []
+    clusters = _clusters(target) if promising or report.status else []
+    report, races = _with_races(report, clusters)
     planned = _plan(promising, clusters)
-    found = planned.run(STATES) | _plan(flagged, clusters).run(WITNESS_STATES)
+    found = planned.run(STATES)
     verdicts = tuple(_witnessed(one, found.get(one.collection)) for one in report.verdicts)
-    return replace(report, verdicts=verdicts, too_large=tuple(sorted(planned.too_large)))
+    return replace(report, verdicts=verdicts, too_large=tuple(sorted(planned.too_large))), races
+
+
+def with_races(report: Report, target: Checkable) -> Report:
+    """Return the report with the races of its flagged verdicts.  No other verdict is tested."""
+    return _with_races(report, _clusters(target) if report.status else [])[0]
+
+
+def _with_races(report: Report, clusters: Sequence[SimulatedCluster]) -> tuple[Report, list[Race]]:
+    plan = _plan([one for one in report.verdicts if one.word == FLAGGED], clusters)
+    races = plan.races(min(MOST_TICKS, max(FEWEST_TICKS, RACE_TICKS * len(report.modes))))
+    of_verdict = {race.collection: race for race in reversed(races)}
+    shortest_last = sorted(races, key=lambda race: race.length)[::-1]
+    of_point = {id: race for race in shortest_last for id in race.points}
+    points = {
+        point.id: replace(point, counterexample=_as_text(of_point[point.id]))
+        for point in report.points
+        if point.id in of_point
+    }
+    verdicts = tuple(
+        _witnessed(one, _as_text(race))
+        if one.word == FLAGGED and (race := of_verdict.get(one.collection))
+        else replace(one, advice=one.proof if one.word == FLAGGED else one.advice)
+        for one in report.verdicts
+    )
+    searched = frozenset(name for one in plan.experiments for name in one.wanted)
+    return replace(report, verdicts=verdicts, searched=searched).with_points(points), races
 
 
 def _witnessed(verdict: Verdict, found: Counterexample | None) -> Verdict:
     if found is None:
         return verdict
+    if verdict.advice == verdict.proof:
+        verdict = replace(verdict, advice=ADVICE[FLAGGED])
     if verdict.word != FLAGGED:
         advice = "two schedules of the same messages end differently"
         advice = advice if len(found.schedules) > 1 else "replicas can end with different rows"
@@ -124,6 +165,7 @@ def _witnessed(verdict: Verdict, found: Counterexample | None) -> Verdict:
 class Experiment:
     """The part of a cluster on which some verdicts depend, and the collections they are about."""
 
+    whole: SimulatedCluster
     cluster: SimulatedCluster
     wanted: dict[str, frozenset[NodeCollection]]
     verdicts: dict[str, Verdict]
@@ -159,11 +201,13 @@ class Experiment:
         self, space: StateSpace, ends: Endings, inserts: Sequence[Insert], name: str
     ) -> Counterexample | None:
         verdict, wanted = self.verdicts[name], self.wanted[name]
-        if verdict.word in ONE_OUTCOME or verdict.word == FLAGGED:
+        if verdict.word in ONE_OUTCOME:
             is_ordered = verdict.word == "ordered"
             for group in by_fifo_order(space, ends.outcomes) if is_ordered else [ends.outcomes]:
                 if (witness := witness_among(space, group, inserts, wanted)) is not None:
-                    return _two_schedules(witness, wanted)
+                    differing = (d for d in witness.differences if (d.node, d.collection) in wanted)
+                    first = next(differing)
+                    return _two_schedules(replace(witness.at(first.node), differences=(first,)))
         if verdict.word in AGREEMENT and not verdict.own and self._tells_replicas(wanted):
             nodes = tuple(node for node in self.cluster.nodes for one, _ in wanted if one == node)
             collection = next(iter(wanted))[1]
@@ -196,6 +240,17 @@ class Plan:
             states -= experiment.run(states // (len(self.experiments) - number), found)
         return found
 
+    def races(self, ticks: int) -> list[Race]:
+        """Return the races of flagged verdicts: first those without faults, then those with."""
+        found: list[Race] = []
+        for number, experiment in enumerate(self.experiments):
+            verdicts = [(experiment.verdicts[name], one) for name, one in experiment.wanted.items()]
+            search = RaceSearch(experiment.whole, experiment.cluster, verdicts)
+            share = ticks // (len(self.experiments) - number)
+            found += search.races(found, share)
+            ticks -= min(search.ticks, share)
+        return sorted(found, key=lambda race: race.has_faults)
+
 
 def _plan(verdicts: Sequence[Verdict], clusters: Sequence[SimulatedCluster]) -> Plan:
     """Choose what to explore, the smallest first.  Verdicts on the same inputs go together."""
@@ -208,7 +263,9 @@ def _plan(verdicts: Sequence[Verdict], clusters: Sequence[SimulatedCluster]) -> 
         needed: dict[frozenset[NodeCollection], frozenset[NodeCollection]] = {}
         for verdict in verdicts:
             wanted = _wanted(verdict, cluster)
-            reached = dependencies.causes(wanted)
+            # A key conflict elsewhere can reject a message that the collection needs.
+            blamed = (head for point in verdict.points for head in heads_of(point, cluster))
+            reached = dependencies.causes([*wanted, *((node, c.name) for node, c in blamed)])
             key = reached & inputs
             groups.setdefault(key, {})[verdict.collection] = wanted
             needed[key] = needed.get(key, frozenset()) | reached
@@ -220,7 +277,9 @@ def _plan(verdicts: Sequence[Verdict], clusters: Sequence[SimulatedCluster]) -> 
             part = only(cluster, needed[key])
             if can_keep_promises(part):
                 plan.experiments.append(
-                    Experiment(part, groups[key], {one.collection: one for one in verdicts})
+                    Experiment(
+                        cluster, part, groups[key], {one.collection: one for one in verdicts}
+                    )
                 )
     return plan
 
@@ -228,6 +287,9 @@ def _plan(verdicts: Sequence[Verdict], clusters: Sequence[SimulatedCluster]) -> 
 def _wanted(verdict: Verdict, cluster: SimulatedCluster) -> frozenset[NodeCollection]:
     """Return the collections that a verdict is about: one for each node of its role."""
     name = verdict.collection.removeprefix(f"{verdict.role}.")
+    if verdict.kind == "channel" and verdict.word == FLAGGED:
+        channels = (c for _, c in cluster.collections("channel"))
+        return receivers({c.wire or c.name for c in channels if name in (c.name, c.wire)}, cluster)
     return frozenset(
         (member.node, name)
         for member in cluster.members
@@ -266,20 +328,31 @@ def _target(target: Checkable) -> Target | None:
     return target if runs else None
 
 
-def _two_schedules(witness: Witness, wanted: frozenset[NodeCollection]) -> Counterexample:
-    difference = next(one for one in witness.differences if (one.node, one.collection) in wanted)
-    witness = witness.at(difference.node)
-    ends = [
-        ", ".join(row_text(difference.collection, row) for row in rows) or "nothing more"
+def _as_text(race: Race) -> Counterexample:
+    return replace(_two_schedules(race.witness), collection=race.collection)
+
+
+def _two_schedules(witness: Witness) -> Counterexample:
+    """Return a witness with one difference as text."""
+    (difference,) = witness.differences
+    first, second = (
+        ", ".join(row_text(difference.collection, row) for row in rows)
         for rows in (difference.first, difference.second)
-    ]
+    )
+    runs = ((witness.first, first, second), (witness.second, second, first))
     return Counterexample(
-        tuple(
-            Schedule(_ticks(schedule), f"{difference.node} has {end}")
-            for schedule, end in zip((witness.first, witness.second), ends, strict=True)
-        )
+        tuple(Schedule(_ticks(run), _end(run, difference.node, *rows)) for run, *rows in runs)
     )
 
 
+def _end(run: WitnessSchedule, node: str, own: str, others: str) -> str:
+    """Return how a run ends, from the rows that only this run has, and only the other one."""
+    ends = [f"{one} stops at a key conflict" for one in run.stopped]
+    if node not in run.stopped:
+        ends.append(f"{node} has {own}" if own else f"{node} lacks {others}")
+    return ", and ".join(ends)
+
+
 def _ticks(schedule: WitnessSchedule) -> tuple[str, ...]:
-    return tuple(map(str, schedule.ticks))
+    """Return what arrives in each tick.  What a node sends shows when it arrives."""
+    return tuple(str(replace(tick, sent=())) for tick in schedule.ticks)

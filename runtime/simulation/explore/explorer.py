@@ -261,7 +261,7 @@ class Explorer:
         if local.again or state.idle > 0:
             yield ExplorerMove(index, ())
         for parcels in self._subsets(available):
-            move = _taking(index, parcels)
+            move = taking(index, parcels)
             if len(move.batches) > 1 and self._share_a_key(move.batches):
                 continue
             yield move
@@ -510,7 +510,7 @@ class Explorer:
             taken: Parcels = self._arriving(state, node.index)
             taken += tuple(heads(state.queues, node.index)[:1])
             if taken and not local.stopped:
-                return _taking(node.index, taken if all_at_once else taken[:1])
+                return taking(node.index, taken if all_at_once else taken[:1])
             if local.again:
                 return ExplorerMove(node.index, ())
         return None
@@ -521,7 +521,7 @@ def _single(parcels: Parcels) -> list[int]:
     return [one for one in parcels if isinstance(one, int)]
 
 
-def _taking(node: int, parcels: Parcels) -> ExplorerMove:
+def taking(node: int, parcels: Parcels) -> ExplorerMove:
     """Return the move in which a node takes these messages and batches."""
     if isinstance(parcels[-1], int):  # batches come last
         return ExplorerMove(node, cast("tuple[int, ...]", parcels))

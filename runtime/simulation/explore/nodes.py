@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from itertools import chain, repeat
 from typing import Any
 
@@ -41,6 +42,8 @@ from bloomish.runtime.simulation.world.simulated_node import EPOCH
 
 MOST_TICKS = 64
 """The most ticks that a node may take to settle after one message, with `step="action"`."""
+LONGEST_DELAY = 29
+"""The clock of a slowing node is at most 2 to this power seconds ahead, which is 17 years."""
 REJECTED = "rejected "
 """Prefix of a collection's name where the rows caused a key conflict, and were rejected."""
 FAILING = "failing "
@@ -121,6 +124,8 @@ class NodeStep:
     """What the claims about the cluster see of it."""
     batches: tuple[Batch, ...] = ()
     """What it sends on FIFO channels.  `sent` has the other messages."""
+    conflicts: frozenset[tuple[str, str]] = frozenset()
+    """For each key conflict: the collection with the key, and that of the rejected row."""
 
 
 @dataclass
@@ -139,7 +144,11 @@ class ExploredNode:
     evaluator_kind: str = "auto"
     settles: bool = False
     """Does a step go on until the node has nothing more to do?  Otherwise it is one tick."""
+    is_slowing: bool = False
+    """Does each tick come twice as late as the one before, so that short runs see timeouts?"""
     states: list[LocalState] = field(default_factory=list)
+    ticks: int = 0
+    """How many ticks the evaluator has run."""
 
     def __post_init__(self) -> None:
         program = self.member.program
@@ -161,13 +170,31 @@ class ExploredNode:
         self._skips = skip_inputs(program)
         self._numbers: dict[object, int] = {}
         self._steps: dict[tuple[int, tuple[int, ...]], NodeStep] = {}
+        self._conflicts: set[tuple[str, str]] = set()
         self._fresh = self.evaluator.snapshot()
         self._contents: dict[int, dict[str, tuple[Any, ...]]] = {}
+
+    def watch(self, collection: str) -> None:
+        """Make a collection part of the outcome, although rules read it.  Call this first."""
+        declared = {c.name: c.kind for c in self.member.program.collections}
+        if declared.get(collection) in ("channel", "scratch"):
+            is_event = collection in ephemeral_collections(_as_tables(self.member.program))
+            watched = self.events if is_event else self.at_rest
+            watched += {collection} - {*watched}
 
     # ------------------------------------------------------------------ steps
 
     def boot(self, disk: Disk = None, outputs: Outputs = frozenset()) -> NodeStep:
         """Run the first tick of a node that has just started with this disk."""
+        if disk is None and not outputs:
+            return self._first_step
+        return self._boot(disk, outputs)
+
+    @cached_property
+    def _first_step(self) -> NodeStep:
+        return self._boot(None, frozenset())
+
+    def _boot(self, disk: Disk, outputs: Outputs) -> NodeStep:
         self.evaluator.restore(self._fresh)
         if disk is not None:
             self.evaluator.load({name: list(rows) for name, rows in disk.items()})
@@ -202,9 +229,12 @@ class ExploredNode:
         disk, number, tick = before.disk, before.number, None
         observed: list[Ticked] = []
         batches: list[Batch] = []
+        self._conflicts.clear()
         for _ in range(MOST_TICKS if self.settles else 1):
+            self.ticks += 1
+            delay = 2 ** min(number, LONGEST_DELAY) if self.is_slowing else 0
             try:
-                tick, rejected = self.tick(arrivals, EPOCH + number)
+                tick, rejected = self.tick(arrivals, EPOCH + number + delay)
             except UnrecoverableTick as failure:
                 violated.append(ReachedViolation(self.name, "", None, str(failure)))
                 stopped = self._number_of_stopped(before, frozenset(outputs))
@@ -225,7 +255,8 @@ class ExploredNode:
                 break
         assert tick is not None
         state = self._number_of(tick, frozenset(outputs), disk)
-        return NodeStep(state, tuple(sent), tuple(violated), tuple(observed), tuple(batches))
+        step = NodeStep(state, tuple(sent), tuple(violated), tuple(observed), tuple(batches))
+        return replace(step, conflicts=frozenset(self._conflicts)) if self._conflicts else step
 
     def tick(self, arrivals: list[Arrival], now: float) -> tuple[Tick, Outputs]:
         """Run one tick of the evaluator; return it with the rows that it had to reject."""
@@ -237,18 +268,19 @@ class ExploredNode:
             # The last reason is also that of the rest of a batch.
             reasons = chain(saved.failures, repeat(saved.failures[-1]) if saved.failures else ())
             return saved.tick, frozenset(
-                (self._prefix(why) + row.collection, order_key(row.row))
+                (self._name(row.collection, why), order_key(row.row))
                 for row, why in zip(saved.rejected, reasons, strict=False)
             )
 
-    def _prefix(self, failure: TickFailed) -> str:
-        """Return how to name rows that were rejected for this reason."""
+    def _name(self, rejected: str, failure: TickFailed) -> str:
+        """Return how to name the rows of a collection that were rejected for this reason."""
         match failure.rows:
             case [(first, there), (second, new)] if first == second and there != new:
                 keys = [n for n, column in enumerate(self.columns[first]) if column.key]
                 if keys and all(there[place] == new[place] for place in keys):
-                    return REJECTED
-        return FAILING
+                    self._conflicts.add((first, rejected))
+                    return REJECTED + rejected
+        return FAILING + rejected
 
     def _collect(
         self, tick: Tick, outputs: set[tuple[str, Any]], violated: list[ReachedViolation]
@@ -438,7 +470,11 @@ ExploredNodes = tuple[list[ExploredNode], MessageRegistry]
 
 
 def explored_nodes(
-    cluster: SimulatedCluster, seed: int = 0, evaluator: str = "auto", settles: bool = False
+    cluster: SimulatedCluster,
+    seed: int = 0,
+    evaluator: str = "auto",
+    settles: bool = False,
+    is_slowing: bool = False,
 ) -> ExploredNodes:
     """Return the nodes of a cluster, and the registry of messages that they share."""
     registry = MessageRegistry()
@@ -448,7 +484,9 @@ def explored_nodes(
         for member in cluster.members
     ]
     nodes = [
-        ExploredNode(index, member, cluster, registry, numbers, wires, seed, evaluator, settles)
+        ExploredNode(
+            index, member, cluster, registry, numbers, wires, seed, evaluator, settles, is_slowing
+        )
         for index, member in enumerate(cluster.members)
     ]
     return nodes, registry

@@ -59,10 +59,12 @@ def honest(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> list[Insert]
 
 def covered(space: StateSpace, outcome: ExploredOutcome) -> bool:
     """Return whether verdicts speak about an outcome: no rule failed, and no node stopped."""
-    locals_ = zip(space.nodes, space.states[outcome.state].locals, strict=True)
-    return not any(name.startswith(FAILING) for _, name, _ in outcome.content) and not any(
-        node.states[local].stopped for node, local in locals_
-    )
+    return not has_failed(outcome) and not space.stopped(space.states[outcome.state])
+
+
+def has_failed(outcome: ExploredOutcome) -> bool:
+    """Return whether a node has rejected a row because a rule failed on it."""
+    return any(name.startswith(FAILING) for _, name, _ in outcome.content)
 
 
 def has_key_conflict(outcome: ExploredOutcome) -> bool:
@@ -72,6 +74,8 @@ def has_key_conflict(outcome: ExploredOutcome) -> bool:
 
 def keeps_assumptions(space: StateSpace, outcome: ExploredOutcome) -> bool:
     """Return whether the schedule to an outcome keeps each `assume("fd", ...)` and "injective"."""
+    if not any(node.member.program.assumptions for node in space.nodes):
+        return True
     seen: dict[Any, Any] = {}
     for node, assumption, row in _assumed_rows(space, outcome):
         columns = [c.name for c in _collection(space.cluster, node, assumption.collection).columns]

@@ -114,6 +114,11 @@ class StateSpace:
         violated = tuple(ReachedViolation("the cluster", *one) for one in found)
         return self._claimed.setdefault(claimed, claimed), violated
 
+    def stopped(self, state: GlobalState) -> tuple[str, ...]:
+        """Return the nodes that cannot go on."""
+        locals_ = zip(self.nodes, state.locals, strict=True)
+        return tuple(node.name for node, local in locals_ if node.states[local].stopped)
+
     def path(self, state: int) -> list[ExplorerMove]:
         """Return the moves from the start to a state."""
         moves = []

@@ -78,19 +78,26 @@ class WitnessSchedule:
 
     ticks: tuple[WitnessTick, ...]
     content: Content
+    stopped: tuple[str, ...] = ()
+    """The nodes that cannot go on at the end."""
 
-    def before(self, node: str) -> WitnessSchedule:
-        """Leave out the ticks and messages that cannot have had an effect on a node."""
+    def before(self, node: str, inserts: Sequence[Insert] = ()) -> WitnessSchedule:
+        """Leave out the ticks and messages that cannot have had an effect on a node.
+
+        The ticks that take one of the `inserts` stay.
+        """
+        inputs = {(one.node, one.collection, row) for one in inserts for row in one.rows}
         nodes = {node}
         read: set[tuple[str, str, Row]] = set()
         kept: list[WitnessTick] = []
         for tick in reversed(self.ticks):
             sent = tuple(message for message in tick.sent if message in read)
-            if sent or tick.node in nodes:
+            taken = {(tick.node, *message) for message in tick.taken}
+            if sent or tick.node in nodes or taken & inputs:
                 nodes.add(tick.node)
-                read |= {(tick.node, *message) for message in tick.taken}
+                read |= taken
                 kept.append(replace(tick, sent=sent))
-        return WitnessSchedule(tuple(reversed(kept)), self.content)
+        return replace(self, ticks=tuple(reversed(kept)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,12 +119,13 @@ class Witness:
     second: WitnessSchedule
     differences: tuple[OutcomeDifference, ...]
 
-    def at(self, node: str) -> Witness:
+    def at(self, node: str, with_inputs: bool = False) -> Witness:
         """Return only the differences at one node, and the ticks that can have led to them."""
+        kept = self.inserts if with_inputs else ()
         return Witness(
             self.inserts,
-            self.first.before(node),
-            self.second.before(node),
+            self.first.before(node, kept),
+            self.second.before(node, kept),
             tuple(one for one in self.differences if one.node == node),
         )
 
@@ -297,7 +305,7 @@ def schedule_of(
             )
         )
         state = after
-    return WitnessSchedule(tuple(ticks), content)
+    return WitnessSchedule(tuple(ticks), content, space.stopped(state))
 
 
 def differences(first: Content, second: Content) -> Iterator[OutcomeDifference]:

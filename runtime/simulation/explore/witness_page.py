@@ -7,7 +7,7 @@ where the schedules part.  The first tick that differs is marked.
 from __future__ import annotations
 
 import html
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import zip_longest
 
 from bloomish.ir.text import row_text
@@ -32,7 +32,20 @@ td, th { border: 1px solid #c9d2dc; padding: 3px 9px; text-align: left; }
 
 def witness_page(title: str, searches: Sequence[tuple[str, WitnessSearch]]) -> str:
     """Return a page with one section per point of order: its text, and the search for it."""
-    sections = "\n".join(_section(name, search) for name, search in searches)
+    return _page(title, "\n".join(_section(name, search) for name, search in searches))
+
+
+def race_page(title: str, races: Mapping[str, Witness], unproved: Mapping[str, str]) -> str:
+    """Return a page with the race of each collection, and with what is not proved for others."""
+    lines = []
+    for name, witness in races.items():
+        lines += [f"<h2>{html.escape(name)}</h2>", *_schedules(witness)]
+    for name, text in unproved.items():
+        lines += [f"<h2>{html.escape(name)}</h2>", f"<p>No race is known: {html.escape(text)}.</p>"]
+    return _page(title, "\n".join(lines) or "<p>Nothing needs coordination.</p>")
+
+
+def _page(title: str, sections: str) -> str:
     head = html.escape(title)
     return f"""<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><title>{head}</title><style>{_STYLE}</style></head>
@@ -48,9 +61,11 @@ def _section(name: str, search: WitnessSearch) -> str:
     if search.witness is None:
         lines.append(f"<p>Not confirmed: no two schedules ended differently. {bounds}</p>")
         return "\n".join(lines)
-    witness = search.witness
-    lines.append(f'<p class="bounds">{bounds}</p>')
-    lines += _differences(witness)
+    return "\n".join([*lines, f'<p class="bounds">{bounds}</p>', *_schedules(search.witness)])
+
+
+def _schedules(witness: Witness) -> list[str]:
+    lines = _differences(witness)
     nodes = list(
         dict.fromkeys(
             tick.node for ticks in (witness.first.ticks, witness.second.ticks) for tick in ticks
@@ -65,7 +80,8 @@ def _section(name: str, search: WitnessSearch) -> str:
             mark = ' class="mark"' if number == part else ""
             lines.append(f"<li{mark}><code>{html.escape(str(tick))}</code></li>")
         lines.append("</ol>")
-    return "\n".join(lines)
+        lines += (f"<p>Then {html.escape(node)} cannot go on.</p>" for node in schedule.stopped)
+    return lines
 
 
 def _differences(witness: Witness) -> list[str]:
@@ -136,7 +152,7 @@ def _tick(
             f'<path d="{line}" stroke="#2f6fb3" fill="none" marker-end="url(#tip)">'
             f"<title>{tooltip}</title></path>"
         )
-    colour = "#c8372d" if tick.crash else "#1d2733"
+    colour = "#c8372d" if tick.crash or tick.lost else "#1d2733"
     out.append(
         f'<circle cx="{x}" cy="{here}" r="5" fill="{colour}">'
         f"<title>{html.escape(str(tick))}</title></circle>"

@@ -90,6 +90,27 @@ def drawn_values(
     return draw
 
 
+def near_values(
+    nodes: Sequence[str],
+    constants: Collection[object],
+    chance: random.Random,
+    numbers: Sequence[int],
+) -> PlainValues:
+    """Draw from the constants and the `numbers`, or from two values of another type."""
+
+    def draw(name: ir.PlainName) -> object:
+        known = constants_of_type(name, constants)
+        if known and chance.random() < 0.5:
+            return chance.choice(known)
+        if name in ("int", "float", "Any"):
+            number = chance.choice(numbers)
+            return float(number) if name == "float" else number
+        count = len(nodes) if name == "Address" else 3 if name == TURN else 2
+        return numbered_values(nodes, (), chance.randrange(count))(name)
+
+    return draw
+
+
 def numbered_values(
     nodes: Sequence[str], constants: Collection[object], number: int
 ) -> PlainValues:

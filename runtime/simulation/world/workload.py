@@ -4,9 +4,10 @@ Inputs get rows.  So do channels on which no simulated node sends, because their
 outside: this lets you simulate one role without its peers.  Only few different values are used.
 Otherwise the rows would seldom share a key or match in a join, and few rules would have work.
 
-There are two ways to make up rows.  `random_inserts` draws them from a seed, for `bloomish sim`.
+There are three ways to make up rows.  `random_inserts` draws them from a seed, for `bloomish sim`.
 `overlapping_inserts` makes them agree in as many columns as possible, for searches that try every
-schedule and can afford a few rows only.
+schedule and can afford a few rows only.  `meeting_inserts` draws a few rows from very few
+values, for searches that try many inputs.
 """
 
 from __future__ import annotations
@@ -32,10 +33,14 @@ from bloomish.runtime.simulation.world.made_up import (
     constants_of_type,
     drawn_values,
     made_up,
+    near_values,
     numbered_values,
 )
 from bloomish.runtime.simulation.world.rising_times import ROWS, RisingTimes
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
+
+NUMBERS = ((1, 1, 2), (0, 1), (1, 1, 2), (0, 1, 2), (0, 1), (100, 101), (-1, 0, 1, 2, 3, 100))
+"""The numbers of one collection.  Some rules start to count at 0, and some wait for a limit."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,6 +165,27 @@ def overlapping_inserts(
             if row is not None:
                 inserts.append(Insert(0, one.member.node, name, (row,)))
     return [*inserts, *end_of_input_inserts(cluster, inserts, 0)]
+
+
+def meeting_inserts(cluster: SimulatedCluster, seed: int, rows: int) -> list[Insert]:
+    """Make up at most `rows` rows in all, which often agree in some columns and differ in others.
+
+    No row says that the input has ended.
+    """
+    chance = random.Random(f"meeting/{seed}")
+    made = [_Rows(cluster, *one) for one in external_collections(cluster)]
+    chance.shuffle(made)
+    inserts: dict[Insert, None] = {}
+    numbers = {one.collection.name: chance.choice(NUMBERS[: 1 + seed]) for one in made}
+    for number in range(rows if made else 0):
+        one = made[number] if number < len(made) and seed % 2 else chance.choice(made)
+        row = one.row(
+            near_values(cluster.nodes, constants.values, chance, numbers[one.collection.name])
+            for constants in one.constants
+        )
+        if row is not None:
+            inserts[Insert(0, one.member.node, one.collection.name, (row,))] = None
+    return list(inserts)
 
 
 class _Rows:

@@ -1,0 +1,357 @@
+"""Finds races: two runs of the same inputs after which a flagged collection differs.
+
+The search makes up small inputs, and follows a few schedules of each.  If two of them end
+differently, it drops the inputs that are not needed, and replays both runs.  Its work is bounded by
+a number of ticks and all its choices are seeded, so a program always gets the same report.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property, partial
+
+from bloomish import ir
+from bloomish.analysis.findings import PointKind
+from bloomish.analysis.result import Point, Verdict
+from bloomish.ir.order import order_key
+from bloomish.ir.walk import atoms_of
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.simulation.explore.nodes import ExploredNodes, explored_nodes
+from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome
+from bloomish.runtime.simulation.explore.promises import has_failed, honest, keeps_assumptions
+from bloomish.runtime.simulation.explore.replay import Replayed, replay
+from bloomish.runtime.simulation.explore.walks import NO_FAULTS, Faults, Style, Walker, part_of
+from bloomish.runtime.simulation.explore.witness import (
+    Witness,
+    WitnessSchedule,
+    WitnessTick,
+    witness_among,
+)
+from bloomish.runtime.simulation.random.shrink import shrink
+from bloomish.runtime.simulation.world.relevant import NodeCollection
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.workload import (
+    Insert,
+    end_of_input_inserts,
+    meeting_inserts,
+)
+
+TIDY = (
+    Style("oldest"),
+    Style("overtaking"),
+    Style("newest"),
+    Style("any"),
+    Style("oldest", 1.0),
+    Style("any", 0.5),
+)
+NOISY = (Style("any", 0.0, 0.3), Style("any", 0.5, 0.5))
+SIZES = (2, 4, 6, 3, 8)
+"""The numbers of rows of the inputs, in turn."""
+INPUTS = 40
+"""The most inputs that one search tries."""
+MOVES_PER_TICK = 8
+"""So many moves whose ticks are remembered take about as long as one new tick."""
+SPARE = 300
+"""The ticks that a search may take beyond its limit, to make the races that it has found small."""
+DELIVERY = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
+"""The kinds of points of order that only a fault can show."""
+
+
+@dataclass(frozen=True, slots=True)
+class Race:
+    """Two replayed runs, the flagged collection that differs, and the points of order they show."""
+
+    collection: str
+    witness: Witness
+    points: tuple[str, ...]
+    has_faults: bool
+    """Whether a message is lost, or a node crashes."""
+
+    @property
+    def title(self) -> str:
+        return self.collection + (f": {', '.join(self.points)}" if self.points else "")
+
+    @property
+    def length(self) -> int:
+        return len(self.witness.first.ticks) + len(self.witness.second.ticks)
+
+
+@dataclass(frozen=True, slots=True)
+class Runs:
+    """Some runs of one input."""
+
+    walker: Walker
+    inserts: Sequence[Insert]
+    ends: Sequence[ExploredOutcome]
+
+    def witness(self, wanted: frozenset[NodeCollection]) -> Witness | None:
+        """Return two runs after which one of these collections differs: the plainest, if any."""
+        for number, end in enumerate(self.ends):
+            if part_of(end.content, wanted) != part_of(self.ends[0].content, wanted):
+                if found := witness_among(
+                    self.walker.space, self.ends[: number + 1], self.inserts, wanted
+                ):
+                    return found
+        return None
+
+    def is_final(self, witness: Witness, differing: NodeCollection) -> bool:
+        """Return whether a collection stays as it is after both runs of a witness."""
+        contents = (witness.first.content, witness.second.content)
+        ends = (end for end in self.ends if any(end.content is one for one in contents))
+        return all(self.walker.stays(end, [differing]) for end in ends)
+
+
+@dataclass(frozen=True, slots=True)
+class Goal:
+    """A collection that two runs should tell apart, and the points of order that may cause that."""
+
+    collection: str
+    wanted: frozenset[NodeCollection]
+    points: tuple[Point, ...]
+    faults: Faults = NO_FAULTS
+    needs_a_point: bool = False
+    """Whether a race only counts if it shows one of the points."""
+
+
+def heads_of(point: Point, cluster: SimulatedCluster) -> Iterator[tuple[str, ir.Collection]]:
+    """Yield each node that runs the rule of a point of order, with the head of the rule."""
+    of_role = [one for one in cluster.members if one.node.startswith(f"{point.role}-")]
+    for member in of_role or cluster.members:
+        heads = {rule.head for rule in member.program.rules if rule.name == point.rule}
+        yield from ((member.node, c) for c in member.program.collections if c.name in heads)
+
+
+def receivers(wires: Collection[str], cluster: SimulatedCluster) -> frozenset[NodeCollection]:
+    """Return the channels with these wire names, at all nodes."""
+    channels = cluster.collections("channel")
+    return frozenset((m.node, c.name) for m, c in channels if (c.wire or c.name) in wires)
+
+
+class RaceSearch:
+    """Searches in `part`, the rules on which some verdicts depend, and replays in `whole`."""
+
+    def __init__(
+        self,
+        whole: SimulatedCluster,
+        part: SimulatedCluster,
+        verdicts: Sequence[tuple[Verdict, frozenset[NodeCollection]]],
+    ) -> None:
+        self.whole, self.part = whole, part
+        self._of_verdicts = [
+            Goal(verdict.collection, wanted, tuple(p for p in verdict.points if not p.guards))
+            for verdict, wanted in verdicts
+        ]
+        points = {point.id: point for goal in self._of_verdicts for point in goal.points}
+        self._of_points = {
+            id: self._goal_of(point) for id, point in points.items() if point.kind not in DELIVERY
+        }
+        self._judged = {one for goal in self._of_verdicts for one in goal.wanted}
+        self._nodes = self._watching(part, "auto")
+        self._moves = 0
+
+    @property
+    def ticks(self) -> int:
+        """The work so far."""
+        return sum(node.ticks for node in self._nodes[0]) + self._moves // MOVES_PER_TICK
+
+    def races(self, known: Sequence[Race], ticks: int) -> list[Race]:
+        """Return races that are not `known` yet.
+
+        A verdict can have one race without faults, and one with the faults that its points warn of.
+        If it has any, some of the ticks that are left go to its points that no race has shown.
+        """
+        done = {(race.collection, race.has_faults) for race in known}
+        unordered = [
+            goal
+            for goal in self._of_verdicts
+            if (goal.collection, False) not in done
+            and (not goal.points or any(point.kind not in DELIVERY for point in goal.points))
+        ]
+        lossy = [
+            replace(goal, faults=faults)
+            for goal in self._of_verdicts
+            if (goal.collection, True) not in done and (faults := self._faults(goal)) != NO_FAULTS
+        ]
+        found = [*self._races(unordered, ticks * 2 // 3 if lossy else ticks)]
+        found += self._races(lossy, max(ticks // 3, ticks - self.ticks))
+        racy, shown = {race.collection for race in found}, {id for r in found for id in r.points}
+        suspects = (p.id for g in self._of_verdicts if g.collection in racy for p in g.points)
+        open_ = [id for id in dict.fromkeys(suspects) if id in self._of_points.keys() - shown]
+        goals = [self._of_points[id] for id in open_]
+        return [*found, *self._races(goals, min(ticks // 3, ticks - self.ticks))]
+
+    def _goal_of(self, point: Point) -> Goal:
+        """Return the goal to tell apart what the rule of a point derives."""
+        heads = list(heads_of(point, self.part))
+        wanted = receivers({c.wire or c.name for _, c in heads if c.kind == "channel"}, self.part)
+        wanted = wanted or frozenset((node, head.name) for node, head in heads)
+        return Goal(point.entry[-1].collection, wanted, (point,), needs_a_point=True)
+
+    def _faults(self, goal: Goal) -> Faults:
+        def heads(kind: PointKind) -> Iterator[tuple[str, ir.Collection]]:
+            points = (point for point in goal.points if point.kind == kind.value)
+            return (head for point in points for head in heads_of(point, self.whole))
+
+        return Faults(
+            frozenset(head.wire or head.name for _, head in heads(PointKind.SENT_ONCE)),
+            frozenset(node for node, _ in heads(PointKind.FORGOTTEN)),
+        )
+
+    def _races(self, goals: Sequence[Goal], ticks: int) -> Iterator[Race]:
+        """Yield at most one race for each goal."""
+        limit, left = self.ticks + ticks, list(goals)
+        for seed in range(INPUTS):
+            if not left or self.ticks >= limit:
+                return
+            faults = left[seed % len(left)].faults
+            inserts = honest(self.part, meeting_inserts(self.part, seed, SIZES[seed % len(SIZES)]))
+            # Two orders explain more than a message that arrives twice, so these come first.
+            is_early = seed < len(SIZES) and limit - self.ticks > ticks * 2 // 3
+            run = partial(self._runs, TIDY if is_early else TIDY + NOISY, faults, seed)
+            runs = small = run(inserts)
+            for goal in [one for one in left if one.faults == faults]:
+                if runs.witness(goal.wanted) is None:
+                    continue
+                if goal.needs_a_point and self._replayed(goal, runs) is None:
+                    continue
+                if small is runs or small.witness(goal.wanted) is None:
+                    small = self._shrunk(runs, inserts, goal.wanted, run, limit + SPARE)
+                if race := self._replayed(goal, small) or self._replayed(goal, runs):
+                    left.remove(goal)
+                    yield race
+
+    def _runs(
+        self, styles: Sequence[Style], faults: Faults, seed: int, inserts: Sequence[Insert]
+    ) -> Runs:
+        """Return the runs of an input that come to rest, and keep what the program assumes."""
+        inserts = [*inserts, *end_of_input_inserts(self.part, inserts, 0)]
+        is_doubled = seed > len(SIZES) and seed % 4 == 2
+        walker = Walker(self.part, inserts, self._nodes, self._judged, is_doubled)
+        space, chance, ends = walker.space, random.Random(seed), []
+        for number, style in enumerate(styles):
+            end = walker.walk(style, faults if number else NO_FAULTS, chance)
+            if end is None:
+                break  # the other schedules would hardly come to rest either
+            if not has_failed(end) and keeps_assumptions(space, end):
+                ends.append(end)
+        self._moves += space.steps
+        ends.sort(key=lambda end: len(space.stopped(space.states[end.state])))
+        return Runs(walker, inserts, ends)
+
+    def _shrunk(
+        self,
+        runs: Runs,
+        inserts: Sequence[Insert],
+        wanted: frozenset[NodeCollection],
+        run: Callable[[Sequence[Insert]], Runs],
+        limit: int,
+    ) -> Runs:
+        """Return runs that differ, too, with as few of the inserts as possible."""
+        found = [runs]
+
+        def differ(some: Sequence[Insert]) -> bool:
+            if self.ticks >= limit:
+                return False
+            tried = run(some)
+            if tried.witness(wanted) is not None:
+                found.append(tried)
+            return found[-1] is tried
+
+        shrink(inserts, differ)
+        return found[-1]
+
+    @cached_property
+    def _reference(self) -> ExploredNodes:
+        return self._watching(self.whole, "reference")
+
+    def _watching(self, cluster: SimulatedCluster, evaluator: str) -> ExploredNodes:
+        """Return nodes whose outcomes have all wanted collections."""
+        nodes, registry = explored_nodes(cluster, evaluator=evaluator, is_slowing=True)
+        goals = (*self._of_verdicts, *self._of_points.values())
+        for name, collection in sorted({one for goal in goals for one in goal.wanted}):
+            nodes[cluster.nodes.index(name)].watch(collection)
+        return nodes, registry
+
+    def _replayed(self, goal: Goal, runs: Runs) -> Race | None:
+        """Return the race of a goal, if its runs end the same way when they are replayed."""
+        witness = runs.witness(goal.wanted)
+        assert witness is not None
+        difference = next(d for d in witness.differences if (d.node, d.collection) in goal.wanted)
+        if not runs.is_final(witness, (difference.node, difference.collection)):
+            return None
+        first = replay(self._reference, runs.inserts, witness.first)
+        second = replay(self._reference, runs.inserts, witness.second)
+        if first is None or second is None:
+            return None
+        one, other = (run.end(difference.node, difference.collection) for run in (first, second))
+        found = [set(map(order_key, rows)) for rows in (difference.first, difference.second)]
+        stops_twice = difference.node in {*witness.first.stopped} & {*witness.second.stopped}
+        if [one - other, other - one] != found or stops_twice:
+            return None
+        is_hurried = first.is_hurried or second.is_hurried
+        briefly = (
+            _brief(witness.first, first, is_hurried),
+            _brief(witness.second, second, is_hurried),
+        )
+        witness = Witness(witness.inserts, *briefly, (difference,))
+        witness = witness.at(difference.node, with_inputs=True)
+        shown = tuple(point.id for point in goal.points if self._shows(point, first, second))
+        if goal.needs_a_point and not shown:
+            return None
+        return Race(goal.collection, witness, shown, first.has_faults or second.has_faults)
+
+    def _shows(self, point: Point, first: Replayed, second: Replayed) -> bool:
+        """Return whether what a point of order warns of has happened in two runs."""
+        for node, head in heads_of(point, self.whole):
+            wire = head.wire or head.name
+            if point.kind == PointKind.KEY_RACE.value:
+                feeding = _feeding(self.whole.member(node).program, point.rule)
+                possible = {(node, head.name, name) for name in feeding}
+                has_happened = not possible.isdisjoint(first.conflicts | second.conflicts)
+            elif point.kind == PointKind.SENT_ONCE.value:
+                has_happened = wire in first.lost | second.lost
+            elif point.kind == PointKind.FORGOTTEN.value:
+                has_happened = node in first.crashed | second.crashed
+            elif first.has_faults or second.has_faults:
+                has_happened = False  # the fault explains the difference
+            elif head.kind == "channel":
+                has_happened = first.sent_on(node, wire) != second.sent_on(node, wire)
+            else:
+                one, other = (
+                    (r.end(node, head.name), r.ever(node, head.name)) for r in (first, second)
+                )
+                has_happened = one != other
+            if has_happened:
+                return True
+        return False
+
+
+def _feeding(program: ir.Program, rule: str) -> set[str]:
+    """Return the collections whose rows can reach a rule without leaving the node."""
+    rules = [one for one in program.rules if one.name == rule]
+    found: set[str] = set()
+    for one in rules:
+        new = {atom.collection for atom in atoms_of(one)} - found
+        found |= new
+        rules += (other for other in program.rules if other.head in new and other.op != "<~")
+    return found
+
+
+def _brief(schedule: WitnessSchedule, run: Replayed, keeps_idle: bool) -> WitnessSchedule:
+    """Leave out the ticks that change nothing, and all but the first sending of each message.
+
+    Without `keeps_idle`, a tick in which a node finishes an earlier one is part of that one.
+    """
+    ticks: list[WitnessTick] = []
+    known: set[tuple[str, str, Row]] = set()
+    for position, tick in enumerate(schedule.ticks):
+        sent = tuple(message for message in tick.sent if message not in known)
+        known.update(sent)
+        if tick.taken or tick.crash or keeps_idle:
+            is_repeated = any(row in one.again for one in ticks for row in tick.taken)
+            ticks += [replace(tick, sent=sent)] * (position not in run.futile or is_repeated)
+        elif own := [place for place, one in enumerate(ticks) if one.node == tick.node]:
+            ticks[own[-1]] = replace(ticks[own[-1]], sent=ticks[own[-1]].sent + sent)
+    return replace(schedule, ticks=tuple(ticks))

@@ -1,0 +1,238 @@
+"""Follows single schedules of an input until all nodes are at rest.
+
+The explorer tries all schedules, and so gets only a few ticks deep.  Two runs that end differently
+are found sooner by following a few very different schedules to their end.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from bloomish.ir.order import order_key
+from bloomish.runtime.simulation.explore.explorer import Explorer, Parcels, taking
+from bloomish.runtime.simulation.explore.nodes import ExploredNodes, timers_of
+from bloomish.runtime.simulation.explore.outcomes import Content, ExploredOutcome, content_of
+from bloomish.runtime.simulation.explore.queues import Batch, heads
+from bloomish.runtime.simulation.explore.space import ExplorationLimits, ExplorerMove
+from bloomish.runtime.simulation.world.relevant import NodeCollection
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.workload import Insert
+
+MOVES, ROUNDS = 150, 8
+"""A run is given up if so many moves do not empty the network, or so many rounds change a node."""
+PATIENCE = 30
+"""How many rounds must change nothing, if rules read a clock, a tick number or a random number."""
+
+
+@dataclass(frozen=True, slots=True)
+class Style:
+    """How a schedule is chosen."""
+
+    first: Literal["oldest", "overtaking", "newest", "any"]
+    """Which message arrives next.  "overtaking" is "newest", but the inserts keep their order."""
+    share: float = 0.0
+    """The chance that another message for the same node arrives in the same tick."""
+    noise: float = 0.0
+    """The chance of a duplicate, a timer or an idle tick, and that a node's next tick is late."""
+
+
+@dataclass(frozen=True, slots=True)
+class Faults:
+    """The faults that a schedule may have."""
+
+    lossy: frozenset[str] = frozenset()
+    """The channels that may lose a message, by their wire names."""
+    crashing: frozenset[str] = frozenset()
+    """The nodes of which one may crash.  Messages that are on their way may then be lost, too."""
+
+
+NO_FAULTS = Faults()
+
+
+class Unusable(Exception):
+    """A run does not come to rest, or a node stops for another reason than a key conflict."""
+
+
+class Walker(Explorer):
+    """Adds each schedule to the state space as a path of its own."""
+
+    def __init__(
+        self,
+        cluster: SimulatedCluster,
+        inserts: Sequence[Insert],
+        known: ExploredNodes,
+        watched: Collection[NodeCollection],
+        is_doubled: bool,
+    ) -> None:
+        """Prepare walks that are about the collections `watched`.
+
+        With `is_doubled`, the clients insert each of their rows twice, in every schedule.
+        """
+        super().__init__(cluster, inserts, ExplorationLimits(), known)
+        self._start()
+        self._watched = watched
+        timers = zip(self.timers, timers_of(cluster), strict=True)
+        self._numbered = {timer for timer, (_, _, is_read) in timers if is_read}
+        self._is_timeless = not (self.volatile or self._numbered)
+        self._firings: Counter[int] = Counter()
+        self._doubled = self.client_rows - self.end_marks if is_doubled else frozenset()
+        self._taken: set[int] = set()
+        self._at = 0
+
+    def walk(self, style: Style, faults: Faults, chance: random.Random) -> ExploredOutcome | None:
+        """Return how one schedule ends, or None if it is unusable."""
+        self._at, self._firings, self._taken = 0, Counter(), set()
+        try:
+            self._deliver(style, faults, chance)
+            end = self._rest(Style("oldest", style.share), chance)
+        except Unusable:
+            return None
+        return ExploredOutcome(content_of(self.space, end), end)
+
+    def _go(self, move: ExplorerMove) -> None:
+        space = self.space
+        space.steps += 1
+        after, _, violated = space.successor(space.states[self._at], move)
+        if any(one.row is None and "key conflict" not in one.text for one in violated):
+            raise Unusable
+        space.states.append(after)
+        space.came_from.append((self._at, move))
+        self._at = len(space.states) - 1
+
+    def _deliver(self, style: Style, faults: Faults, chance: random.Random) -> None:
+        """Go on until no message is on its way, and no node wants another tick."""
+        ranks: dict[int | Batch, float] = {}
+        crashing = [node.index for node in self.space.nodes if node.name in faults.crashing]
+        is_cut = False
+        for age in range(MOVES):
+            state = self.space.states[self._at]
+            running = [n for n in range(len(state.locals)) if not self._local(state, n).stopped]
+            awake = [node for node in running if self._local(state, node).again]
+            waiting = [(node, parcel) for node in running for parcel in self._waiting(node)]
+            if not awake and not waiting:
+                return
+            for place, (_, parcel) in enumerate(waiting):
+                if parcel not in ranks:
+                    ranks[parcel] = self._rank(parcel, age + place / len(waiting), style, chance)
+            if awake and not (waiting and chance.random() < style.noise):
+                self._go(ExplorerMove(awake[0], ()))
+            elif crashing and not awake and age and chance.random() < 0.3:
+                self._go(ExplorerMove(chance.choice(crashing), (), crash=True))
+                crashing, is_cut = [], True
+            elif chance.random() < style.noise:
+                self._disturb(chance.choice(running), chance)
+            else:
+                node, parcel = min(waiting, key=lambda one: ranks[one[1]])
+                del ranks[parcel]
+                if self._is_lossy(parcel, faults, is_cut) and chance.random() < 0.5:
+                    self._go(taking(node, (parcel,))._replace(lost=True))
+                else:
+                    self._take(node, parcel, style, chance)
+        raise Unusable
+
+    def _rank(self, parcel: int | Batch, time: float, style: Style, chance: random.Random) -> float:
+        """Return a number for a message that was sent at this time.  The lowest arrives first."""
+        if style.first == "any":
+            return chance.random()
+        if style.first == "oldest" or (style.first == "overtaking" and parcel in self.inserts):
+            return time - MOVES
+        return -time / MOVES
+
+    def _waiting(self, node: int) -> Parcels:
+        state = self.space.states[self._at]
+        return (*self._arriving(state, node), *heads(state.queues, node))
+
+    def _is_lossy(self, parcel: int | Batch, faults: Faults, is_cut: bool) -> bool:
+        if isinstance(parcel, Batch) or not self._can_be_lost(parcel):
+            return False
+        node = self.space.nodes[self.messages[parcel].receiver]
+        lossy = {node.wires[node.index].get(wire) for wire in faults.lossy}
+        return is_cut or self.messages[parcel].collection in lossy
+
+    def _take(self, node: int, first: int | Batch, style: Style, chance: random.Random) -> None:
+        """Let a node take a message, perhaps with others.  A batch has its tick for itself."""
+        if isinstance(first, Batch):
+            self._go(taking(node, (first,)))
+            return
+        arriving = self._arriving(self.space.states[self._at], node)
+        taken = tuple(one for one in arriving if one == first or chance.random() < style.share)
+        if chance.random() < style.noise:
+            repeated = (one for one in self._repeated(node) if chance.random() < 0.7)
+            taken = tuple(sorted({*taken, *map(self._fired, repeated)}))
+        kept = {one for one in taken if one in self._doubled and one not in self._taken}
+        self._taken.update(taken)
+        if self._can_arrive_twice(first) and chance.random() < style.noise:
+            kept.add(first)
+        self._go(ExplorerMove(node, taken, tuple(sorted(kept))))
+
+    def _disturb(self, node: int, chance: random.Random) -> None:
+        """Let a node tick for a timer, for a repeated message, or for no reason."""
+        repeated = self._repeated(node)
+        if repeated and chance.random() < 0.8:
+            self._go(ExplorerMove(node, (self._fired(chance.choice(repeated)),)))
+        else:
+            self._go(ExplorerMove(node, ()))
+
+    def _repeated(self, node: int) -> list[int]:
+        """Return what a node gets again and again: its timers, and the standing sends to it."""
+        state = self.space.states[self._at]
+        standing = (m for n in range(len(state.locals)) for m in self._local(state, n).standing)
+        return sorted({m for m in (*standing, *self.timers) if self.messages[m].receiver == node})
+
+    def _fired(self, message: int) -> int:
+        """Return the next firing of a timer whose number a rule reads, or else the same message."""
+        if message not in self._numbered:
+            return message
+        self._firings[message] += 1
+        timer = self.messages[message]
+        row = (self._firings[message],)
+        return self.space.registry.number(timer.receiver, timer.collection, row)
+
+    def _rest(self, style: Style, chance: random.Random) -> int:
+        """Repeat timers and standing sends while that changes a node.  Return the last state."""
+        for _ in range(ROUNDS):
+            end = self._at
+            self._round(style, chance)
+            if self._view(self._at) == self._view(end):
+                return end
+        raise Unusable
+
+    def _round(self, style: Style, chance: random.Random) -> None:
+        for node in range(len(self.space.nodes)):
+            for message in self._repeated(node):
+                state = self.space.states[self._at]
+                if message in self._repeated(node) and not self._local(state, node).stopped:
+                    self._go(ExplorerMove(node, (self._fired(message),)))
+                    self._deliver(style, NO_FAULTS, chance)
+
+    def _view(self, state: int) -> object:
+        """Return what must stay the same at rest.  Clocks and tick numbers never do."""
+        if self._is_timeless:
+            return self.space.states[state].locals
+        return part_of(content_of(self.space, state), self._watched)
+
+    def stays(self, end: ExploredOutcome, wanted: Collection[NodeCollection]) -> bool:
+        """Return whether these collections keep their rows after the end of a walk.
+
+        A round without a change does not prove this if rules wait for a time, or throw dice.
+        """
+        self._at, chance = end.state, random.Random(0)
+        try:
+            for _ in range(0 if self._is_timeless else PATIENCE):
+                self._round(Style("oldest"), chance)
+                if part_of(content_of(self.space, self._at), wanted) != part_of(
+                    end.content, wanted
+                ):
+                    return False
+        except Unusable:
+            return False
+        return True
+
+
+def part_of(content: Content, wanted: Collection[NodeCollection]) -> list[object]:
+    """Return the rows of some collections, in a form that can be compared."""
+    return [(node, name, order_key(rows)) for node, name, rows in content if (node, name) in wanted]

@@ -1,0 +1,203 @@
+"""A flagged verdict of `check` is a race, which two runs show, or a missing proof."""
+# fmt: off
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from bloomish import (
+    Address,
+    Cluster,
+    Key,
+    Program,
+    _,
+    channel,
+    check,
+    function,
+    input,
+    notin,
+    now,
+    output,
+    periodic,
+    roster,
+    table,
+    variables,
+)
+from bloomish.analysis.checking import loaded
+from bloomish.analysis.fixes.edits import apply
+from bloomish.analysis.report.text import render
+from bloomish.cli.main import run
+from bloomish.runtime.simulation.explore import races
+from tests.analysis.proofs import shown_races
+
+k, t, to, v = variables("k t to v")
+
+
+def words(program, **options):
+    return " ".join(render(check(program, **options)).split())
+
+
+class Register(Program):
+    put = channel(to=Address, k=str, v=int)
+    store = table(k=Key(str), v=int)
+    store(k, v) <+- put(_, k, v)
+
+
+def test_a_race_shows_two_orders_of_the_fewest_rows():
+    verdict = check(Register).verdict("store")
+    first, second = verdict.counterexample.schedules
+    arrivals = [[tick.partition(" receives ")[2] for tick in one.ticks] for one in (first, second)]
+    assert len(arrivals[0]) == 2 and arrivals[0] == arrivals[1][::-1]
+    for schedule, rows in zip((first, second), arrivals, strict=True):
+        assert schedule.end == "register-0 has store(" + rows[-1].partition(", ")[2]
+    said = words(Register)
+    assert "needs coordination race: " in said and f"first 1. {first.ticks[0]}" in said
+    assert "not proved" not in said and said == words(Register)
+
+
+def test_runs_that_end_otherwise_when_they_are_replayed_are_no_race(monkeypatch):
+    replay = races.replay
+
+    def backwards(known, inserts, schedule):
+        return replay(known, inserts, replace(schedule, ticks=schedule.ticks[::-1]))
+
+    monkeypatch.setattr(races, "replay", backwards)
+    assert check(Register).verdict("store").evidence == "not proved"
+
+
+@function
+def always_one(v: int) -> int:
+    return 1
+
+
+class Harmless(Program):
+    """The values of a key never differ, which only the function knows."""
+
+    put = channel(to=Address, k=str, v=int)
+    store = table(k=Key(str), v=int)
+    store(k, always_one(v)) <= put(_, k, v)
+
+
+def test_a_missing_proof_names_the_rule_and_the_fact_and_claims_no_race():
+    said = words(Harmless)
+    assert "store needs coordination not proved that " in said
+    assert "key race (not proved) store(k, always_one(v)) <= put(_, k, v)" in said
+    assert "why not proved that all rows for store with the same key are equal" in said
+    assert "a short search found no race, but there may be one" in said
+    assert not any(text in said for text in ("wins", "consensus", "depends on", "not tried"))
+    assert "no runs were tried" in words(Register, explore=False)
+
+
+def test_dropping_a_key_is_tried_and_marked_as_a_change():
+    (point,) = check(Harmless).points
+    (fix,) = [fix for fix in point.fixes if fix.text.startswith("drop `Key` from store")]
+    assert fix.confirmed and fix.changes and "this changes the program" in fix.text
+    assert not check(apply(loaded(Harmless).data, fix.edits)).needs_coordination
+    assert "drop `Key`" not in words(Register)  # `<+-` needs its key
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["kvs", "cart:destructive", "user_names"])
+def test_each_printed_fix_is_confirmed_or_says_that_it_changes_the_program(name):
+    report = check(f"bloomish.programs.{name}")
+    said = " ".join(render(report).split())
+    untried = [fix for point in report.unguarded for fix in point.fixes if not fix.confirmed]
+    assert any(fix.is_coordination for fix in untried)
+    for fix in (fix for fix in untried if fix.text in said):
+        printed = said[said.index(fix.text) :].partition("(not tried)")[0]
+        assert "this changes the program" in printed and not fix.is_coordination
+
+
+class Wire(Program):
+    tell = channel(to=Address, v=int)
+
+
+class Teller(Wire):
+    keepers = roster("keeper")
+    say = input(v=int)
+    Wire.tell(to, v) <~ say(v) & keepers(to)
+
+
+class Keeper(Wire):
+    kept = table(v=int, durable=True)
+    kept(v) <= Wire.tell(_, v)
+
+
+def test_a_row_that_is_sent_once_is_lost_in_one_run():
+    (point,) = check(Cluster(teller=Teller, keeper=Keeper * 2)).points
+    whole, lossy = point.counterexample.schedules
+    assert "never reaches keeper-" in lossy.ticks[-1] and " lacks kept(" in lossy.end
+    assert not any("never" in tick for tick in whole.ticks)
+    assert [(fix.cost, fix.confirmed) for fix in point.fixes] == [("delivery", True)]
+
+
+class Late(Program):
+    """The second row conflicts a tick after it has arrived, when nothing can be rejected."""
+
+    put = channel(to=Address, k=str, v=int)
+    store = table(k=Key(str), v=int)
+    store(k, v) <+ put(_, k, v) & notin(store(k, _))
+
+
+def test_a_run_that_stops_a_node_says_so():
+    for schedule in check(Late).verdict("store").counterexample.schedules:
+        assert schedule.end.startswith(("late-0 has store(", "late-0 stops at a key conflict"))
+
+
+class Expiring(Program):
+    """Runs differ for an hour, and then all end empty."""
+
+    put = channel(to=Address, k=str, v=int)
+    beat = periodic(1)
+    store = table(k=Key(str), v=int, t=float)
+    shown = output(k=str, v=int)
+    store(k, v, now()) <+- put(_, k, v)
+    store(k, v, t) <- store(k, v, t) & beat(_) & (now() > t + 3_600)
+    shown(k, v) <= store(k, v, _)
+
+
+@pytest.mark.slow
+def test_a_difference_that_a_timeout_removes_is_no_race():
+    assert check(Expiring).verdict("shown").evidence == "not proved"
+
+
+@pytest.mark.parametrize(("name", "is_open"), [("Harmless", True), ("Register", False)])
+def test_the_plan_says_what_it_inserts_only_for_a_missing_proof(name, is_open, capsys):
+    assert run(["coordinate", f"{__file__}:{name}", "--plan"]) == 0
+    said = " ".join(capsys.readouterr().out.split())
+    assert ("only because a proof is missing" in said) == is_open
+    assert ("to arrive wins" in said) != is_open
+    run(["coordinate", f"{__file__}:{name}", "--format", "json"])
+    (insertion,) = json.loads(capsys.readouterr().out)["insertions"]
+    assert insertion["only_not_proved"] == is_open
+
+
+@pytest.mark.parametrize(("name", "pictures"), [("Harmless", 0), ("Register", 2)])
+def test_the_page_draws_the_races_of_the_report(name, pictures, tmp_path, capsys):
+    page = tmp_path / "races.html"
+    assert run(["check", f"{__file__}:{name}", "--page", str(page)]) == 1
+    assert capsys.readouterr().out.endswith("1 verdict, 1 needs coordination\n")
+    assert page.read_text().count("<svg") == pictures
+    assert ("No race is known" in page.read_text()) == (not pictures)
+
+
+@pytest.mark.slow
+def test_a_shipped_protocol_is_one_line_and_one_step():
+    said = render(check("benchmarks.programs.consensus", explore=False))
+    assert "inner collections of a shipped protocol: P1" in said and "replica.promised " not in said
+    paths = [text.partition("    fix")[0] for text in said.split("    path ")[1:]]
+    assert "\nP1  " in said and paths
+    assert all("-[protocol" in path and path.count("->") <= 4 for path in paths)
+
+
+@pytest.mark.slow
+def test_the_races_of_some_generated_programs_are_shown():
+    assert [shown_races.shown(seed) for seed in (43, 61, 71, 79, 107)] == [True] * 5
+
+
+@pytest.mark.campaign
+def test_nine_in_ten_races_of_generated_programs_are_shown(many_seeds):
+    seeds = range(many_seeds.start * 10, many_seeds.start * 10 + 600)
+    found = [one for one in map(shown_races.shown, seeds) if one is not None]
+    assert len(found) >= 30 and sum(found) >= 0.9 * len(found)
