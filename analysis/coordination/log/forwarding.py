@@ -104,8 +104,8 @@ def may_fail_alone(program: ir.Program, trigger: str, sent: str) -> bool:
         if not all(column.key or isinstance(column.type, ir.Lattice) for column in one.columns)
     }
 
-    def failing(source: str) -> set[tuple[str, ir.Operator, tuple[ir.HeadArg, ...]]]:
-        reached, found = [source], set()
+    def failing(source: str) -> set[object]:
+        reached, found = [source], set[object]()
         for name in reached:
             for rule in program.rules:
                 if rule.op != "<~" and name in (atom.collection for atom in atoms_of(rule)):
