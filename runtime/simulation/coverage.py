@@ -140,7 +140,7 @@ def with_operations(
 
 def with_original(tried: Coverage, was_compared: bool) -> Coverage:
     """Add the property that a coordinated program does what its original could have done."""
-    untested = UntestedProperty(COORDINATION, "no row has passed through it")
+    untested = UntestedProperty(COORDINATION, "no row has come out of it")
     return Coverage(
         (*tried.properties, COORDINATION),
         tried.untested if was_compared else (*tried.untested, untested),
