@@ -37,7 +37,7 @@ def intervals(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair
         if sides.keys() != {1, -1} or sum(map(bool, terms.values())) != 2:
             continue
         pair, type_ = (sides[1], sides[-1]), type_of(sides[1])
-        zero = ZERO.get(type_)
+        zero: Any = ZERO.get(type_)
         if type_ == type_of(sides[-1]) and {*map(type, [zero, *constants])} in ({int}, {timedelta}):
             bound = -sum(constants, zero)
             bound = bound - 1 if is_strict and type_ == INT else bound

@@ -10,15 +10,15 @@ from collections.abc import Iterator
 
 from bloomish import ir
 
-PREFIX, BOUNDS = "stream_", (".given", ".least")
-"""How the names of the inserted collections begin and end that say how far a rule may emit."""
+MODULES = ("bloomish.programs.streams:Closing", "bloomish.programs.streams:Marking")
+"""The inserted modules that are told how far a rule may emit, and what a producer may promise."""
 
 
 def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield a problem for each rule or channel whose windows are new or have changed."""
     before, after = _bounds(old), _bounds(new)
     for head in sorted({head for head, *_ in after - before}) if before else ():
-        name = head.partition(".")[0].removeprefix(PREFIX).removeprefix("marks_")
+        name = head.partition(".")[0].removeprefix("stream_").removeprefix("marks_")
         yield (
             f"the windows of {name} are new or have changed, and the rows of closed windows are "
             "gone\n  help: give all nodes of the new version empty data folders, and insert the "
@@ -27,8 +27,6 @@ def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
 
 def _bounds(program: ir.Program) -> set[tuple[str, object, object]]:
-    return {
-        (rule.head, rule.args, rule.body)
-        for rule in program.rules
-        if rule.head.startswith(PREFIX) and rule.head.endswith(BOUNDS)
-    }
+    paths = {one.path for one in program.modules if one.source in MODULES}
+    bounds = {f"{path}.{name}" for path in paths for name in ("given", "least")}
+    return {(rule.head, rule.args, rule.body) for rule in program.rules if rule.head in bounds}

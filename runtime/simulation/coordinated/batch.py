@@ -188,8 +188,8 @@ class Batch:
                     evaluator.tick()
                 except TickFailed:
                     return None
-                for at, row in self._leaving(node, evaluator, roles):
-                    carried[at].add(row)
+                for target, row in self._leaving(node, evaluator, roles):
+                    carried[target].add(row)
             if carried == before:
                 return {
                     (node, name): {*evaluator.contents(name)}

@@ -49,7 +49,10 @@ class _Follower:
             end.collection.name: (end, covered)
             for end in end_inputs(after)
             if (covered := _covered(end, self._late))
+            if end.watermark or f"{INSERTED}rounds_input.passed" in names
         }
+        self.has_other_ends = len(self._ends) < len(end_inputs(after))
+        """Whether a seal may wait for an end of its own."""
         self._passed: dict[str, Any] = {}
         """For each watermark or end that has come: the greatest time."""
         self._emitted: dict[str, set[Row]] = {
@@ -163,6 +166,7 @@ class WindowJudge:
         is_whole = all(one.up and not one.stopped for one in world.nodes.values())
         has_ended = is_whole and all(one.has_ended(times) for one in followers)
         is_calm = not world.lost and all(one.incarnation == 1 for one in world.nodes.values())
+        has_seals = any(one.has_other_ends for one in followers)
         for (node, name), rows in expected.items():
             role = self._roles[node]
             place, collection = batch.place(role, name), batch.declared[role][name]
@@ -174,8 +178,10 @@ class WindowJudge:
                 only_grows, settles = True, True
             else:
                 only_grows = word == "monotone" and place not in batch.fragile
-                settles = word in ("monotone", "eventual") and (
-                    is_calm or place not in batch.fragile
+                settles = (
+                    word in ("monotone", "eventual")
+                    and not has_seals
+                    and (is_calm or place not in batch.fragile)
                 )
             if (only_grows or settles) and (found := self._rows(node, collection)) is not None:
                 now, ever = found

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable
-from datetime import UTC, date, datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Any
 
@@ -34,10 +34,10 @@ class RisingTimes:
             if isinstance(part, ir.Binary) and part.op in ("//", "%", "/", "div")
             if isinstance(part.right, ir.Const)
         }
-        numbers = sorted(abs(one) for one in divisors if isinstance(one, int | float | Decimal))
+        numbers = sorted(abs(float(x)) for x in divisors if isinstance(x, int | float | Decimal))
         spans = sorted(abs(one) for one in divisors if isinstance(one, timedelta))
         self._chance, self._horizon = chance, horizon
-        self._number = float(chance.choice([*numbers, *numbers[-1:] * len(numbers)] or [3]))
+        self._number = chance.choice([*numbers, *numbers[-1:] * len(numbers)] or [3.0])
         self._span = chance.choice(spans or [timedelta(days=3)])
 
     def of_row(self, type_: ir.Type, moment: int) -> Any:
@@ -50,11 +50,7 @@ class RisingTimes:
     def _time(self, type_: ir.Type, moment: int, ahead: float) -> Any:
         windows = round(10 * (1 + WINDOWS * moment / self._horizon + ahead)) / 10  # some are equal
         assert isinstance(type_, ir.Plain)
-        if type_.name in ("int", "float", "Decimal"):
-            number = round(windows * self._number, 2)
-            return {"int": int, "float": float, "Decimal": Decimal}[type_.name](
-                str(number) if type_.name == "Decimal" else number
-            )
-        span = windows * self._span
-        times: dict[str, date | timedelta] = {"timedelta": span, "date": (START + span).date()}
-        return times.get(type_.name, START + span)
+        number, span = round(windows * self._number, 2), windows * self._span
+        numbers = {"int": int(number), "float": number, "Decimal": Decimal(str(number))}
+        dates = {"timedelta": span, "date": (START + span).date(), "datetime": START + span}
+        return {**numbers, **dates}[type_.name]
