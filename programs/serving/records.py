@@ -40,6 +40,8 @@ ACCEPT = "accept"
 """The kind of command with which an operator accepts a version that lacks a migration."""
 SPEND = "serving.spend"
 """Begins the write of a pending call that says which escrow rights it spends."""
+SKIP = "serving.skip"
+"""Begins the write of a pending call that says which numbers its sender has left out."""
 BARRIER, DECIDED, AUDIT = "serving.barrier", "serving.decided", "serving.audit"
 """The operations of the protocol itself."""
 EDIT = "serving.edit"
@@ -254,6 +256,14 @@ class Spending(NamedTuple):
     table: str
     key: Any
     amount: int
+
+
+class Skip(NamedTuple):
+    """The write with which the first early calls after a start name the numbers left out."""
+
+    table: str
+    after: int
+    last: int
 
 
 class Grant(NamedTuple):

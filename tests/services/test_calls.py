@@ -172,8 +172,8 @@ def test_first_and_due_read_an_ordered_index():
         if getattr(step, "order", None)
     }
     assert {name: one.first for name, one in orders.items()} == {
-        "newest": 5,
-        "oldest": 4,
+        "newest": 6,  # a cursor depends on the row after the page
+        "oldest": 5,
         "go_off": 0,
     }
     assert orders["newest"].most and orders["go_off"].most

@@ -1,6 +1,7 @@
 """Three replicas inside the test: upgrades, rollbacks, lost sessions and forgotten ids."""
 
 import asyncio
+import shutil
 
 import pytest
 
@@ -120,6 +121,37 @@ def test_a_replica_that_is_rolled_back_answers_early_in_a_new_epoch(tmp_path):
         await pages.until_early(2)
         (log,) = (await pages.nodes[2].status())["logs"]
         assert log["epoch"] > 1
+
+    run(tmp_path, story)
+
+
+@pytest.mark.slow
+def test_a_session_is_lost_with_the_call_that_an_older_copy_of_a_disk_lacks(tmp_path):
+    data, copy = tmp_path / "data", tmp_path / "copy"
+
+    async def story(pages):
+        await pages.stop(2)
+        shutil.copytree(data, copy, ignore=shutil.ignore_patterns("pages-[01]*"))
+        await pages.start(2)
+        await pages.until_early(2)
+        logged = (await pages.nodes[2].ask("hit", "home", 1)).token
+        await pages.nodes[2].decided()
+        await pages.stop(0, 1)
+        lost = (await pages.nodes[2].ask("hit", "home", 10)).token
+        assert logged.needs and lost.needs
+        await pages.stop(2)
+        for file in data.glob("pages-2*"):
+            file.unlink()
+        shutil.copytree(copy, data, dirs_exist_ok=True)
+        await pages.start(2)
+        later = (await pages.nodes[2].ask("hit", "home", 100, session=None)).token
+        await pages.start(0, 1)
+        assert later.needs and await pages.hits(0, session=later) == 101
+        for number in (0, 2):  # the log now has a call with a greater number
+            assert await pages.hits(number, session=logged) == 101
+            with pytest.raises(SessionLost) as error:
+                await pages.hits(number, session=lost)
+            assert await pages.hits(number, session=error.value.token) == 101
 
     run(tmp_path, story)
 

@@ -2,6 +2,9 @@
 
 A sender numbers the calls that it answers early. Such a call is *final* when the base has its
 number. A service without free calls needs this, too: a token may come from an earlier version.
+
+At each start, a sender skips some numbers. If its disk is an older copy, it may have given these
+to calls that are lost. A token that names one of them is never satisfied.
 """
 
 from bloomish import Address, Key, Max, Program, _, notin, scratch, table, variables
@@ -25,10 +28,14 @@ class Progress(Program):
         sender=Key(Address), sequence=Max(int), admitted=Max(int), durable=True
     ))
     last_free_call = scratch(number=Max(int))       # the last that this sender has answered, or 0
+    # At a start, a sender has skipped the numbers above `after`, up to `last`.
+    own_skipped_range = table(sender=Key(Address), after=Key(int), last=Max(int), durable=True)
+    # The base has later calls of a sender, and none with such a number.
+    skipped_range = table(sender=Key(Address), after=Key(int), last=Max(int), durable=True)
 
 
 class ProgressRules(Progress, LogPort):
-    BASE = (Progress.sender_progress,)
+    BASE = (Progress.sender_progress, Progress.skipped_range)
 
     Progress.own_progress(sequence, number) <= (
         LogPort.sender(me) & Progress.sender_progress(me, sequence, number)

@@ -12,6 +12,7 @@ from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.answers import Answers
 from bloomish.programs.serving.core.catalog import Catalog
 from bloomish.programs.serving.core.clocks import Clocks
+from bloomish.programs.serving.core.progress import Progress
 from bloomish.programs.serving.core.replies import Replies
 from bloomish.programs.serving.core.sessions import Sessions
 from bloomish.programs.serving.names import known_as
@@ -19,6 +20,7 @@ from bloomish.programs.serving.records import (
     DECIDED, FULL, PATIENCE, RETRY, Call, Need, Result, Token,
 )
 
+after, last = variables("after last")
 call, entry, free, id_, kind, limit, me, name, number, request, result, sender = variables(
     "call entry free id_ kind limit me name number request result sender"
 )
@@ -50,7 +52,7 @@ class Requests(Program):
     known_result = scratch(request=str, result=Result)      # an earlier call had the same id
 
 
-class RequestRules(Answers, Catalog, Clocks, Replies, Requests, Sessions, LogPort):
+class RequestRules(Answers, Catalog, Clocks, Progress, Replies, Requests, Sessions, LogPort):
     Requests.new_request(request, Call(request, DECIDED, (), False, False), token) <= (
         Requests.decision_request(request, token, _)
     )
@@ -103,6 +105,12 @@ class RequestRules(Answers, Catalog, Clocks, Replies, Requests, Sessions, LogPor
         Requests.timely_request(request, call, token) & each(entry, token.needs)
         & LogPort.sender(me) & (sender == as_record(entry, Need).sender)
         & either(sender != me, call.operation == DECIDED)
+    )
+    # But the disk of this sender may be an older copy, which has skipped the call.
+    Sessions.request_need(request, me, number) <= (
+        Requests.timely_request(request, _, token) & each(entry, token.needs) & LogPort.sender(me)
+        & (me == as_record(entry, Need).sender) & (number == as_record(entry, Need).number)
+        & Progress.own_skipped_range(me, after, last) & (after < number) & (number <= last)
     )
 
     # --- the id may be known

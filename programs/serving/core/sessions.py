@@ -13,8 +13,8 @@ from bloomish.programs.serving.core.progress import Progress
 from bloomish.programs.serving.core.replies import Replies
 from bloomish.programs.serving.records import LOST, PATIENCE, RETRY, Call, Need, Result
 
-call, cluster, last, needs, number, position, request, sender, since = variables(
-    "call cluster last needs number position request sender since"
+after, call, cluster, last, needs, number, position, request, sender, since = variables(
+    "after call cluster last needs number position request sender since"
 )
 
 SESSION_PATIENCE = 5.0
@@ -75,14 +75,19 @@ class SessionRules(Clocks, Progress, Replies, Sessions, LogPort):
 
     # --- free calls
 
+    skipped_call = scratch(sender=Address, number=int)  # a request needs it, and it is lost
     final_call = scratch(sender=Address, number=int)    # a request needs it, and the base has it
     unmet_need = scratch(request=str, sender=Address, number=int)   # the base lacks this call
     waiting_need = table(request=str, sender=Address, number=int)   # it was unmet in the last tick
 
     Sessions.request_need <= waiting_need
+    skipped_call(sender, number) <= (
+        Sessions.request_need(_, sender, number) & Progress.skipped_range(sender, after, last)
+        & (after < number) & (number <= last)
+    )
     final_call(sender, number) <= (
         Sessions.request_need(_, sender, number) & Progress.sender_progress(sender, _, last)
-        & (last >= number)
+        & (last >= number) & notin(skipped_call(sender, number))
     )
     unmet_need(request, sender, number) <= (
         Sessions.request_need(request, sender, number) & notin(final_call(sender, number))
@@ -100,14 +105,29 @@ class SessionRules(Clocks, Progress, Replies, Sessions, LogPort):
 
     # --- give up
 
-    # A majority is up, and has not got these calls of other senders in time.
-    hopeless_request = scratch(request=Key(str), needs=Any)
+    overdue_need = scratch(request=str, sender=Address, number=int)     # though a majority is up
+    lost_need = scratch(request=str, sender=Address, number=int)        # waiting is of no use
+    hopeless_request = scratch(request=Key(str), needs=Any)             # with all its lost needs
 
-    hopeless_request(request, collect(Need(sender, number))) <= (
+    overdue_need(request, sender, number) <= (
         LogPort.beat(_) & Sessions.waiting_request(request, _, _, _, since)
         & Clocks.majority_contact(_) & (now() - since > SESSION_PATIENCE)
-        & unmet_need(request, sender, number) & notin(LogPort.sender(sender))
-        & notin(Sessions.patient_request(request)) & notin(foreign_request(request))
+        & unmet_need(request, sender, number)
+    )
+    lost_need(request, sender, number) <= (
+        overdue_need(request, sender, number) & notin(LogPort.sender(sender))
+        & notin(Sessions.patient_request(request))
+    )
+    lost_need(request, sender, number) <= (
+        overdue_need(request, sender, number) & Progress.own_skipped_range(sender, after, last)
+        & (after < number) & (number <= last)
+    )
+    lost_need(request, sender, number) <= (
+        LogPort.beat(_) & Sessions.waiting_request(request, _, _, _, _)
+        & unmet_need(request, sender, number) & skipped_call(sender, number)
+    )
+    hopeless_request(request, collect(Need(sender, number))) <= (
+        lost_need(request, sender, number) & notin(foreign_request(request))
     )
     dropped_request(request, Result(LOST, CALLS_LOST, needs)) <= hopeless_request(request, needs)
     dropped_request(request, Result(LOST, OTHER_CLUSTER, ())) <= foreign_request(request)

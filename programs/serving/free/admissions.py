@@ -5,16 +5,16 @@ is remembered is left out: another replica has answered a copy, and that one cam
 of another generation are all left out, and do not count as admitted.
 """
 
-from bloomish import Address, Any, Program, _, as_record, each, notin, scratch, variables
+from bloomish import Address, Any, Program, _, as_record, each, greatest, notin, scratch, variables
 from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.answers import Answers
 from bloomish.programs.serving.core.progress import Progress
 from bloomish.programs.serving.core.rounds import Rounds
 from bloomish.programs.serving.free.generations import Generations
-from bloomish.programs.serving.records import BUNDLE, OK, Bundle, Pending, Result
+from bloomish.programs.serving.records import BUNDLE, OK, SKIP, Bundle, Pending, Result, Skip
 
-bundle, call, command, entry, last, name, sender, write = variables(
-    "bundle call command entry last name sender write"
+after, bundle, call, command, entry, last, name, number, sender, write = variables(
+    "after bundle call command entry last name number sender write"
 )
 
 
@@ -56,4 +56,20 @@ class AdmissionRules(Admissions, Answers, Generations, Progress, Rounds, LogPort
     )
     Answers.new_answer(call.id, Result(OK, "", call.rows), call.given, call.given) <= (
         Admissions.admitted_call(call)
+    )
+
+    # --- an older copy of a disk also skips the numbers that the base has from its later state
+
+    told_range = scratch(sender=Address, after=int, last=int)   # a call of this round names it
+
+    told_range(sender, as_record(write, Skip).after, as_record(write, Skip).last) <= (
+        Admissions.admitted_write(_, write) & (as_record(write, Skip).table == SKIP)
+        & Admissions.admitted_bundle(sender, _, _)
+    )
+    Progress.skipped_range(sender, greatest(after, number), last) <+ (
+        told_range(sender, after, last) & Progress.sender_progress(sender, _, number)
+        & (number < last)
+    )
+    Progress.skipped_range(sender, after, last) <+ (
+        told_range(sender, after, last) & notin(Progress.sender_progress(sender, _, _))
     )

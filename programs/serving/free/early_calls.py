@@ -11,6 +11,7 @@ from bloomish.programs.log.port import LogPort
 from bloomish.programs.serving.core.catalog import Catalog
 from bloomish.programs.serving.core.draining import Draining
 from bloomish.programs.serving.core.local_runs import LocalRuns
+from bloomish.programs.serving.core.progress import Progress
 from bloomish.programs.serving.core.replies import Replies
 from bloomish.programs.serving.core.requests import Requests
 from bloomish.programs.serving.core.submissions import Submissions
@@ -19,7 +20,7 @@ from bloomish.programs.serving.free.generations import Generations
 from bloomish.programs.serving.free.pending import PendingCalls
 from bloomish.programs.serving.functions import LARGEST, exceeds_a_limit, weight
 from bloomish.programs.serving.names import known_as
-from bloomish.programs.serving.records import FAILED, OK, Pending, Result
+from bloomish.programs.serving.records import FAILED, OK, SKIP, Pending, Result, Skip
 
 call, entry, epoch, id_, last, me, message, name, number, rank, request = variables(
     "call entry epoch id_ last me message name number rank request"
@@ -39,8 +40,8 @@ class EarlyCalls(Program):
 
 
 class EarlyCallRules(
-    Audits, Catalog, Draining, EarlyCalls, Generations, LocalRuns, PendingCalls, Replies, Requests,
-    Submissions, LogPort,
+    Audits, Catalog, Draining, EarlyCalls, Generations, LocalRuns, PendingCalls, Progress, Replies,
+    Requests, Submissions, LogPort,
 ):
     # --- which calls run. Another replica may have answered the first attempt with a made-up id,
     # --- and such an id is not pinned. So only the log may run its retry
@@ -61,6 +62,11 @@ class EarlyCallRules(
         & notin(full_backlog(_)) & notin(Requests.outdated_operation(call.operation))
     )
     LocalRuns.local_run(id_, call.operation, call.arguments) <= LocalRuns.early_call(id_, call)
+
+    LocalRuns.local.write(id_, Skip(SKIP, last, number)) <= (
+        LocalRuns.early_call(id_, _) & PendingCalls.used_number(number)
+        & Progress.last_free_call(last) & (last < number)
+    )
 
     # --- which ones are answered
 

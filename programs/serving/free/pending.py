@@ -46,6 +46,10 @@ class PendingCallRules(Answers, Generations, PendingCalls, Progress, LogPort):
     Progress.last_free_call(number) <= LogPort.sender(me) & PendingCalls.last_number(me, number)
     PendingCalls.used_number(number) <= Progress.last_free_call(number)
     PendingCalls.used_number(number) <= LogPort.start_time(number, False)
+    Progress.own_skipped_range(me, last, number) <+ (
+        LogPort.start_time(number, False) & LogPort.sender(me) & Progress.last_free_call(last)
+        & (last < number)
+    )
 
     # --- a call is pending until the base has it, or a copy that another replica has answered. The
     # --- calls of another disk, of another generation or of a removed replica are lost
