@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from textwrap import indent
 
 import click
@@ -13,11 +13,13 @@ from bloomish.runtime.operate.preview import Preview, preview
 from bloomish.targets.spec import TargetSpec
 
 
-def check_against(target: TargetSpec, old: str, form: str) -> int:
+def check_against(target: TargetSpec, old: str, form: str, accepted: Sequence[str] = ()) -> int:
     """Print the report, and return the exit status."""
     if form not in ("text", "json"):
         raise click.UsageError("--against prints only text or json.")
     found = preview(target, old)
+    for finding in accepted:
+        found.accept(finding)
     if form == "json":
         click.echo(json.dumps(vars(found) | {"is_safe": found.is_safe}, indent=2))
     else:
@@ -27,6 +29,7 @@ def check_against(target: TargetSpec, old: str, form: str) -> int:
 
 def _lines(found: Preview) -> Iterator[str]:
     fix = "help: put back the old function, and give the new one another name"
+    finish = "help: let this work finish first, or leave its `due` rows as they are"
     retire = (
         "help: keep each in the source. If these rules are right for the migrated rows, write "
         f"`retire_migrations({', '.join(map(json.dumps, found.missing_migrations))})`"
@@ -44,6 +47,8 @@ def _lines(found: Preview) -> Iterator[str]:
         "functions that were changed in place, or are gone": [*found.functions, fix]
         * bool(found.functions),
         "old clients break": found.clients,
+        "work that a provider may do twice": [*found.tasks, finish] * bool(found.tasks),
+        "accepted": found.accepted,
         "invariants that the rows violate": [
             f"{name}: {counted(count, 'row')}" for name, count in found.violations.items()
         ],
@@ -51,6 +56,8 @@ def _lines(found: Preview) -> Iterator[str]:
     for title, lines in sections.items():
         if lines:
             yield from (f"{title}:", *(indent(line, "  ") for line in lines))
+    if findings := found.findings():
+        yield f"if you mean that, add {' '.join(f'--accept {one}' for one in findings)}"
     if not found.is_safe:
         yield "the upgrade is not safe"
     elif found.has_tried:

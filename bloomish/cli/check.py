@@ -76,6 +76,12 @@ LARGE = 15
     metavar="OLD",
     help="Say what an upgrade to TARGET would do. OLD is a source, a backup or a cluster file.",
 )
+@click.option(
+    "--accept",
+    multiple=True,
+    metavar="FINDING",
+    help="With --against, let one finding pass, such as clients:pay.",
+)
 @coordinated
 def check(
     target: TargetSpec,
@@ -89,6 +95,7 @@ def check(
     states: int,
     page: Path | None,
     against: str | None,
+    accept: tuple[str, ...],
 ) -> int:
     """Say which outputs are right without coordination, and why the others are not.
 
@@ -113,15 +120,17 @@ def check(
     views never take a row back, and which ones depend on chance or on when they run.
 
     Exit status: 0 if nothing needs coordination, 1 if something does. With --against, it is 1 if
-    the upgrade would be refused or called off, break old clients, or leave rows that violate a new
-    invariant.
+    the upgrade would be refused or called off, break old clients, give due work another key, or
+    leave rows that violate a new invariant.
     """
     if against is not None:
         if witness or page is not None or dialect or more:
             raise click.UsageError("--against cannot be combined with --witness, --page or SQL.")
         from bloomish.cli.against import check_against
 
-        return check_against(target, against, form)
+        return check_against(target, against, form, accept)
+    if accept:
+        raise click.UsageError("--accept is for an upgrade\n  help: add `--against OLD`")
     if target.coordinate and (witness or page is not None or dialect):
         raise click.UsageError(
             "--coordinate cannot be combined with --witness, --page or --dialect."

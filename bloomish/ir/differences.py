@@ -105,6 +105,8 @@ def broken_clients(old: ir.Program, new: ir.Program) -> Iterator[str]:
                 yield f"{name} takes {type_text(other.type)} as `{other.name}`"
             elif one.default and not other.default:
                 yield f"{name} needs `{other.name}`"
+            if other and one.was and one.was not in (other.name, other.was):
+                yield f"{name} takes no `{one.was}` any more, the earlier name of `{one.name}`"
         yield from (f"{name} needs `{one.name}`" for one in known.values() if not one.default)
         for one in answer_columns(before, name)[len(answer_columns(after, name)) :]:
             yield f"the answer of {name} lacks `{one.name}`"

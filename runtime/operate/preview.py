@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import sys
+import time
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -20,13 +21,13 @@ from zipfile import BadZipFile, ZipFile
 from bloomish import ir
 from bloomish.analysis.load import load_target
 from bloomish.ir.differences import broken_clients, changed_calls, changed_classes, changed_tables
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.migrations import declared_names, new_migrations, retired_names
-from bloomish.ir.service import SERVING, Written, services_of
+from bloomish.ir.service import DUE, SERVING, Written, part, services_of
 from bloomish.ir.signatures import changed_signatures, forgotten_keys
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, walk
 from bloomish.runtime.client.client import RequestFailed, connect
-from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
@@ -51,6 +52,8 @@ from bloomish.targets.spec import TargetSpec
 
 OWN = (f"{SERVING}.", *(table.name for table in TABLES))
 """How the names of bloomish's own tables begin."""
+ACCEPTABLE = ("clients", "tasks", "violations")
+"""The kinds of findings with which an upgrade can be made."""
 
 
 @dataclass
@@ -68,6 +71,10 @@ class Preview:
     """Those that were changed in place."""
     clients: list[str] = field(default_factory=list)
     """Why old clients would break."""
+    tasks: list[str] = field(default_factory=list)
+    """Those whose due work would get another key."""
+    accepted: list[str] = field(default_factory=list)
+    """Findings that the user has accepted."""
     notes: list[str] = field(default_factory=list)
     rows: Counter[str] = field(default_factory=Counter)
     """How many rows each table that changes has afterwards."""
@@ -83,9 +90,35 @@ class Preview:
             self.missing_migrations,
             self.functions,
             self.clients,
+            self.tasks,
             self.violations,
         )
         return not any(harm)
+
+    def findings(self) -> list[str]:
+        """Return the names of the findings that can be accepted, such as `clients:pay`."""
+        names = (f"{kind}:{_subject(one)}" for kind in ACCEPTABLE for one in getattr(self, kind))
+        return [*dict.fromkeys(names)]
+
+    def accept(self, finding: str) -> None:
+        """Let a finding no longer make the upgrade unsafe.  It need not be there."""
+        kind, _, subject = finding.partition(":")
+        if kind not in ACCEPTABLE or not subject:
+            raise BloomishError(
+                f"--accept {finding}: this is not the name of a finding\n"
+                f"  help: write one of {', '.join(ACCEPTABLE)}, a colon and a name: `clients:pay`"
+            )
+        lines = getattr(self, kind)
+        for line in [one for one in lines if _subject(one) == subject]:
+            self.accepted.append(f"{kind}: {line}")
+            if isinstance(lines, Counter):
+                del lines[line]
+            else:
+                lines.remove(line)
+
+
+def _subject(line: str) -> str:
+    return line.removeprefix("the answer of ").partition(" ")[0]
 
 
 def preview(target: TargetSpec, old: str) -> Preview:
@@ -223,10 +256,11 @@ def _try(found: Preview, old: ir.Program, new: Version, tables: Mapping[str, lis
         rows = upgraded(between, new.program, moved, new.values, Path())
         after = {name: list(some) for name, some in rows.items() if not name.startswith(OWN)}
         violations = _violations(old, new, after)
+        _extend(found.tasks, _rekeyed_work(old, new, tables, after))
     except UpgradeRefused as refusal:
         _extend(found.refused, refusal.problems)
     except TickFailed as failure:
-        _extend(found.refused, [f"an invariant fails on the rows: {failure}"])
+        _extend(found.refused, [f"a rule fails on the rows: {failure}"])
     else:
         changed = (name for name in after if rows[name] is not tables.get(name))
         found.rows.update({name: len(after[name]) for name in changed})
@@ -252,18 +286,56 @@ def _violations(old: ir.Program, new: Version, tables: Mapping[str, list[Row]]) 
 
     has_migrated = bool(new_migrations(old, new.program))
     names = [n for n in after.invariants if has_migrated or meaning(before, n) != meaning(after, n)]
-    rules = tuple(after.rules_below(names))
+    evaluator = _with_views(after, names, new, tables)
+    return {name: evaluator.count(name) for name in names}
+
+
+def _rekeyed_work(
+    old: ir.Program, new: Version, before: Mapping[str, list[Row]], after: Mapping[str, list[Row]]
+) -> Iterator[str]:
+    """Yield the tasks whose due rows are replaced by others.  A row decides the key of its work."""
+    if (services := services_of(old, new.program)) is None:
+        return
+    for name, task in services[0].operations.items():
+        if task.function and name in services[1].operations:
+            due = part(name, DUE)
+            called = (one for rule in services[0].rules_below([due]) for one in walk(rule))
+            if any(
+                isinstance(one, ir.Call) and one.function not in new.externals.functions
+                for one in called
+            ):
+                yield f"{name} may get other keys, because a function of its `due` rules is gone"
+                continue
+            earlier, later = (
+                {*map(repr, _with_views(service, [due], new, tables).contents(due))}
+                for service, tables in zip(services, (before, after), strict=True)
+            )
+            if count := min(len(earlier - later), len(later - earlier)):
+                yield f"{name} has {counted(count, 'due row')} that would change, and get a new key"
+
+
+def _with_views(
+    service: Written, names: Sequence[str], new: Version, tables: Mapping[str, list[Row]]
+) -> Evaluator:
+    """Return an evaluator that has computed some views of a service from these rows."""
+    rules = tuple(service.rules_below(names))
     used = {*names, *(atom.collection for rule in rules for atom in atoms_of(rule))}
     collections = (
         replace(one, durable=one.kind == "table", kind="scratch" if one.name in names else one.kind)
-        for one in after.program.collections
+        for one in service.program.collections
         if one.name in used
     )
-    facts = (one for one in after.program.facts if one.collection in used - tables.keys())
+    facts = (one for one in service.program.facts if one.collection in used - tables.keys())
+    functions = (one for one in service.program.functions if one.name in new.externals.functions)
     views = replace(
-        after.program, collections=tuple(collections), rules=rules, facts=tuple(facts), service=None
+        service.program,
+        collections=tuple(collections),
+        rules=rules,
+        facts=tuple(facts),
+        functions=tuple(functions),
+        service=None,
     )
     evaluator = make_evaluator(views, new.externals)
     evaluator.load({name: rows for name, rows in tables.items() if name in used})
-    evaluator.tick()
-    return {name: evaluator.count(name) for name in names}
+    evaluator.tick(time.time())
+    return evaluator

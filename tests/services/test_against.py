@@ -35,11 +35,13 @@ REKEY = """by_name = table(name=Key(str), guest=int)
     by_name(name, g) <+ fill.guests(g, name, _)"""
 
 
-def report(folder, old, new, against):
+def report(folder, old, new, against, *options, source=OLD):
     file = folder / f"new_{len([*folder.glob('*.py')])}.py"
-    file.write_text(OLD.replace(old, new))
+    file.write_text(source.replace(old, new))
     result = CliRunner().invoke(
-        check, [str(file), "--against", str(against), "--format", "json"], standalone_mode=False
+        check,
+        [str(file), "--against", str(against), "--format", "json", *options],
+        standalone_mode=False,
     )
     assert result.exception is None, result.exception
     found = json.loads(result.stdout)
@@ -79,3 +81,32 @@ def test_a_cluster_and_a_store_have_rows_to_try(tmp_path):
     assert "the migration `fill` fails" in refusal and "ada" in refusal
     found = report(tmp_path, "# more", REKEY.replace("name=Key(str)", "name=str"), store)
     assert found["is_safe"] and found["has_tried"] and found["rows"] == {"by_name": 3}
+
+
+@pytest.mark.slow
+def test_a_second_rename_is_reported_and_can_be_accepted(tmp_path):
+    (old := tmp_path / "old.py").write_text(OLD.replace("nights=int", 'nights=Renamed(int, "n")'))
+    change = ("nights=int", 'days=Renamed(int, "nights")', old)
+    source = OLD.replace("nights=n", "days=n")
+    found = report(tmp_path, *change, "--accept", "clients:names", source=source)
+    assert found["clients"] == ["add takes no `n` any more, the earlier name of `nights`"]
+    found = report(tmp_path, *change, "--accept", "clients:add", source=source)
+    assert found["is_safe"] and len(found["accepted"]) == 1
+
+
+GREETING = """greet = task(fail, name=str)
+    greet.due(name) <= guests(name=name)
+    # more"""
+TIDY = """tidy = migration(guests=table(guest=Key(int), name=str, total=int))
+    guests(g, %s) <+ tidy.guests(g, name, n)"""
+
+
+@pytest.mark.slow
+def test_due_work_that_a_migration_changes_is_reported(tmp_path):
+    fail = "def fail(key: str, name: str) -> str:\n    raise TimeoutError\nclass Till"
+    source = OLD.replace("# more", GREETING).replace("class Till", fail)
+    with started(tmp_path, "greeting.py", source) as node:
+        node.ask("add", 1, "ada", 1)
+    for cells, count in (("name, n + 1", 0), ("name + '!', n", 1)):
+        found = report(tmp_path, "# more", TIDY % cells, tmp_path / "till-0.sqlite", source=source)
+        assert len(found["tasks"]) == count and found["is_safe"] == (not count)

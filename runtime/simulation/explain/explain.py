@@ -16,6 +16,7 @@ from bloomish.analysis.services.partitioned import explained
 from bloomish.analysis.services.plan import BREAKS, Plan, plan_of
 from bloomish.analysis.services.prover import Prover, Question
 from bloomish.analysis.services.stale import stale_writes
+from bloomish.analysis.services.task_keys import unstable_keys
 from bloomish.checks.lattice_elements import Elements
 from bloomish.ir.service import REFUSE, Written, part
 from bloomish.ir.walk import mentions
@@ -36,10 +37,11 @@ def explain(service: Compiled) -> Explained:
     prover = Prover(written)
     plan = plan_of(service, prover)
     explainer = _Explainer(service, prover, plan)
-    operations = (
-        replace(one, notes=(*one.notes, *scans(prover.written, one.operation)))
-        for one in map(explainer.explanation, prover.written.operations.values())
-    )
+    operations = []
+    for operation in prover.written.operations.values():
+        one = explainer.explanation(operation)
+        more = (*scans(prover.written, operation), *unstable_keys(prover.written, operation))
+        operations.append(replace(one, notes=(*one.notes, *more)))
     return Explained(service.program, tuple(operations), plan.file)
 
 

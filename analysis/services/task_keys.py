@@ -1,0 +1,93 @@
+"""Warns of tasks whose keys a restored cluster would not find again.
+
+The key of a task comes from its `due` row.  A timer or a task that runs again after a restore gets
+another id and another time.  If one of these is in the row, the provider sees a second key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bloomish import ir
+from bloomish.ir.binding import assignments, is_positive
+from bloomish.ir.service import DUE, ID, Written, is_scheduled, part
+from bloomish.ir.walk import conjuncts, mentions, variables_of, walk
+
+Causes = dict[tuple[str, int], tuple[str, str]]
+"""For a column, by its collection and place: what it may be made of, and of which timer or task."""
+
+
+def unstable_keys(service: Written, operation: ir.Operation) -> Iterator[str]:
+    """Yield a warning for each column of a task that an id or the time of scheduled work fills."""
+    if not operation.function:
+        return
+    causes, due = _causes(service), part(operation.name, DUE)
+    for place, column in enumerate(service.collections[due].columns):
+        if (due, place) in causes:
+            what, maker = causes[due, place]
+            own = ", ".join(one.name for one in service.collections[part(maker, DUE)].columns)
+            yield (
+                f"`{column.name}` is made of {what} of {maker}, which is another one if {maker} "
+                "runs again after a restore. The same work then gets a second key; make it of the "
+                f"columns of {maker}" + f" ({own})" * bool(own)
+            )
+
+
+def _causes(service: Written) -> Causes:
+    scheduled = [name for name, one in service.operations.items() if is_scheduled(one)]
+    owners = {rule.name: name for name in scheduled for rule in service.rules_of(name)}
+    causes: Causes = {(part(name, ID), 0): ("the id", name) for name in scheduled}
+    size = -1
+    while size < len(causes):
+        size = len(causes)
+        for rule in (one for one in service.program.rules if one.op != "<-"):
+            head, _ = service.write_of(rule) or (rule.head, "")
+            owner = owners.get(rule.name, "")
+            known = _variables(rule, owner, causes)
+            for place, arg in enumerate(rule.args):
+                if cause := _cause_of(arg, owner, known):
+                    causes.setdefault((head, place), cause)
+        for name in scheduled:  # a call has the columns of its `due` row
+            for (collection, place), cause in [*causes.items()]:
+                if collection == part(name, DUE):
+                    causes.setdefault((name, place), cause)
+    return causes
+
+
+def _variables(rule: ir.Rule, owner: str, causes: Causes) -> dict[str, tuple[str, str]]:
+    """Return the variables of a rule that may hold such a value."""
+    known = {
+        name: causes[atom.collection, place]
+        for atom in filter(is_positive, rule.body)
+        for place, arg in enumerate(atom.args)
+        if (atom.collection, place) in causes
+        for name in variables_of(arg)
+    }
+    bound = {
+        arg.name
+        for atom in filter(is_positive, rule.body)
+        for arg in atom.args
+        if isinstance(arg, ir.Var)
+    }
+    steps: list[tuple[str, ir.Expr]] = []
+    for one in rule.body:
+        if isinstance(one, ir.Condition):
+            steps += (pair for test in conjuncts(one.test) for pair in assignments(test))
+        elif isinstance(one, ir.Each):
+            steps += ((name, one.source) for item in one.items for name in variables_of(item))
+    for _ in steps:  # each round follows one more assignment
+        for name, value in steps:
+            if name not in bound and (cause := _cause_of(value, owner, known)):
+                known.setdefault(name, cause)
+    return known
+
+
+def _cause_of(
+    value: ir.HeadArg, owner: str, known: dict[str, tuple[str, str]]
+) -> tuple[str, str] | None:
+    if isinstance(value, ir.Aggregate) and value.name == "count":
+        return None
+    if owner and mentions(value, ir.Now):
+        return "`now()`", owner
+    names = (one.name for one in walk(value) if isinstance(one, ir.Var))
+    return next((known[name] for name in names if name in known), None)
