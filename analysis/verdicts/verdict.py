@@ -404,8 +404,10 @@ def _inside(system: System, id: str) -> str:
     """Return the shipped protocol that keeps a collection for itself, or ""."""
     units = (*system.producers[id], *system.readers[id])
     protocols = [shipped_protocol(system, unit) for unit in units]
-    is_inner = protocols and all(protocols) and system.nodes[id].kind != "output"
-    return protocols[0] if is_inner else ""
+    if not protocols or not all(protocols):
+        return ""
+    # The outputs of the log are for the node itself.  Those of other modules are for the user.
+    return "" if system.nodes[id].kind == "output" and protocols[0] != "log" else protocols[0]
 
 
 def _is_explained(inference: Inference) -> bool:

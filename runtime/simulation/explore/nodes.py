@@ -27,6 +27,8 @@ from bloomish.checks.ephemeral import (
 )
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
+from bloomish.ir.walk import atoms_of
+from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import Arrival, Row, Tick, TickFailed
 from bloomish.runtime.node.step.durable_delivery import fifo_channels
 from bloomish.runtime.node.step.rejected_rows import (
@@ -167,15 +169,23 @@ class ExploredNode:
         self.at_rest, self.events = _observed_collections(kept, ephemeral_collections(kept))
         self.final_views = _final_views(program)
         self.last_fact = max((facts.at or 0 for facts in program.facts), default=0)
+        named = (atom.at or 0 for rule in program.rules for atom in atoms_of(rule))
+        self._last_named = max((self.last_fact, *named))
         self._skips = skip_inputs(program)
         self._numbers: dict[object, int] = {}
         self._steps: dict[tuple[int, tuple[int, ...]], NodeStep] = {}
         self._conflicts: set[tuple[str, str]] = set()
+        self._merged: set[str] = set()
         self._fresh = self.evaluator.snapshot()
         self._contents: dict[int, dict[str, tuple[Any, ...]]] = {}
 
     def watch(self, collection: str) -> None:
-        """Make a collection part of the outcome, although rules read it.  Call this first."""
+        """Make a collection part of the outcome, although rules read it.  Call this first.
+
+        Its events count with their lattice values merged, as verdicts count them.
+        """
+        if any(isinstance(column.type, ir.Lattice) for column in self.columns.get(collection, ())):
+            self._merged.add(collection)
         declared = {c.name: c.kind for c in self.member.program.collections}
         if declared.get(collection) in ("channel", "scratch"):
             is_event = collection in ephemeral_collections(_as_tables(self.member.program))
@@ -339,10 +349,11 @@ class ExploredNode:
         """Return the number of the state that the evaluator is in after this tick.
 
         Two states are equal if they behave alike from now on.  The tick's number belongs to the
-        state only if the program can notice it: by reading it, or because facts are still to come.
+        state only if the program can notice it: by reading it, or because facts or atoms name a
+        tick that is still to come.
         """
         again = tick.again or tick.number < self.last_fact
-        time = tick.number if self.volatile else min(tick.number, self.last_fact)
+        time = tick.number if self.volatile else min(tick.number, self._last_named)
         key = (self.evaluator.fingerprint(), again, outputs, time)
         number = self._numbers.get(key)
         if number is None:
@@ -398,8 +409,25 @@ class ExploredNode:
                 }
             for name, key in sorted(local.outputs):
                 contents[name] = (*contents.get(name, ()), _row_of_key(key))
+            for name in self._merged & contents.keys() - {*self.at_rest}:
+                contents[name] = self._merge(name, contents[name])
             self._contents[state] = contents
         return contents
+
+    def _merge(self, collection: str, rows: Iterable[Row]) -> tuple[Row, ...]:
+        """Return one row for all rows that differ only in their lattice columns."""
+        values = Values(self.member.program.lattices, self.member.externals.lattices)
+        merges = {
+            place: values.operations(column.type).merge
+            for place, column in enumerate(self.columns[collection])
+            if isinstance(column.type, ir.Lattice)
+        }
+        merged: dict[Any, Row] = {}
+        for row in rows:
+            key = order_key(tuple(x for place, x in enumerate(row) if place not in merges))
+            pairs = enumerate(zip(merged.get(key, row), row, strict=True))
+            merged[key] = tuple(merges[n](a, b) if n in merges else a for n, (a, b) in pairs)
+        return tuple(merged.values())
 
 
 def _final_views(program: ir.Program) -> frozenset[str]:

@@ -46,7 +46,11 @@ TIDY = (
     Style("oldest", 1.0),
     Style("any", 0.5),
 )
-NOISY = (Style("any", 0.0, 0.3), Style("any", 0.5, 0.5))
+NOISY = (
+    Style("any", hurry=1.0),
+    Style("any", noise=0.3, hurry=0.3),
+    Style("any", share=0.5, noise=0.5, hurry=0.5),
+)
 SIZES = (2, 4, 6, 3, 8)
 """The numbers of rows of the inputs, in turn."""
 INPUTS = 40
@@ -170,7 +174,7 @@ class RaceSearch:
             and (not goal.points or any(point.kind not in DELIVERY for point in goal.points))
         ]
         lossy = [
-            replace(goal, faults=faults)
+            replace(goal, faults=faults, needs_a_point=True)
             for goal in self._of_verdicts
             if (goal.collection, True) not in done and (faults := self._faults(goal)) != NO_FAULTS
         ]
@@ -194,9 +198,13 @@ class RaceSearch:
             points = (point for point in goal.points if point.kind == kind.value)
             return (head for point in points for head in heads_of(point, self.whole))
 
+        # A loss tells nodes apart only if there are several.  A sender that repeats has to crash.
+        sent_once = list(heads(PointKind.SENT_ONCE)) if len(self.part.members) > 1 else []
+        repeating = {node.name for node in self._nodes[0] if node.has_standing_sends}
         return Faults(
-            frozenset(head.wire or head.name for _, head in heads(PointKind.SENT_ONCE)),
-            frozenset(node for node, _ in heads(PointKind.FORGOTTEN)),
+            frozenset(head.wire or head.name for _, head in sent_once),
+            frozenset(node for node, _ in heads(PointKind.FORGOTTEN))
+            | {node for node, _ in sent_once if node in repeating},
         )
 
     def _races(self, goals: Sequence[Goal], ticks: int) -> Iterator[Race]:
@@ -290,7 +298,7 @@ class RaceSearch:
         stops_twice = difference.node in {*witness.first.stopped} & {*witness.second.stopped}
         if [one - other, other - one] != found or stops_twice:
             return None
-        is_hurried = first.is_hurried or second.is_hurried
+        is_hurried = bool(first.hurried or second.hurried)
         briefly = (
             _brief(witness.first, first, is_hurried),
             _brief(witness.second, second, is_hurried),
@@ -351,7 +359,8 @@ def _brief(schedule: WitnessSchedule, run: Replayed, keeps_idle: bool) -> Witnes
         known.update(sent)
         if tick.taken or tick.crash or keeps_idle:
             is_repeated = any(row in one.again for one in ticks for row in tick.taken)
-            ticks += [replace(tick, sent=sent)] * (position not in run.futile or is_repeated)
+            if position not in run.futile or is_repeated:
+                ticks.append(replace(tick, sent=sent, is_hurried=position in run.hurried))
         elif own := [place for place, one in enumerate(ticks) if one.node == tick.node]:
             ticks[own[-1]] = replace(ticks[own[-1]], sent=ticks[own[-1]].sent + sent)
     return replace(schedule, ticks=tuple(ticks))

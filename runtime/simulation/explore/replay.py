@@ -33,8 +33,8 @@ class Replayed:
     lost: set[str] = field(default_factory=set)
     """The channels that have lost a message."""
     crashed: set[str] = field(default_factory=set)
-    is_hurried: bool = False
-    """Whether a node got rows before it had finished with earlier ones."""
+    hurried: set[int] = field(default_factory=set)
+    """The ticks, by position, in which a node got rows before it had finished with earlier ones."""
 
     @property
     def has_faults(self) -> bool:
@@ -94,7 +94,8 @@ def replay(
             run.crashed.add(node.name)
             run.add(node.name, node.crash(state))
         else:
-            run.is_hurried |= bool(taken) and node.states[state].again
+            if taken and node.states[state].again:
+                run.hurried.add(position)
             step = node.step(state, tuple(sorted(taken)))
             if taken.keys() <= heard and step.state == state and given.issuperset(step.sent):
                 run.futile.add(position)

@@ -37,7 +37,9 @@ class Style:
     share: float = 0.0
     """The chance that another message for the same node arrives in the same tick."""
     noise: float = 0.0
-    """The chance of a duplicate, a timer or an idle tick, and that a node's next tick is late."""
+    """The chance of a duplicate, a timer or an idle tick."""
+    hurry: float = 0.0
+    """The chance that a message arrives before the nodes have finished with earlier ones."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +120,7 @@ class Walker(Explorer):
             for place, (_, parcel) in enumerate(waiting):
                 if parcel not in ranks:
                     ranks[parcel] = self._rank(parcel, age + place / len(waiting), style, chance)
-            if awake and not (waiting and chance.random() < style.noise):
+            if awake and not (waiting and chance.random() < style.hurry):
                 self._go(ExplorerMove(awake[0], ()))
             elif crashing and not awake and age and chance.random() < 0.3:
                 self._go(ExplorerMove(chance.choice(crashing), (), crash=True))

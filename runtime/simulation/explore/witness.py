@@ -54,6 +54,8 @@ class WitnessTick:
     crash: bool = False
     lost: bool = False
     """Do the rows never reach the node?"""
+    is_hurried: bool = False
+    """Is it worth saying that the node has not finished with earlier rows?"""
 
     def __str__(self) -> str:
         if self.lost:
@@ -63,6 +65,8 @@ class WitnessTick:
         line = f"{self.node} ticks without input"
         if self.taken:
             line = f"{self.node} receives {_rows_text(self.taken)}"
+        if self.is_hurried:
+            line += " in its very next tick"
         if self.again:
             line += f" ({_rows_text(self.again)} will arrive again)"
         if self.sent:
