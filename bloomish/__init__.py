@@ -62,6 +62,7 @@ __all__ = [
     "__version__",
     "_",
     "across",
+    "arbitrary",
     "argmax",
     "argmin",
     "as_record",
@@ -71,6 +72,7 @@ __all__ = [
     "at",
     "avg",
     "caller",
+    "calls",
     "change_feed",
     "channel",
     "check",
@@ -79,6 +81,7 @@ __all__ = [
     "compile",
     "connect",
     "const",
+    "contract",
     "coordinate",
     "converged",
     "count",
@@ -100,6 +103,7 @@ __all__ = [
     "joined",
     "launch",
     "least",
+    "lemma",
     "max_",
     "migration",
     "min_",
@@ -107,6 +111,7 @@ __all__ = [
     "notin",
     "now",
     "one_of",
+    "opaque",
     "operation",
     "or_zero",
     "output",
@@ -182,6 +187,7 @@ if TYPE_CHECKING:
     from bloomish.notation.embedding import use
     from bloomish.notation.everyday import formatted, greatest, joined, least, one_of
     from bloomish.notation.functions import function
+    from bloomish.notation.guidance import arbitrary, calls, contract, lemma, opaque
     from bloomish.notation.lattices import (
         Antichain,
         Bool,
@@ -290,6 +296,7 @@ _WORDS = {
         "_ as_record at caller div each field here notin now random size tick_number variables"
     ),
     "bloomish.notation.claims": "Claims across assumption",
+    "bloomish.notation.guidance": "arbitrary calls contract lemma opaque",
     "bloomish.notation.cluster": "Cluster",
     "bloomish.notation.columns": "Address Default Key Renamed",
     "bloomish.notation.declarations": (

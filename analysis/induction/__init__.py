@@ -8,11 +8,12 @@ From the bottom up:
 
 - `sorts` says which columns hold the same kind of value, and how each column is translated.
 - `theory` has the symbols and axioms of one step, and chooses those that a question needs.
-- `values`, `sizes`, `functions` and `expressions` translate values.
+- `opaque`, `values`, `sizes`, `functions`, `calls` and `expressions` translate values.
 - `relations`, `matches` and `moment` translate the rules of one program in one tick.
 - `system` and `steps` translate the cluster and its claims.
 - `counterexamples` looks for a small state in which a step breaks an invariant.
-- `prover` asks the questions, and `result`, `report` and `picture` give the answers.
+- `prover` asks the questions, or `lemmas` if the claims name their premises.
+- `result`, `report` and `picture` give the answers.
 
 Every axiom must be true of every real step.  What has no translation becomes a symbol without
 axioms, which may stand for any rows.  So a gap loses proofs, and never makes a wrong one.

@@ -33,6 +33,7 @@ from bloomish.analysis.logic.formulas import (
     or_,
 )
 from bloomish.analysis.logic.quantified import ModelSearch
+from bloomish.ir.order import order_key
 from bloomish.lattices.values import Values as Lattices
 
 Keys = Sequence[Sequence[Term]]
@@ -162,7 +163,7 @@ class _Reader:
         self._solver = solver
         self._rosters: dict[str, list[str]] = {role: [] for role in transition.system.roles}
         self._values: dict[str, Any] = {"true": True, "false": False}
-        """The value of each element of each sort."""
+        """The value of each element of each sort, unless it is taken as a whole."""
         for sort in self._theory.sorts.all():
             names = (one.text for one in self._theory.elements(sort))
             self._values |= zip(names, self._named(sort), strict=True)
@@ -196,7 +197,7 @@ class _Reader:
             possible = product(*map(self._theory.elements, sorts_in(value.shape)))
             elements = (one for one in possible if self._value(value.has(one)))
             return frozenset(self._value(shaped(value.shape, iter(one))) for one in elements)
-        if column.form == "chain":
+        if column.form in ("chain", "container"):
             return self._value(value)
         system = self._transition.system
         for part in (*system.roles.values(), system.judge):
@@ -210,7 +211,23 @@ class _Reader:
         if isinstance(value, list):
             return tuple(map(self._value, value))
         assert isinstance(value, Term)
-        return self._values[self._solver.value(value)]
+        values, sorts = self._transition.relations.values, self._theory.sorts
+        if sorts.type_of(value.sort) is None:
+            return self._values[self._solver.value(value)]
+        if sorts.fields(value.sort):
+            return self._value(values.opened(value))
+        shape, entries = sorts.keys(value.sort), sorts.entries(value.sort)
+        possible = product(*map(self._theory.elements, sorts_in(shape)))
+        found = {
+            self._value(shaped(shape, iter(key))): shaped(
+                entries, iter(values.opaque.entry(value, key))
+            )
+            for key in possible
+            if self._value(values.opaque.has(value, key))
+        }
+        if not entries:
+            return frozenset(found)
+        return tuple(sorted(((key, self._value(one)) for key, one in found.items()), key=order_key))
 
     def _named(self, sort: Sort) -> list[Any]:
         """Return real values for the elements of a sort, in the same order if that is possible."""

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from copy import copy
 
 from bloomish import ir
+from bloomish.analysis.induction.calls import Calls
 from bloomish.analysis.induction.functions import body_of
 from bloomish.analysis.induction.quantifiers import every, some
 from bloomish.analysis.induction.sizes import Sizes
@@ -17,6 +18,7 @@ from bloomish.analysis.induction.values import (
     Constant,
     Hidden,
     Listed,
+    ListedMap,
     Members,
     Value,
     Values,
@@ -43,10 +45,19 @@ class Expressions:
     """Translates the expressions of one rule.  `here` is None in the rules of claims."""
 
     def __init__(
-        self, values: Values, sizes: Sizes, source: Compiled, rule: ir.Rule, here: Term | None
+        self,
+        values: Values,
+        sizes: Sizes,
+        calls: Calls,
+        source: Compiled,
+        rule: ir.Rule,
+        here: Term | None,
     ) -> None:
         self._values = values
         self._sizes = sizes
+        self._calls = calls
+        self.returned: list[Term] = []
+        """The calls with contracts in the expressions so far, unless a condition may skip them."""
         self._source = source
         self._rule = rule
         self._here = here
@@ -54,6 +65,12 @@ class Expressions:
         """Whether the expressions are the body of a function."""
         self._divisors: dict[Term, int] = {}
         """The quotients to which nothing has been added."""
+
+    def maybe(self) -> Expressions:
+        """Return a translator for expressions that the evaluator may never compute."""
+        other = copy(self)
+        other.returned = []
+        return other
 
     def test(self, expr: ir.Expr, bound: Bindings) -> Term:
         """Return a condition as a formula."""
@@ -77,8 +94,13 @@ class Expressions:
                 return [self.value(item, bound) for item in items]
             case ir.SetExpr(items):
                 return Listed([self.value(item, bound) for item in items])
+            case ir.MapExpr(pairs):
+                return ListedMap([(self.value(k, bound), self.value(v, bound)) for k, v in pairs])
             case ir.Field(of, place, type_):
-                whole = self.value(of, bound)
+                whole = self._values.opened(self.value(of, bound))
+                if self._values.is_any(whole) and place >= 0 and not self._is_python:
+                    assert isinstance(whole, Term)
+                    return self._unconverted(self._values.opaque.item(whole, place), type_)
                 if isinstance(whole, list) and 0 <= place < len(whole):
                     return self._unconverted(whole[place], type_)
             case ir.Unary("not", operand):
@@ -87,11 +109,11 @@ class Expressions:
                 return self._binary("-", Constant(0), self.value(operand, bound))
             case ir.Binary("and" | "or" as op, left, right):
                 connect = and_ if op == "and" else or_
-                return connect(self.test(left, bound), self.test(right, bound))
+                return connect(self.test(left, bound), self.maybe().test(right, bound))
             case ir.Binary(op, left, right):
                 return self._binary(op, self.value(left, bound), self.value(right, bound))
             case ir.When(test, then, otherwise):
-                sides = self.value(then, bound), self.value(otherwise, bound)
+                sides = self.maybe().value(then, bound), self.maybe().value(otherwise, bound)
                 return self._values.choice(self.test(test, bound), *sides)
             case ir.Size(str(roster)):
                 collections = self._source.program.collections
@@ -107,7 +129,15 @@ class Expressions:
 
     def _unconverted(self, value: Value, type_: ir.Type) -> Value:
         """Return a value that is read as a type, unless that may change it, as 1 to 1.0."""
-        if isinstance(type_, ir.TupleOf) and isinstance(value, list):
+        values = self._values
+        if values.type_of(value) == type_:
+            return value
+        if isinstance(value, Term) and values.is_any(value) and type_ != ir.Plain("Any"):
+            if isinstance(type_, ir.TupleOf):
+                value = [values.opaque.item(value, place) for place in range(len(type_.items))]
+            elif isinstance(type_, ir.Plain) and type_.name in UNCONVERTED:
+                return values.opaque.read(value, values.sorts.inside_any(type_.name))
+        if isinstance(type_, ir.TupleOf) and isinstance(value := values.opened(value), list):
             if len(value) == len(type_.items):
                 return [self._unconverted(*pair) for pair in zip(value, type_.items, strict=True)]
         elif isinstance(type_, ir.Plain):
@@ -117,7 +147,11 @@ class Expressions:
 
     def _call(self, name: str, arguments: Sequence[Value]) -> Value:
         declared = next(one for one in self._source.program.functions if one.name == name)
-        parameters, body = body_of(declared, self._source.externals.functions[name])
+        python = self._source.externals.functions[name]
+        if (call := self._calls.call(python, arguments)) is not None:
+            self.returned.append(call.returned)
+            return call.result
+        parameters, body = body_of(declared, python)
         inside = copy(self)
         inside._is_python = True
         result = inside.value(body, dict(zip(parameters, arguments, strict=True)))
@@ -126,20 +160,27 @@ class Expressions:
     def _binary(self, op: str, left: Value, right: Value) -> Value:
         values = self._values
         if op == "|":
-            return self._combined("union", left, right)
+            return self._combined("union", values.members(left), values.members(right))
         if op not in ("==", "!=", "<", "<=", ">", ">="):
             return self._arithmetic(op, left, right)
         quotients = sum(isinstance(one, Term) and one.sort == "Real" for one in (left, right))
         if quotients == 1:  # rounding could change how two of them compare
             symbol = {"==": "=", "!=": "distinct"}.get(op, op)
             return compare(symbol, values.number(left), values.number(right))
+        is_loose = self._has_loose_equality(left) or self._has_loose_equality(right)
+        if is_loose and op not in ("==", "!="):
+            raise Untranslatable("the order of Any")
         if op in ("<", "<="):
             return values.less(left, right, op == "<=")
         if op in (">", ">="):
             return values.less(right, left, op == ">=")
-        if self._has_loose_equality(left) or self._has_loose_equality(right):
+        if is_loose and (self._is_python or all(map(self._may_be_number, (left, right)))):
             raise Untranslatable("`==` on values of type Any")  # 1 == 1.0, but they are two values
-        return values.equal(left, right) if op == "==" else not_(values.equal(left, right))
+        return values.same(left, right) if op == "==" else not_(values.same(left, right))
+
+    def _may_be_number(self, value: Value) -> bool:
+        value = self._values.opened(value)
+        return not isinstance(value, list) and self._values.kind(value) not in ("str", "bool")
 
     def _has_loose_equality(self, value: Value) -> bool:
         """Return whether `==` may hold between a value and another one.
@@ -148,6 +189,8 @@ class Expressions:
         """
         if isinstance(value, list):
             return self._is_python and any(map(self._has_loose_equality, value))
+        if (type_ := self._values.type_of(value)) is not None:
+            return self._is_python and has_any(type_)
         return isinstance(value, Term) and "Any" in self._values.kind(value)
 
     def _may_round(self, quotient: Term, other: Value) -> bool:
@@ -181,15 +224,18 @@ class Expressions:
         raise Untranslatable(f"`{op}` on these operands")
 
     def _size(self, of: Value) -> Value:
-        if isinstance(of, Members) and of.size is not None:
+        if isinstance(of, Term) and self._values.is_any(of):
+            return self._values.opaque.size(of)
+        if isinstance(of := self._values.members(of), Members) and of.size is not None:
             return of.size()
         raise Untranslatable("the size of a value that is no column of type SetUnion")
 
     def _method(self, expr: ir.Method, receiver: Value, arguments: Sequence[Value]) -> Value:
         checker = RuleChecker(self._source.program)
         type_ = checker.expr(expr.receiver, checker.rule(self._rule))
-        if has_any(type_):  # the methods of a set take 1 for 1.0
+        if has_any(type_) and expr.name not in ("value", "version"):  # sets take 1 for 1.0
             raise Untranslatable(f"the method `{expr.name}` on values of type Any")
+        receiver, *arguments = map(self._values.members, (receiver, *arguments))
         match type_.name if isinstance(type_, ir.Lattice) else "", expr.name, arguments:
             case "Max" | "Min" | "Bool", "value" | "when_true", []:
                 return receiver

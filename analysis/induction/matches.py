@@ -6,11 +6,12 @@ head has none, it may get any value.  In the worst case, the rule may derive any
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Hashable, Sequence
 from dataclasses import replace
 from functools import partial
 
 from bloomish import ir
+from bloomish.analysis.induction.calls import Calls
 from bloomish.analysis.induction.expressions import Expressions
 from bloomish.analysis.induction.quantifiers import every, some, uses_in
 from bloomish.analysis.induction.relations import Relation, Relations, Rows, hidden
@@ -20,6 +21,7 @@ from bloomish.analysis.induction.values import (
     NUMERIC,
     Hidden,
     Listed,
+    ListedMap,
     Members,
     Value,
     shaped,
@@ -32,16 +34,34 @@ from bloomish.notation.elaborate import Compiled
 
 def any_rows(relations: Relations, layout: Layout, gap: Gap) -> Rows:
     """Return rows of which nothing is known.  Their lattice columns may even hold a bottom."""
-    for column in layout:
-        if _is_chain(column):
-            relations.theory.sorts.hide(column)
-    relation = relations.free(layout)
+    relation = any_relation(relations, layout)
     relations.theory.gaps[relation.has().text] = gap
     return relations.rows(relation)
 
 
-def _is_chain(column: Column) -> bool:
-    return isinstance(column.declared.type, ir.Lattice) and column.form in ("plain", "chain")
+def any_relation(relations: Relations, layout: Layout) -> Relation:
+    """Return the relation of `any_rows`."""
+    for column in filter(_lacks_bottom, layout):
+        relations.theory.sorts.hide(column)
+    return relations.free(layout)
+
+
+def _lacks_bottom(column: Column) -> bool:
+    """Return whether a column is a lattice whose translation leaves out its bottoms."""
+    type_ = column.declared.type
+    return isinstance(type_, ir.Lattice) and type_.name != "SetUnion" and column.form != "hidden"
+
+
+def _pattern(expr: ir.Expr | None, variable: ir.Expr) -> Hashable:
+    """Return a tuple of constants and of one variable, without the name of that variable."""
+    match expr:
+        case ir.Var() if expr == variable:
+            return "variable"
+        case ir.Const(value):
+            return "constant", repr(value)
+        case ir.TupleExpr(items):
+            return "tuple", *(_pattern(item, variable) for item in items)
+    raise Untranslatable("`collect`")
 
 
 def _rows_first(body: Sequence[ir.Literal], place: int, bound: Names) -> bool:
@@ -56,6 +76,7 @@ class Matches:
     def __init__(
         self,
         relations: Relations,
+        calls: Calls,
         source: Compiled,
         rule: ir.Rule,
         read: Callable[[str], Relation],
@@ -64,7 +85,10 @@ class Matches:
         self._relations = relations
         self._theory = relations.theory
         self._values = relations.values
-        self._expressions = Expressions(relations.values, relations.sizes, source, rule, here)
+        self._expressions = Expressions(
+            relations.values, relations.sizes, calls, source, rule, here
+        )
+        self._rosters = {c.name: c.role for c in source.program.collections if c.kind == "roster"}
         self._channels = {c.name for c in source.program.collections if c.kind == "channel"}
         self._rule = rule
         self._read = read
@@ -108,6 +132,14 @@ class Matches:
         for box, meaning in self._boxes:
             symbol = box.text.lstrip("(").split()[0]
             theory.know(every(variables, implies(test, meaning)), (symbol, True))
+        # A tick in which a call fails is no step.  A failing call of the claims stops no run.
+        for returned in self._expressions.returned if self._here is not None else ():
+            results = uses_in(returned.text) - {
+                (one.text, s) for one in variables for s in (True, False)
+            }
+            called = (returned.text.lstrip("(").split()[0], True)
+            theory.know(every(variables, implies(test, returned)), *(results - {called}))
+        self._expressions.returned.clear()
         self._variables, self._tests, self._missing, self._boxes = [], [], [], []
         return Rows(variables, test, values)
 
@@ -138,7 +170,7 @@ class Matches:
             self._tolerate(missing)
 
     def _same(self, arg: ir.Expr, value: Value) -> Term:
-        return self._values.equal(self._expressions.value(arg, self._bound), value)
+        return self._values.same(self._expressions.maybe().value(arg, self._bound), value)
 
     def _unify(self, pairs: Sequence[tuple[ir.Expr, Value]]) -> None:
         """Bind the arguments that are new variables, and compare the others."""
@@ -157,7 +189,7 @@ class Matches:
     def _argument(self, arg: ir.Expr, shape: Shape) -> Value | None:
         """Return the value of an argument, if it is known and can stand in a predicate."""
         try:
-            return self._values.fit(self._expressions.value(arg, self._bound), shape)
+            return self._values.fit(self._expressions.maybe().value(arg, self._bound), shape)
         except (Untranslatable, KeyError):  # the second one is for variables without a value
             return None
 
@@ -191,15 +223,22 @@ class Matches:
         return not_(some(variables, and_(has, *same)))
 
     def _each(self, literal: ir.Each) -> None:
-        source = self._expressions.value(literal.source, self._bound)
-        if not isinstance(source, Members) or len(literal.items) != 1:
-            raise Untranslatable("`each` over a value that is no SetUnion")
-        (item,) = literal.items
+        values, opaque = self._values, self._values.opaque
+        whole = self._expressions.value(literal.source, self._bound)
+        source, (item, *entry) = values.members(whole), literal.items
+        is_map = isinstance(whole, Term) and bool(values.sorts.entries(whole.sort))
+        if isinstance(whole, Term) and (is_map or values.is_any(whole)):
+            source = Members(opaque.key_shape(whole), partial(opaque.has, whole))
+        if not isinstance(source, Members) or len(entry) != is_map:
+            raise Untranslatable("this `each`, which is over no set, no map and no `Any`")
         if (element := self._argument(item, source.shape)) is None:
             element = self._values.fresh(source.shape)
             self._variables += terms_in(element)
             self._unify([(item, element)])
         self._tests.append(source.has(terms_in(element)))
+        if entry and isinstance(whole, Term):
+            terms = opaque.entry(whole, terms_in(element))
+            self._unify([(entry[0], shaped(values.sorts.entries(whole.sort), iter(terms)))])
 
     # ------------------------------------------------------------------ the head
 
@@ -211,12 +250,22 @@ class Matches:
         return box
 
     def _stored(self, value: Value, column: Column) -> Value:
+        if column.form == "container" and isinstance(value, Listed | ListedMap):
+            return self._listed(value, column)
         if column.form != "set":
             return self._values.fit(value, column.shape, self._box)
         if isinstance(value, Listed):
             return Listed([self._values.fit(one, column.shape, self._box) for one in value.items])
         self._values.contains(value, self._values.fresh(column.shape))  # it must fit
         return value
+
+    def _listed(self, value: Listed | ListedMap, column: Column) -> ListedMap:
+        """Return what a rule writes into a container.  A set is a map whose values are empty."""
+        (sort,), sorts = sorts_in(column.shape), self._theory.sorts
+        keys, entries = sorts.keys(sort), sorts.entries(sort)
+        pairs = value.items if isinstance(value, ListedMap) else [(one, []) for one in value.items]
+        fit = partial(self._values.fit, box=self._box)
+        return ListedMap([(fit(key, keys), fit(entry, entries)) for key, entry in pairs])
 
     def _head(self, arg: ir.HeadArg, column: Column) -> Value:
         assert not isinstance(arg, ir.Aggregate)
@@ -232,7 +281,7 @@ class Matches:
         if column.form == "set":
             raise missing
         self._tolerate(missing)
-        if _is_chain(column):
+        if _lacks_bottom(column):
             self._theory.sorts.hide(column)
         gap = self._gap(str(missing))
         terms = (self._theory.gap(self._variables, sort, gap) for sort in sorts_in(column.shape))
@@ -242,6 +291,8 @@ class Matches:
 
     def _aggregated(self, layout: Layout) -> Rows:
         """Return one row for each group.  An aggregate is a lattice into which matches merge."""
+        if (listed := self._listed_roster(layout)) is not None:
+            return listed
         heads = list(zip(self._rule.args, layout, strict=True))
         group: dict[int, Value] = {}
         for place, (arg, column) in enumerate(heads):
@@ -267,6 +318,16 @@ class Matches:
             ]
         )
 
+    def _listed_roster(self, layout: Layout) -> Rows | None:
+        """Return `collect` over a roster, which is one value at all nodes and at all times."""
+        match self._rule.args, self._rule.body:
+            case [ir.Aggregate("collect", value)], [ir.Atom(name, [ir.Var() as node])]:
+                sorts, shape = self._theory.sorts, layout[0].shape
+                if name in self._rosters and not isinstance(shape, list) and sorts.is_any(shape):
+                    key = "collect", self._rosters[name], _pattern(value, node)
+                    return self._done([self._theory.unknown(key, (), shape)])
+        return None
+
     def _merging(
         self, arg: ir.Aggregate, column: Column, group: Sequence[Term]
     ) -> tuple[Column, Value]:
@@ -288,7 +349,9 @@ class Matches:
                 raise Untranslatable("`count` of computed numbers")
             shape: Shape = [one.sort for one in counted]
             return replace(column, form="set", shape=shape), Listed([list(counted)])
-        compared = terms_in(self._stored(value, column))
+        if self._values.is_any(value := self._stored(value, column)) and arg.name in ("min", "max"):
+            raise Untranslatable("the order of Any")  # they pass over None
+        compared = terms_in(value)
         if arg.by is not None:
             compared = [*terms_in(self._expressions.value(arg.by, self._bound)), *compared]
         if any(one.sort == "Real" for one in compared):

@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.induction.matches import Matches, any_rows
+from bloomish.analysis.induction.calls import Calls
+from bloomish.analysis.induction.matches import Matches, any_relation, any_rows
 from bloomish.analysis.induction.relations import Relation, Relations, Rows
 from bloomish.analysis.induction.result import Gap
 from bloomish.analysis.induction.sorts import Layout
@@ -21,8 +22,11 @@ Given = Callable[[ir.Collection], Relation | None]
 class Moment:
     """Translates collections when they are asked for.  `here` is None for the claims."""
 
-    def __init__(self, relations: Relations, part: Part, given: Given, here: Term | None) -> None:
+    def __init__(
+        self, relations: Relations, calls: Calls, part: Part, given: Given, here: Term | None
+    ) -> None:
         self._relations = relations
+        self._calls = calls
         self._part = part
         self._given = given
         self._here = here
@@ -43,6 +47,8 @@ class Moment:
         name, relations = collection.name, self._relations
         if collection.kind == "roster":
             return Relation(self._part.layout(name), relations.theory.role(collection.role), {})
+        if name in self._part.arbitrary:
+            return any_relation(relations, self._part.layout(name))
         given = self._given(collection)
         parts = [rows for _, rows in self.contributions(name)]
         if given is None:
@@ -58,7 +64,7 @@ class Moment:
                 yield rule.span, self._any(name, rule.span, "recursion")
             else:
                 yield rule.span, self.derived(rule, layout)
-        for rule in () if is_table else part.rules(name, "<+"):
+        for rule in () if is_table or part.is_staged(name) else part.rules(name, "<+"):
             yield rule.span, self._any(name, rule.span, "`<+` into a collection that is no table")
         for facts in part.source.program.facts:
             if facts.collection == name and facts.at is not None:
@@ -77,16 +83,18 @@ class Moment:
 
     def derived(self, rule: ir.Rule, layout: Layout, *also: ir.Literal) -> Rows:
         """Return the rows that a rule derives.  `also` are further literals of its body."""
-        matches = Matches(self._relations, self._part.source, rule, self.now, self._here)
+        matches = Matches(
+            self._relations, self._calls, self._part.source, rule, self.now, self._here
+        )
         return matches.rows(layout, also)
 
     def initial(self, name: str) -> Relation:
-        """Return the rows with which a table begins."""
-        parts = [rows for _, rows in self._facts(name)]
+        """Return the rows with which a table begins.  No rows are staged at first."""
+        parts = [] if self._part.is_staged(name) else [rows for _, rows in self._facts(name)]
         return self._relations.union(self._part.layout(name), parts)
 
     def next(self, name: str) -> Relation:
-        """Return the rows with which a table begins the next tick."""
+        """Return the rows with which a table, or a scratch, begins the next tick."""
         if name not in self._next:
             self._next[name] = self._changed(name)
         return self._next[name]
@@ -94,6 +102,8 @@ class Moment:
     def _changed(self, name: str) -> Relation:
         part, relations, layout = self._part, self._relations, self._part.layout(name)
         inserted = [self.derived(rule, layout) for rule in part.rules(name, "<+")]
+        if part.is_staged(name):
+            return self._union(name, inserted)
         replacing = [self.derived(rule, layout) for rule in part.rules(name, "<+-")]
         deleted = [self._deleted(rule) for rule in part.rules(name, "<-")]
         if not (inserted or replacing or deleted):

@@ -77,6 +77,9 @@ Replayer = Callable[[Candidate], Replay | None]
 class Prover:
     """Proves the claims about one cluster.  `show` is told what the prover is working on."""
 
+    attempts: Sequence[Attempt] = ATTEMPTS
+    """Each of them has a seed of its own."""
+
     def __init__(
         self,
         cluster: CompiledCluster,
@@ -145,8 +148,12 @@ class Prover:
                     yield answer
         for name, (step, _, goal) in {one.goal.invariant: one for one in reversed(left)}.items():
             if name not in broken and name not in implied:
-                gaps = self._transition(step).theory.gaps_behind(goal.violated)
-                yield Answer(name, "unknown", step, goal.rule, gaps=gaps)
+                yield self._unknown(step, goal)
+
+    def _unknown(self, step: Step, goal: Goal) -> Answer:
+        gaps = self._transition(step).theory.gaps_behind(goal.violated)
+        writers = self._system.writers(step.role, goal.rule) if step.kind == "tick" else []
+        return Answer(goal.invariant, "unknown", step, goal.rule, gaps=gaps, writers=writers)
 
     def _questions(self, invariants: Sequence[str]) -> list[Question]:
         return [
@@ -204,7 +211,7 @@ class Prover:
         for attempt in stage.attempts:
             script = theory.script(dict.fromkeys(theory.question(goal, premises, attempt.focused)))
             if script not in self._satisfiable:
-                seed = self._seed * len(ATTEMPTS) + ATTEMPTS.index(attempt)
+                seed = self._seed * len(self.attempts) + self.attempts.index(attempt)
                 if (result := solve(script, attempt.steps, seed)) == "unsat":
                     return True
                 if result == "sat":
@@ -241,9 +248,9 @@ class Prover:
         if not claims.assumptions:
             return
         read = self._system.judge.behind(claims.assumptions)
-        inputs = [one.name for one in claims.inputs if one.name in read and not one.repeated]
+        inputs = [one.name for one in claims.inputs if one.name in read and not one.is_twin]
         for name in ("", *inputs):
-            if not any(self._is_possible(name, size) for size in SIZES):
+            if not self._may_happen(name):
                 names = ", ".join(f"`{one}`" for one in claims.assumptions)
                 what = f"with a row of `{name}`" if name else "at its start"
                 raise ProgramError(
@@ -254,13 +261,22 @@ class Prover:
                     code="CLA06",
                 )
 
-    def _is_possible(self, input_: str, size: Size) -> bool:
+    def _may_happen(self, input_: str) -> bool:
         """Return whether the assumptions allow a start, and a state with a row of an input."""
-        transition = self._transition(Step("start"), size)
+        if not self._claims.guidance.opaque:
+            return any(self._is_possible(input_, size) for size in SIZES)
+        start = self._transition(Step("start"))  # small theories lack the laws of opaque values
+        return not self._refutes(start, and_(*self._allowed(start, input_)), (), STAGES[0])
+
+    def _allowed(self, transition: Transition, input_: str) -> list[Term]:
         formulas: list[Term] = transition.premises(())
         if input_:
             rows = transition.relations.rows(transition.before[input_])
             formulas.append(some(rows.variables, rows.test))
             formulas += [transition.holds[name] for name in self._claims.assumptions]
-        search = Search(transition, formulas)
+        return formulas
+
+    def _is_possible(self, input_: str, size: Size) -> bool:
+        transition = self._transition(Step("start"), size)
+        search = Search(transition, self._allowed(transition, input_))
         return search.size <= STAGES[-1].largest and search.add(TRUE, SEARCH_STEPS)

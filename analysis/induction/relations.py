@@ -17,6 +17,7 @@ from bloomish.analysis.induction.theory import Case, StepTheory, true
 from bloomish.analysis.induction.values import (
     Hidden,
     Listed,
+    ListedMap,
     Members,
     Value,
     Values,
@@ -29,7 +30,9 @@ from bloomish.analysis.logic.formulas import (
     Term,
     all_equal,
     and_,
+    equal,
     implies,
+    not_,
     or_,
 )
 from bloomish.ir.text import type_text
@@ -107,7 +110,7 @@ class Relations:
         theory, key = self.theory, self.key_of(layout)
         cells: dict[int, Cell] = {}
         for place, column in enumerate(layout):
-            if column.form == "chain":
+            if column.form in ("chain", "container"):
                 symbols = [theory.over(key, sort) for sort in sorts_in(column.shape)]
                 cells[place] = _chain_cell(column.shape, symbols)
             elif column.form == "set":
@@ -157,6 +160,8 @@ class Relations:
             given = [(key, part.values[place]) for key, part in zip(keys, parts, strict=True)]
             if column.form == "chain":
                 cells[place] = self._best(layout, has, column, given, remote)
+            elif column.form == "container":
+                cells[place] = self._merged(layout, has, column, given, remote)
             elif column.form == "set":
                 elements = [rows for one in given for rows in self._elements(column.shape, *one)]
                 like = [*self.key_of(layout), *self.theory.variables(sorts_in(column.shape))]
@@ -185,16 +190,67 @@ class Relations:
         sources = (_extended(rows, one).gives(best) for rows, one in given)
         laws = [every(key, implies(has(*key), or_(*sources)))]
         for rows, value in given if column.rising else ():
-            top = terms_in(cell(rows.terms))
-            pairs: list[tuple[Value, Value]] = [
-                (mine, theirs) if up else (theirs, mine)
-                for mine, theirs, up in zip(terms_in(value), top, column.rising, strict=True)
-            ]
-            bounded = self.values.in_order(pairs, or_equal=True)
+            bounded = self._is_below(terms_in(value), terms_in(cell(rows.terms)), column)
             laws.append(every(rows.variables, implies(rows.test, bounded)))
         for symbol in symbols:
             theory.know(and_(*laws), true(symbol), remote=remote)
         return cell
+
+    def _is_below(self, value: Sequence[Term], top: Sequence[Term], column: Column) -> Term:
+        """Return that a value of a chain is no better than another one."""
+        pairs: list[tuple[Value, Value]] = [
+            (mine, theirs) if up else (theirs, mine)
+            for mine, theirs, up in zip(value, top, column.rising, strict=True)
+        ]
+        return self.values.in_order(pairs, or_equal=True)
+
+    def _merged(
+        self,
+        layout: Layout,
+        has: Function,
+        column: Column,
+        given: Sequence[tuple[Case, Value]],
+        remote: bool,
+    ) -> Cell:
+        """Return the merge of containers: it has just their keys, each with its best value."""
+        theory, opaque, key = self.theory, self.values.opaque, self.key_of(layout)
+        (sort,) = sorts_in(column.shape)
+        merge, laws, sources = theory.over(key, sort), [], []
+        for rows, inner, entry in (one for pair in given for one in self._entries(*pair)):
+            whole = merge(*rows.terms)
+            kept = self._is_below(entry, opaque.entry(whole, inner), column)
+            laws.append(
+                every(rows.variables, implies(rows.test, and_(opaque.has(whole, inner), kept)))
+            )
+            sources.append(_extended(rows, [*inner, *entry]))
+        whole, inner = merge(*key), terms_in(self.values.fresh(theory.sorts.keys(sort)))
+        wanted = [*key, *inner, *opaque.entry(whole, inner)]
+        was_given = or_(*(one.gives(wanted) for one in sources))
+        laws.append(
+            every([*key, *inner], implies(and_(has(*key), opaque.has(whole, inner)), was_given))
+        )
+        # A set that merges with no other one stays the same value, and so keeps its size.
+        if len(given) == 1 and isinstance(given[0][1], Term) and not column.rising:
+            source = _extended(*given[0])
+            one, other = (theory.over(key, sort)(*key) for _ in range(2))
+            two = and_(source.gives([*key, other]), not_(equal(one, other)))
+            alone = and_(source.gives([*key, one]), or_(equal(one, whole), two))
+            laws.append(every(key, implies(has(*key), alone)))
+        for law in laws:
+            theory.know(law, true(merge), remote=remote)
+        return lambda terms: merge(*terms)
+
+    def _entries(
+        self, rows: Case, container: Value
+    ) -> Iterator[tuple[Case, list[Term], list[Term]]]:
+        """Yield the keys of a container, each with its value, and the rows that have them."""
+        if isinstance(container, ListedMap):
+            yield from ((rows, terms_in(key), terms_in(value)) for key, value in container.items)
+            return
+        (whole,), opaque = terms_in(container), self.values.opaque
+        key = terms_in(self.values.fresh(opaque.key_shape(whole)))
+        test = and_(rows.test, opaque.has(whole, key))
+        yield Case([*rows.variables, *key], test, rows.terms), key, opaque.entry(whole, key)
 
     def _elements(self, shape: Shape, key: Case, set_: Value) -> Iterator[Case]:
         """Yield the elements of a set as rows, each with the key before it."""

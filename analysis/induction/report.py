@@ -15,8 +15,6 @@ from bloomish.notation.claims import CompiledClaims
 from bloomish.notation.cluster import CompiledCluster
 
 ALWAYS_ASSUMED = (
-    "each role has at least one node, and the rosters do not change",
-    "no disk is lost; a crash takes the other tables back to their facts",
     "messages may be lost, late or repeated, but nobody forges one",
     "a tick that fails changes nothing, and no rule is suspended",
     "ints that are divided with `/` are below 2**50",
@@ -57,7 +55,12 @@ def scene_of(claims: CompiledClaims, invariant: str, candidate: Candidate, repla
         if local := _lines(tables):
             places.setdefault(candidate.node, []).extend(local)
     removed, added = _without(before, after), _without(after, before)
-    steps = {"start": "the cluster starts", "crash": "{} crashes", "tick": "{} takes a tick"}
+    steps = {
+        "start": "the cluster starts",
+        "crash": "{} crashes",
+        "wipe": "{} loses its disk",
+        "tick": "{} takes a tick",
+    }
     return Scene(
         "" if kind == "start" else candidate.node,
         steps[kind].format(candidate.node),
@@ -109,6 +112,21 @@ def assumed(claims: CompiledClaims) -> list[str]:
         for one in program.collections
         if one.name in claims.assumptions
     ]
+    own += [
+        f"no calls give a row of the contract `{one.name}` ({where(one.span)}); it was tested"
+        for one in program.collections
+        if one.name in claims.guidance.contracts
+    ]
+    losing = sorted({role for one in claims.observed if one.view == "lost" for role in one.sources})
+    disks = "no disk is lost"
+    if losing:
+        disks = f"only nodes of {', '.join(losing)} lose disks, and no disk is an older copy"
+    own += [
+        "each role has at least one node, and the rosters do not change",
+        f"{disks}; a crash takes the other tables back to their facts",
+    ]
+    if any(one.view == "synced" for one in claims.observed):
+        own.append("a crash takes all regained tables back to one tick, and no other durable row")
     return [*own, *ALWAYS_ASSUMED]
 
 
@@ -130,6 +148,8 @@ def why(answer: Answer) -> str:
         return f"by {answer.step}"
     if answer.needs:
         return f"no proof without {', '.join(answer.needs)}"
+    if answer.step is None and answer.word != "proved":
+        return "no proof that its premises imply it"
     return f"no proof and no small counterexample for {answer.step}" if answer.step else ""
 
 
@@ -145,11 +165,8 @@ def text_lines(
             yield from ("", f"BROKEN: {answer.invariant}", *_rule(answer.rule))
             yield from _scene_lines(scene_of(claims, answer.invariant, *answer.counterexample))
         elif answer.word == "unknown" and not answer.needs:
-            yield from (
-                "",
-                f"UNKNOWN: {answer.invariant}, after {answer.step}",
-                *_rule(answer.rule),
-            )
+            when = f"after {answer.step}" if answer.step else "from its premises"
+            yield from ("", f"UNKNOWN: {answer.invariant}, {when}", *_rule(answer.rule))
             yield from _unknown_lines(answer)
     if proof.status == 1:
         yield from ("", f"help: {ADVICE[0]}", *(f"      {line}" for line in ADVICE[1:]))
@@ -168,6 +185,9 @@ def _rule(span: ir.Span) -> Iterator[str]:
 
 
 def _unknown_lines(answer: Answer) -> Iterator[str]:
+    if answer.writers:
+        yield "  These rules of the nodes change what it reads:"
+        yield from (f"    {where(one)}: {one.text.partition(chr(10))[0]}" for one in answer.writers)
     if answer.gaps:
         yield "  It depends on what the prover cannot translate, and takes for arbitrary:"
         yield from (f"    {gap}" for gap in answer.gaps)
@@ -212,9 +232,10 @@ def report_data(
 
 def _answer_data(claims: CompiledClaims, answer: Answer) -> dict[str, Any]:
     data: dict[str, Any] = {"name": answer.invariant, "answer": answer.word}
-    if answer.step is not None:
+    if answer.word != "proved":
         data |= {"why": why(answer), "rule": where(answer.rule), "needs": list(answer.needs)}
         data |= {"untranslated": [str(gap) for gap in answer.gaps]}
+        data |= {"changed_by": [where(one) for one in answer.writers]}
     if answer.counterexample is not None:
         data["counterexample"] = vars(scene_of(claims, answer.invariant, *answer.counterexample))
     return data

@@ -28,14 +28,18 @@ class Gap:
 
 @dataclass(frozen=True)
 class Step:
-    """A kind of step: the start of the cluster, or a tick or a crash of some node of a role."""
+    """A kind of step: the start of the cluster, or a tick or a crash of some node of a role.
 
-    kind: Literal["start", "crash", "tick"]
+    A wipe is a crash in which the node loses its disk.
+    """
+
+    kind: Literal["start", "crash", "wipe", "tick"]
     role: str = ""
 
     def __str__(self) -> str:
         article = "an" if self.role.startswith(tuple("aeio")) else "a"
-        return f"a {self.kind} of {article} {self.role}" if self.role else "the start"
+        kind = "lost disk" if self.kind == "wipe" else self.kind
+        return f"a {kind} of {article} {self.role}" if self.role else "the start"
 
 
 @dataclass(frozen=True)
@@ -77,6 +81,8 @@ class Answer:
     gaps: Sequence[Gap] = ()
     needs: Sequence[str] = ()
     """The invariants without which it could not be proved."""
+    writers: Sequence[ir.Span] = ()
+    """The rules of the nodes that change what the rule of the claims reads."""
 
 
 @dataclass(frozen=True)

@@ -6,7 +6,7 @@ or copies one to the other.  So the solver never tries a name where a rule wants
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterator, Set
 from dataclasses import dataclass
 from typing import Literal, TypeAlias, cast
 
@@ -14,14 +14,15 @@ from bloomish import ir
 from bloomish.analysis.logic.formulas import Sort
 from bloomish.ir.text import type_text
 from bloomish.lattices.structure import has_any
-from bloomish.notation.claims import chain_carrier
+from bloomish.notation.guidance import chain_carrier
 
 NODE = cast(Sort, "Node")
 TEXT = "str"
+ANY = ir.Plain("Any")
 ORDERED = frozenset({"bool", "int", TEXT, "float", "bytes"})
 """The kinds of values whose order is translated.  Others are only equal or different."""
 
-Form = Literal["plain", "chain", "set", "hidden"]
+Form = Literal["plain", "chain", "set", "container", "hidden"]
 Shape: TypeAlias = "Sort | list[Shape]"
 """The sort of a value, or those of the items of a tuple."""
 
@@ -35,8 +36,9 @@ class Column:
     """How a column is translated.
 
     A `plain` column is an argument of its relation.  The others are functions of the plain ones:
-    a `chain` is a lattice in which any two values compare, and a `set` is a SetUnion.  Rules that
-    look into a `hidden` column have no translation.
+    a `chain` is a lattice in which any two values compare, and a `set` is a SetUnion.  A
+    `container` is a map of chains, or a set that is taken as a whole.  Rules that look into a
+    `hidden` column have no translation.
     """
 
     form: Form
@@ -45,7 +47,7 @@ class Column:
     place: Hashable = None
     """What identifies the column in the cluster."""
     rising: tuple[bool, ...] = ()
-    """For each sort of a chain: does a merge keep the greater value?"""
+    """For each sort of a chain, or of the values of a map: does a merge keep the greater value?"""
 
 
 Layout = tuple[Column, ...]
@@ -65,8 +67,11 @@ class Sorts:
     A translation may find out more.  Then `version` changes, and that translation is void.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, opaque: Set[ir.Type] = frozenset()) -> None:
         self.version = 0
+        self.wholes: dict[Sort, ir.Type] = {}
+        """The sorts of the records, sets and maps that are taken as a whole."""
+        self._opaque = opaque
         self._by_place: dict[Hashable, Sort] = {}
         self._kinds: dict[Sort, str] = {NODE: TEXT, "Bool": "bool", "Int": "int", "Real": "ratio"}
         self._merged_into: dict[Sort, Sort] = {}
@@ -89,15 +94,82 @@ class Sorts:
 
     def shape(self, place: Hashable, type_: ir.Type) -> Shape:
         """Return the sorts of the values of a type at some place."""
+        if isinstance(type_, ir.TupleOf) and type_ in self._opaque:
+            return self._whole(type_)
         if isinstance(type_, ir.TupleOf):
             return [self.shape((place, at), item) for at, item in enumerate(type_.items)]
         kind = type_.name if isinstance(type_, ir.Plain) and not type_.of else type_text(type_)
         if kind in ("bool", "Address"):
             return "Bool" if kind == "bool" else NODE
+        return self._sort(ANY if kind == "Any" else place, kind)
+
+    def _sort(self, place: Hashable, kind: str) -> Sort:
         if place not in self._by_place:
             sort = self._by_place[place] = cast(Sort, f"S{len(self._by_place)}")
             self._kinds[sort] = kind
         return self._root(self._by_place[place])
+
+    @property
+    def any(self) -> Sort:
+        """The one sort of all values of type `Any`."""
+        return self._sort(ANY, "Any")
+
+    def is_any(self, sort: Sort) -> bool:
+        """Return whether a sort is that of `Any`."""
+        return sort == self._by_place.get(ANY)
+
+    def inside_any(self, kind: str) -> Sort:
+        """Return the sort of the values of a kind that go into an `Any`, or come out of one."""
+        return (
+            "Bool"
+            if kind == "bool"
+            else NODE
+            if kind == "Address"
+            else self._sort((ANY, kind), kind)
+        )
+
+    def _whole(self, type_: ir.Type) -> Sort:
+        sort = self._sort(("whole", type_), f"opaque {type_text(type_)}")
+        self.wholes[sort] = type_
+        return sort
+
+    def type_of(self, sort: Sort) -> ir.Type | None:
+        """Return the type of a record, a set or a map that is taken as a whole; else None."""
+        return self.wholes.get(sort)
+
+    def fields(self, sort: Sort) -> list[Shape]:
+        """Return the sorts of the fields of a record; none for any other sort."""
+        items = type_.items if isinstance(type_ := self.type_of(sort), ir.TupleOf) else ()
+        return [self.shape(("field", sort, at), item) for at, item in enumerate(items)]
+
+    def keys(self, sort: Sort) -> Shape:
+        """Return the sorts of the elements of a set, or of the keys of a map."""
+        if not isinstance(type_ := self.type_of(sort), ir.Lattice):
+            raise Untranslatable(f"the elements of a {self.kind(sort)}")
+        return self.shape(("key", sort), type_.args[0])
+
+    def entries(self, sort: Sort) -> Shape:
+        """Return the sorts of the values of a map; none for any other sort."""
+        match self.type_of(sort):
+            case ir.Lattice("MapUnion", (_, value)):
+                return self._of_chain(("entry", sort), value)
+        return []
+
+    def has_order(self, sort: Sort) -> bool:
+        """Return whether the order of values is translated for a sort."""
+        return self.kind(sort) in ORDERED or self.is_any(sort) or bool(self.fields(sort))
+
+    def of_argument(self, place: Hashable, type_: ir.Type) -> Shape:
+        """Return the sorts of an argument or a result of a function."""
+        if self._is_map(type_) or _is_set(type_):
+            return self._whole(type_)
+        return self._of_chain(place, type_)
+
+    def _of_chain(self, place: Hashable, type_: ir.Type) -> Shape:
+        """Return the sorts of a chain.  A Lex is a pair, even if such pairs are opaque."""
+        if isinstance(type_, ir.Lattice) and type_.name == "Lex":
+            return [self._of_chain((place, at), part) for at, part in enumerate(type_.args)]
+        return self.shape(place, chain_carrier(type_) or type_)
 
     def unify(self, one: Sort, other: Sort) -> None:
         """Make two sorts the same."""
@@ -135,22 +207,51 @@ class Sorts:
         type_ = declared.type
         if not isinstance(type_, ir.Lattice):
             return Column("plain", self.shape(place, type_), declared, place)
-        if type_.name == "SetUnion" and not has_any(type_):  # its methods take 1 for True
+        if _is_set(type_):
+            if type_ in self._opaque:
+                return Column("container", self._whole(type_), declared, place)
             return Column("set", self.shape(place, type_.args[0]), declared, place)
-        carrier = chain_carrier(type_)
-        if carrier is not None and place not in self._hidden:
-            shape = self.shape(place, carrier)
-            if all(self.kind(sort) in ORDERED for sort in sorts_in(shape)):
-                return Column("chain", shape, declared, place, tuple(_rising(type_)))
+        if place not in self._hidden:
+            if self._is_map(type_):
+                rising = tuple(self._rising(type_.args[1]))
+                return Column("container", self._whole(type_), declared, place, rising)
+            if self._is_chain(type_):
+                rising = tuple(self._rising(type_))
+                return Column("chain", self._of_chain(place, type_), declared, place, rising)
         return Column("hidden", [], declared, place)
 
+    def _is_chain(self, type_: ir.Type) -> bool:
+        """Return whether the order of a lattice is translated.  A bare `Any` may be its bottom."""
+        match type_:
+            case ir.Lattice("Max" | "Min", (inner,)):
+                return inner != ANY and self._is_comparable(inner)
+            case ir.Lattice("Lex", parts):
+                return all(map(self._is_chain, parts))
+        return type_ == ir.Lattice("Bool")
 
-def _rising(type_: ir.Type, up: bool = True) -> Iterator[bool]:
-    if isinstance(type_, ir.TupleOf):
-        for item in type_.items:
-            yield from _rising(item, up)
-    elif isinstance(type_, ir.Lattice) and type_.args:
-        for item in type_.args:
-            yield from _rising(item, type_.name != "Min")
-    else:
-        yield up
+    def _is_comparable(self, type_: ir.Type) -> bool:
+        if isinstance(type_, ir.TupleOf):
+            return type_ in self._opaque or all(map(self._is_comparable, type_.items))
+        return isinstance(type_, ir.Plain) and type_.name in (*ORDERED, "Address", "Any")
+
+    def _is_map(self, type_: ir.Type) -> bool:
+        """Return whether a type is a map of chains.  A map drops False, and takes 1 for True."""
+        match type_:
+            case ir.Lattice("MapUnion", (key, ir.Lattice(name) as value)):
+                return name != "Bool" and not has_any(key) and self._is_chain(value)
+        return False
+
+    def _rising(self, type_: ir.Type, up: bool = True) -> Iterator[bool]:
+        if isinstance(type_, ir.TupleOf) and type_ not in self._opaque:
+            for item in type_.items:
+                yield from self._rising(item, up)
+        elif isinstance(type_, ir.Lattice) and type_.args:
+            for item in type_.args:
+                yield from self._rising(item, type_.name != "Min")
+        else:
+            yield up
+
+
+def _is_set(type_: ir.Type) -> bool:
+    """Return whether a type is a set with exact methods.  With `Any`, they take 1 for True."""
+    return isinstance(type_, ir.Lattice) and type_.name == "SetUnion" and not has_any(type_)

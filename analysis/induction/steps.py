@@ -4,20 +4,33 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import combinations
+from itertools import combinations, permutations
 from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.induction.calls import Calls
 from bloomish.analysis.induction.matches import any_rows
-from bloomish.analysis.induction.moment import Moment
+from bloomish.analysis.induction.moment import Given, Moment
 from bloomish.analysis.induction.quantifiers import every, some
 from bloomish.analysis.induction.relations import Cell, Relation, Relations, Rows, hidden
 from bloomish.analysis.induction.result import Gap, Step
-from bloomish.analysis.induction.sorts import NODE, Layout
-from bloomish.analysis.induction.system import System
-from bloomish.analysis.induction.theory import Case, StepTheory, true
-from bloomish.analysis.induction.values import Hidden, Members, Value
-from bloomish.analysis.logic.formulas import Sort, Term, and_, equal, if_, implies, not_, or_
+from bloomish.analysis.induction.sorts import NODE, Layout, Untranslatable, sorts_in
+from bloomish.analysis.induction.system import Part, System
+from bloomish.analysis.induction.theory import Case, StepTheory, false, true
+from bloomish.analysis.induction.values import Hidden, Members, Value, shaped, terms_in
+from bloomish.analysis.logic.formulas import (
+    TRUE,
+    Function,
+    Sort,
+    Term,
+    and_,
+    equal,
+    forall,
+    if_,
+    implies,
+    not_,
+    or_,
+)
 from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
 from bloomish.checks.regained import regained_tables
 from bloomish.notation.claims import Observed
@@ -36,6 +49,7 @@ def steps_of(system: System) -> list[Step]:
     return [
         Step("start"),
         *(Step("crash", role) for role in system.roles),
+        *(Step("wipe", role) for role in system.roles if system.claims.loses_disks(role)),
         *(Step("tick", role) for role in system.roles),
     ]
 
@@ -44,7 +58,12 @@ def infer_sorts(system: System) -> list[Gap]:
     """Translate all rules until the sorts are settled, and return what has no translation."""
     while True:
         version = system.sorts.version
-        transitions = [Transition(system, step, whole=True) for step in steps_of(system)]
+        try:
+            transitions = [Transition(system, step, whole=True) for step in steps_of(system)]
+        except Untranslatable:  # a column was hidden after others had taken over its layout
+            if version == system.sorts.version:
+                raise
+            continue
         if version == system.sorts.version:
             return list(dict.fromkeys(g for one in transitions for g in one.theory.gaps.values()))
 
@@ -63,6 +82,7 @@ class Transition:
         self.step = step
         self.theory = StepTheory(system.sorts, bounds)
         self.relations = Relations(self.theory)
+        self.calls = Calls(self.relations, system.claims.guidance.calls)
         self.here = self.theory.constant(NODE)
         self.local: dict[str, Relation] = {}
         """The tables of the node `here` that the claims do not mention."""
@@ -72,8 +92,9 @@ class Transition:
         judge = system.judge
         tables = [name for name, one in judge.collections.items() if one.kind == "table"]
         self.before |= {name: self.relations.free(judge.layout(name)) for name in tables}
-        earlier = Moment(self.relations, judge, lambda one: self.before.get(one.name), None)
-        later = Moment(self.relations, judge, lambda one: self.after.get(one.name), None)
+        called = self.calls.relations
+        earlier = self._moment(judge, lambda one: (called | self.before).get(one.name), None)
+        later = self._moment(judge, lambda one: (called | self.after).get(one.name), None)
         self.after = self.before | dict(self._observed_after(whole))
         for name in tables:
             self.after[name] = earlier.initial(name) if step.kind == "start" else earlier.next(name)
@@ -85,6 +106,11 @@ class Transition:
         """For each invariant and assumption: that it has no row before the step."""
         self.given = [*self._roles(), *(_none(later, name) for name in system.claims.assumptions)]
         """What is true of the step, whichever invariants hold."""
+        self.given += [_none(earlier, name) for name in system.claims.guidance.contracts]
+        lemmas = system.claims.guidance.lemmas.values()
+        used = dict.fromkeys(name for one in lemmas if not one.is_implied for name in one.after)
+        self.holds_after = {name: _none(later, name) for name in used}
+        """For the invariants that lemmas use after the step: that they have no row then."""
         if step.kind != "start":
             self.given += [self.holds[name] for name in system.claims.assumptions]
         self.goals = [
@@ -94,6 +120,10 @@ class Transition:
             for rule, rows in later.contributions(name)
         ]
         self.relations.sizes.state_laws()
+        self.relations.values.state_laws()
+
+    def _moment(self, part: Part, given: Given, here: Term | None) -> Moment:
+        return Moment(self.relations, self.calls, part, given, here)
 
     def premises(self, invariants: Sequence[str]) -> list[Term]:
         """Return what is true of the step if these invariants held before it."""
@@ -128,21 +158,23 @@ class Transition:
         """Return the rows of a table, or the rows that arrive."""
         part, name = self.system.roles[self.step.role], collection.name
         observed = part.observed.get(name)
-        if collection.kind == "table":
+        if collection.kind == "table" or part.is_staged(name):
             if observed is not None:
                 return self.before[observed.name].at(self.here)
             self.local[name] = self._keyed(self.relations.free(part.layout(name)))
             return self.local[name]
         if collection.kind not in ("channel", "input", "periodic"):
             return None
-        batch = self.arrivals[name] = self._keyed(self.relations.free(part.event_layout(name)))
+        batch = self.arrivals[name] = self.relations.free(part.event_layout(name))
         if collection.kind == "channel":
             key = self.relations.key_of(batch.layout)
             possible = [equal(key[0], self.here)]
             if observed is not None and not self.system.is_input(part, name):
                 possible.append(self.before[observed.name].has(*key))
             self.theory.know(every(key, implies(batch.has(*key), and_(*possible))), true(batch.has))
-        return batch
+        if _has_container(part, name):
+            return self.relations.union(part.layout(name), [self.relations.rows(batch)])
+        return self._keyed(batch)
 
     # ------------------------------------------------------------- after the step
 
@@ -152,20 +184,22 @@ class Transition:
             yield from ((one.name, self._at_start(one)) for one in self.system.claims.observed)
             return
         part = self.system.roles[self.step.role]
-        tick = Moment(self.relations, part, self._at_tick_start, self.here)
+        tick = self._moment(part, self._at_tick_start, self.here)
         for observed in self.system.claims.observed:
             name = observed.sources.get(self.step.role)
             if name is None:
                 continue
             if observed.kind == "table":
-                rows = self._table_after(tick, name)
+                rows = self._table_after(tick, observed, name)
                 if rows is not None:
                     yield observed.name, self._changed_here(self.before[observed.name], rows)
-            elif self.step.kind == "tick" and (events := self._events(tick, observed, name)):
+            elif events := self._events(tick, observed, name):
                 old = self.before[observed.name]
                 parts = [self.relations.rows(old), *events]
                 yield observed.name, self.relations.union(old.layout, parts)
-        for name, collection in part.collections.items() if whole else ():
+        for name, collection in (
+            part.collections.items() if whole and self.step.kind == "tick" else ()
+        ):
             tick.now(name)
             self._sent(tick, name)
             if collection.kind == "table":
@@ -176,23 +210,65 @@ class Transition:
         parts = []
         for role, name in observed.sources.items() if observed.kind == "table" else ():
             node = self.theory.variable(NODE)
-            moment = Moment(self.relations, self.system.roles[role], lambda one: None, node)
+            moment = self._moment(self.system.roles[role], lambda one: None, node)
             rows = self.relations.rows(moment.initial(name))
             test = and_(self.theory.role(role)(node), rows.test)
             parts.append(Rows([node, *rows.variables], test, [node, *rows.values]))
         return self.relations.union(self.before[observed.name].layout, parts)
 
-    def _table_after(self, tick: Moment, name: str) -> Relation | None:
+    def _table_after(self, tick: Moment, observed: Observed, name: str) -> Relation | None:
         """Return a table of the node `here` after the step, or None if it stays as it is."""
         part = self.system.roles[self.step.role]
         collection = part.collections[name]
+        if self.step.kind == "wipe":
+            return tick.initial(name)
+        if observed.view == "synced":
+            return self._synced(tick, observed, name) if self.step.kind == "tick" else None
         if self.step.kind == "tick":
-            return tick.next(name) if part.is_derived(name) else None
+            return tick.next(name) if part.is_derived(name) or part.is_staged(name) else None
+        if (synced := self.system.claims.twin(observed, "synced")) is not None:
+            return self.before[synced.name].at(self.here)
         if name in regained_tables(part.source.program):
             gap = Gap(name, collection.span, "a table that a crash may cut short")
             rows = any_rows(self.relations, part.layout(name), gap)
             return self.relations.union(part.layout(name), [rows])
         return None if collection.durable else tick.initial(name)
+
+    def _synced(self, tick: Moment, observed: Observed, name: str) -> Relation:
+        """Return a regained table as it is on disk after the tick.
+
+        Any tick may end with a sync.  It must, if it changes a durable table that is not regained.
+        """
+        part, relations = self.system.roles[self.step.role], self.relations
+        syncs = self.theory.function((), "Bool", key="syncs")
+        if self.theory.first_time("syncs"):
+            regained = regained_tables(part.source.program)
+            for table, shown in part.observed.items():
+                if (
+                    shown.kind == "table"
+                    and part.collections[table].durable
+                    and table not in regained
+                ):
+                    both = self.before[shown.name].at(self.here), tick.next(table)
+                    for one, other in permutations(both):
+                        self.theory.know(or_(syncs(), self._is_within(one, other)), false(syncs))
+        new, old = map(relations.rows, (tick.next(name), self.before[observed.name].at(self.here)))
+        parts = [
+            replace(new, test=and_(syncs(), new.test)),
+            replace(old, test=and_(not_(syncs()), old.test)),
+        ]
+        return relations.union(part.layout(name), parts)
+
+    def _is_within(self, one: Relation, other: Relation) -> Term:
+        """Return that each row of a relation is in another one, but for its hidden columns."""
+        key, values = self.relations.key_of(one.layout), self.relations.values
+        same = (
+            TRUE
+            if one.layout[at].form == "hidden"
+            else values.equal(cell(key), other.cells[at](key))
+            for at, cell in one.cells.items()
+        )
+        return every(key, implies(one.has(*key), and_(other.has(*key), *same)))
 
     def _changed_here(self, old: Relation, new: Relation) -> Relation:
         """Return the table of all nodes, in which the node `here` has new rows."""
@@ -209,7 +285,20 @@ class Transition:
                 equal(key[0], self.here), new.cells[place - 1](key[1:]), old.cells[place](key)
             )
 
-        return Relation(old.layout, has, {place: cell(place) for place in old.cells})
+        cells = {place: self._named(old.layout, has, place, cell(place)) for place in old.cells}
+        return Relation(old.layout, has, cells)
+
+    def _named(self, layout: Layout, has: Function, place: int, cell: Cell) -> Cell:
+        """Return a column as symbols of its own, which the laws of opaque values can match."""
+        column, theory = layout[place], self.theory
+        if column.form not in ("chain", "container") or not theory.sorts.wholes:
+            return cell
+        key = self.relations.key_of(layout)
+        symbols = [theory.over(key, sort) for sort in sorts_in(column.shape)]
+        for symbol, term in zip(symbols, terms_in(cell(key)), strict=True):
+            for trigger in (symbol, has) if column.form == "container" else (symbol,):
+                theory.know(forall(key, equal(symbol(*key), term), [trigger(*key)]), true(symbol))
+        return lambda terms: shaped(column.shape, (symbol(*terms) for symbol in symbols))
 
     def _either(self, test: Term, new: Value, old: Value) -> Value:
         if isinstance(new, Hidden) or isinstance(old, Hidden):
@@ -225,15 +314,20 @@ class Transition:
         )
 
     def _events(self, tick: Moment, observed: Observed, name: str) -> list[Rows]:
-        """Return the rows that the tick adds to a history."""
+        """Return the rows that the step adds to a history."""
         part, layout = self.system.roles[self.step.role], self.before[observed.name].layout
+        if self.step.kind != ("wipe" if observed.view == "lost" else "tick"):
+            return []
+        if observed.view == "lost":
+            rows = self.relations.rows(self.before[part.observed[name].name].at(self.here))
+            return [_as_events(replace(rows, values=[self.here, *rows.values]), layout)]
         if observed.kind == "channel" and not self.system.is_input(part, name):
             return [_as_events(rows, layout) for rows in self._sent(tick, name)]
         rows = self.relations.rows(tick.now(name))
         if observed.kind != "channel":
             rows = replace(rows, values=[self.here, *rows.values])
         rows = _as_events(rows, layout)
-        if observed.repeated:
+        if observed.view == "repeated":
             earlier = self.before[part.observed[name].name]
             if any(column.form == "hidden" for column in layout):
                 gap = Gap(name, part.collections[name].span, "a repeated row with a lattice")
@@ -246,9 +340,12 @@ class Transition:
         part = self.system.roles[self.step.role]
         rules, program = part.rules(name, "<~"), part.source.program
         layout: Layout = part.event_layout(name)
-        parts = [tick.derived(rule, layout) for rule in rules]
+        has_container = _has_container(part, name)
+        parts = [
+            tick.derived(rule, part.layout(name) if has_container else layout) for rule in rules
+        ]
         if not rules or not any(
-            one.form == "plain" and merged.form == "chain"
+            one.form == "plain" and merged.form in ("chain", "container")
             for one, merged in zip(layout, part.layout(name), strict=True)
         ):
             return parts
@@ -259,9 +356,16 @@ class Transition:
             return merged_rows
         for rule, rows in zip(rules, parts, strict=True):
             gap = Gap(name, rule.span, "events and standing sends that merge")
+            if has_container:
+                return [any_rows(self.relations, layout, gap)]
             leaves = self.theory.gap(rows.variables, "Bool", gap)
             merged_rows.append(replace(rows, test=and_(rows.test, leaves)))
         return merged_rows
+
+
+def _has_container(part: Part, name: str) -> bool:
+    """Return whether the only lattice of a collection is a container."""
+    return [one.form for one in part.layout(name) if one.form != "plain"] == ["container"]
 
 
 def _as_events(rows: Rows, layout: Layout) -> Rows:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Set
 from dataclasses import replace
 
 import networkx as nx
@@ -18,15 +18,22 @@ from bloomish.notation.elaborate import Compiled
 class Part:
     """The program of one role, or that of the claims.
 
-    `observed` has the collections of a role that the claims look at.
+    `observed` has the collections of a role that the claims look at.  The prover ignores the rules
+    of those in `arbitrary`.
     """
 
     def __init__(
-        self, name: str, source: Compiled, sorts: Sorts, observed: Mapping[str, Observed]
+        self,
+        name: str,
+        source: Compiled,
+        sorts: Sorts,
+        observed: Mapping[str, Observed],
+        arbitrary: Set[str] = frozenset(),
     ) -> None:
         self.name = name
         self.source = source
         self.observed = observed
+        self.arbitrary = arbitrary
         self.collections = {one.name: one for one in source.program.collections}
         self._sorts = sorts
         self._reads = nx.DiGraph()
@@ -57,6 +64,22 @@ class Part:
         rules = self.source.program.rules
         return [rule for rule in rules if rule.head == head and rule.op in operators]
 
+    def is_staged(self, name: str) -> bool:
+        """Return whether the claims show the rows that `<+` leaves in a scratch."""
+        return name in self.observed and self.observed[name].view == "staged"
+
+    def read_by_proofs(self) -> set[str]:
+        """Return the collections whose rules a proof may depend on."""
+        found = list(self.observed)
+        for head in found:
+            is_kept = head in self.observed
+            rules = (
+                r for r in self.source.program.rules if r.head == head and (is_kept or r.op == "<=")
+            )
+            read = dict.fromkeys(atom.collection for rule in rules for atom in atoms_of(rule))
+            found += [name for name in read if name not in found and name not in self.arbitrary]
+        return set(found)
+
     def is_derived(self, name: str) -> bool:
         """Return whether a tick can change a table."""
         program = self.source.program
@@ -77,10 +100,11 @@ class Part:
         """Return the columns of a collection, for a history in which rows do not merge.
 
         Messages may merge on their way.  Only with a single chain, the result is one of them.
+        A single container is shown as it was sent, and is merged when it arrives.
         """
         layout = self.layout(name)
         lattices = [one.form for one in layout if one.form != "plain"]
-        form: Form = "plain" if lattices == ["chain"] else "hidden"
+        form: Form = "plain" if lattices in (["chain"], ["container"]) else "hidden"
         return tuple(one if one.form == "plain" else replace(one, form=form) for one in layout)
 
 
@@ -89,7 +113,7 @@ class System:
 
     def __init__(self, cluster: CompiledCluster, claims: CompiledClaims) -> None:
         self.claims = claims
-        self.sorts = Sorts()
+        self.sorts = Sorts(claims.guidance.opaque)
         self.judge = Part("", claims.source, self.sorts, {})
         """The program of the claims."""
         self.roles = {
@@ -100,8 +124,9 @@ class System:
                 {
                     one.sources[role.name]: one
                     for one in claims.observed
-                    if role.name in one.sources and not one.repeated
+                    if role.name in one.sources and not one.is_twin
                 },
+                claims.guidance.arbitrary[role.name],
             )
             for role in cluster.deployment.roles
         }
@@ -115,7 +140,7 @@ class System:
         for part in self.roles.values():
             for name in filter(lambda name: self.is_input(part, name), part.collections):
                 for column in part.layout(name):
-                    if column.form == "chain":
+                    if column.form in ("chain", "container"):
                         self.sorts.hide(column)
 
     def is_input(self, part: Part, name: str) -> bool:
@@ -124,3 +149,11 @@ class System:
         if collection.kind == "channel":
             return collection.wire not in self.wires
         return collection.kind in ("input", "periodic")
+
+    def writers(self, role: str, claim: ir.Span) -> list[ir.Span]:
+        """Return the rules of a role that change what a rule of the claims reads."""
+        part, rules = self.roles[role], self.judge.source.program.rules
+        atoms = (atom for rule in rules if rule.span == claim for atom in atoms_of(rule))
+        read = self.judge.behind(atom.collection for atom in atoms)
+        heads = {one.sources.get(role) for one in self.claims.observed if one.name in read}
+        return [rule.span for rule in part.source.program.rules if rule.head in heads]

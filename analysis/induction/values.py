@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from functools import partial
+from itertools import pairwise
 from typing import Any, TypeAlias
 
 from bloomish import ir
+from bloomish.analysis.induction.opaque import Opaque
 from bloomish.analysis.induction.quantifiers import every, some
-from bloomish.analysis.induction.sorts import ORDERED, Shape, Untranslatable, sorts_in
-from bloomish.analysis.induction.theory import StepTheory
+from bloomish.analysis.induction.sorts import NODE, ORDERED, Shape, Untranslatable, sorts_in
+from bloomish.analysis.induction.theory import StepTheory, true
 from bloomish.analysis.logic.formulas import (
     FALSE,
     TRUE,
@@ -18,6 +21,7 @@ from bloomish.analysis.logic.formulas import (
     and_,
     compare,
     equal,
+    forall,
     if_,
     implies,
     not_,
@@ -53,13 +57,20 @@ class Listed:
 
 
 @dataclass(frozen=True)
+class ListedMap:
+    """A map that a rule writes out, such as `{k: v}`."""
+
+    items: Sequence[tuple[Value, Value]]
+
+
+@dataclass(frozen=True)
 class Hidden:
     """A value without a translation.  A rule may pass it by, but not look at it."""
 
     feature: str
 
 
-Value: TypeAlias = "Term | Constant | Members | Listed | Hidden | list[Value]"
+Value: TypeAlias = "Term | Constant | Members | Listed | ListedMap | Hidden | list[Value]"
 """A list stands for a tuple or a record."""
 Box = Callable[[Term, Sort], Term]
 """Returns the value of a sort that is equal to a computed int."""
@@ -106,6 +117,7 @@ class Values:
     def __init__(self, theory: StepTheory) -> None:
         self.theory = theory
         self.sorts = theory.sorts
+        self.opaque = Opaque(theory)
 
     def fresh(self, shape: Shape) -> Value:
         """Return a value that consists of new variables."""
@@ -122,9 +134,17 @@ class Values:
     def fit(self, value: Value, shape: Shape, box: Box | None = None) -> Value:
         """Return a value as terms of these sorts.  A computed int needs a `box` for that."""
         if isinstance(shape, list):
-            if not isinstance(value, list) or len(value) != len(shape):
+            if not isinstance(value := self.opened(value), list) or len(value) != len(shape):
                 raise refusal(value)
             return [self.fit(*pair, box) for pair in zip(value, shape, strict=True)]
+        if isinstance(value, Term) and value.sort == shape:
+            return value
+        if self.sorts.is_any(shape):
+            return self._as_any(value, box)
+        if fields := self.sorts.fields(shape):
+            return self.opaque.record(shape, terms_in(self.fit(value, fields, box)))
+        if self.sorts.type_of(shape) is not None:
+            raise refusal(value)
         if self.kind(value) != self.sorts.kind(shape):
             raise Untranslatable(f"a {self.kind(value)} as a {self.sorts.kind(shape)}")
         if shape in NUMERIC:
@@ -138,6 +158,72 @@ class Values:
         if box is None:
             raise Untranslatable("a computed int in this place")
         return box(value, shape)
+
+    def is_any(self, value: Value) -> bool:
+        """Return whether a value is one of type `Any`, of whose parts the rule says nothing."""
+        return isinstance(value, Term) and self.sorts.is_any(value.sort)
+
+    def type_of(self, value: Value) -> ir.Type | None:
+        """Return the type of a record, a set or a map that is taken as a whole; else None."""
+        return self.sorts.type_of(value.sort) if isinstance(value, Term) else None
+
+    def opened(self, value: Value) -> Value:
+        """Return an opaque record as the list of its fields, and any other value as it is."""
+        if isinstance(value, Term) and (fields := self.sorts.fields(value.sort)):
+            return shaped(fields, (one(value) for one in self.opaque.field_symbols(value.sort)))
+        return value
+
+    def _as_any(self, value: Value, box: Box | None) -> Term:
+        if isinstance(value := self.opened(value), list):
+            items = self.fit(value, [self.sorts.any] * len(value), box)
+            return self.opaque.tuple_(terms_in(items))
+        if not (isinstance(value, Term) and value.sort == NODE or self.type_of(value)):
+            if self.kind(value) == "ratio":
+                raise Untranslatable("a quotient outside of a comparison")
+            value = self.fit(value, self.sorts.inside_any(self.kind(value)), box)
+        assert isinstance(value, Term)
+        return self.opaque.as_any(value)
+
+    def same(self, left: Value, right: Value) -> Term:
+        """Return `equal`, also between an `Any` and a value to whose type nothing is converted."""
+        if self.is_any(left) != self.is_any(right):
+            if self._is_exact(left) and self._is_exact(right):
+                return equal(*terms_in(self.fit([left, right], [self.sorts.any] * 2)))
+        elif isinstance(left, list) or isinstance(right, list):
+            return and_(*(self.same(*pair) for pair in self._pairs(left, right)))
+        return self.equal(left, right)
+
+    def _is_exact(self, value: Value) -> bool:
+        if isinstance(value := self.opened(value), list):
+            return all(map(self._is_exact, value))
+        return self.kind(value) in ("int", "str", "bool", "Any")
+
+    def state_laws(self) -> None:
+        """Add the laws about opaque values to the theory.  Call this after the last translation."""
+        stated: set[Sort] = set()
+        while left := [sort for sort in self.sorts.wholes if sort not in stated]:
+            stated.add(sort := left[0])
+            if self.sorts.fields(sort):
+                self._order_records(sort)
+                continue
+            whole, key = self.theory.variable(sort), terms_in(self.fresh(self.sorts.keys(sort)))
+            self.opaque.has(whole, key)  # a counterexample is read through these symbols
+            if not self.opaque.entry(whole, key) and self.sorts.keys(sort) == NODE:
+                self.opaque.state_quorum_law(sort)
+
+    def _order_records(self, sort: Sort) -> None:
+        """State that records are in the order of their first field; with bounds, of all fields."""
+        theory, symbols = self.theory, self.opaque.field_symbols(sort)
+        one, other = theory.variables([sort, sort])
+        if not symbols or not all(self.sorts.has_order(field(one).sort) for field in symbols):
+            return
+        if theory.bounds is not None:
+            for low, high in pairwise(theory.elements(sort)):
+                theory.know(self.less(self.opened(low), self.opened(high)))
+            return
+        firsts = symbols[0](one), symbols[0](other)
+        law = implies(self.less(one, other, True), self.less(*firsts, True))
+        theory.know(forall([one, other], law, firsts), true(symbols[0]), true(theory.rank(sort)))
 
     def number(self, value: Value) -> Term:
         """Return an int, or a quotient, as a term of arithmetic."""
@@ -153,6 +239,9 @@ class Values:
         terms = [one for one in (left, right) if isinstance(one, Term)]
         if any(one.sort == "Real" for one in terms):
             raise Untranslatable("a quotient outside of a comparison")  # 2.0 is not the value 2
+        if any(self.is_any(one) or self.type_of(one) for one in terms):
+            if len(terms) < 2 or terms[0].sort != terms[1].sort:
+                raise Untranslatable(f"a {self.kind(left)} that meets a {self.kind(right)}")
         if any(one.sort == "Int" for one in terms) or not terms and self.kind(left) == "int":
             return self.number(left), self.number(right)
         shape = terms[0].sort if terms else self.sorts.shape(repr(left), ir.Plain(self.kind(left)))
@@ -162,7 +251,7 @@ class Values:
     def equal(self, left: Value, right: Value) -> Term:
         """Return the formula that two values are the same."""
         if isinstance(left, list) or isinstance(right, list):
-            return and_(*(self.equal(*pair) for pair in _pairs(left, right)))
+            return and_(*(self.equal(*pair) for pair in self._pairs(left, right)))
         for one in (left, right):
             if isinstance(one, Members):
                 element = self.fresh(one.shape)
@@ -175,9 +264,9 @@ class Values:
     def less(self, left: Value, right: Value, or_equal: bool = False) -> Term:
         """Return `left < right`, or `left <= right`.  Tuples compare item by item."""
         if isinstance(left, list) or isinstance(right, list):
-            return self.in_order(list(_pairs(left, right)), or_equal)
+            return self.in_order(list(self._pairs(left, right)), or_equal)
         kind, symbol = self.kind(left), "<=" if or_equal else "<"
-        if kind not in ORDERED:
+        if kind not in ORDERED and not (isinstance(left, Term) and self.sorts.has_order(left.sort)):
             raise Untranslatable(f"the order of {kind}")
         if isinstance(left, Constant) or isinstance(right, Constant):
             if kind == "int" == self.kind(right):
@@ -201,14 +290,14 @@ class Values:
     def choice(self, test: Term, then: Value, otherwise: Value) -> Value:
         """Return one of two values, as a test decides."""
         if isinstance(then, list) or isinstance(otherwise, list):
-            return [self.choice(test, *pair) for pair in _pairs(then, otherwise)]
+            return [self.choice(test, *pair) for pair in self._pairs(then, otherwise)]
         return if_(test, *self._alike(then, otherwise))
 
     def contains(self, set_: Value, element: Value) -> Term:
         """Return the formula that a set has an element."""
         if isinstance(set_, Listed):
             return or_(*(self.equal(element, item) for item in set_.items))
-        if not isinstance(set_, Members):
+        if not isinstance(set_ := self.members(set_), Members):
             raise refusal(set_)
         try:
             return set_.has(terms_in(self.fit(element, set_.shape)))
@@ -217,8 +306,19 @@ class Values:
             terms = terms_in(other)
             return some(terms, and_(set_.has(terms), self.equal(other, element)))
 
+    def members(self, value: Value) -> Value:
+        """Return an opaque set as its elements, and any other value as it is."""
+        type_ = self.type_of(value)
+        if not (isinstance(type_, ir.Lattice) and type_.name == "SetUnion"):
+            return value
+        assert isinstance(value, Term)
+        opaque = self.opaque
+        return Members(
+            opaque.key_shape(value), partial(opaque.has, value), partial(opaque.size, value)
+        )
 
-def _pairs(left: Value, right: Value) -> Iterator[tuple[Value, Value]]:
-    if not (isinstance(left, list) and isinstance(right, list) and len(left) == len(right)):
-        raise refusal(left, right)
-    return zip(left, right, strict=True)
+    def _pairs(self, left: Value, right: Value) -> Iterator[tuple[Value, Value]]:
+        left, right = self.opened(left), self.opened(right)
+        if not (isinstance(left, list) and isinstance(right, list) and len(left) == len(right)):
+            raise refusal(left, right)
+        return zip(left, right, strict=True)

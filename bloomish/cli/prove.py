@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+from importlib.util import find_spec
+from pathlib import Path
 
 import click
 
@@ -38,6 +40,7 @@ def prove(target: str, form: str, seed: int) -> int:
     Examples:
         bloomish prove programs/lock_server.py
         bloomish prove programs/paxos.py --format html > paxos.html
+        bloomish prove bloomish.programs.log
 
     The cluster names its invariants with `Cluster(...).claiming(Safety)`. They must hold at the
     start. Each crash must keep them, and so must each tick of any node, with any batch of inputs
@@ -47,9 +50,11 @@ def prove(target: str, form: str, seed: int) -> int:
     state and the step that breaks it. That state may be unreachable. Then add an invariant that
     excludes it.
 
+    A package that has a module `proof` stands for that module.
+
     Exit status: 0 if all invariants are proved, 1 if one is broken, 3 if one is unknown.
     """
-    loaded = load(target)
+    loaded = load(_with_claims(target))
     with ProgressLine() as progress:
         proof = prover_of(loaded, seed, progress).prove()
     cluster = loaded.cluster
@@ -62,3 +67,13 @@ def prove(target: str, form: str, seed: int) -> int:
     else:
         click.echo("\n".join(text_lines(target, cluster, cluster.claims, proof)))
     return proof.status
+
+
+def _with_claims(target: str) -> str:
+    """Return the module `proof` of a package that has one, and any other target as it is."""
+    if not all(map(str.isidentifier, target.split("."))) or Path(target).is_file():
+        return target
+    try:
+        return f"{target}.proof" if find_spec(f"{target}.proof") else target
+    except Exception:  # `load` says what is wrong
+        return target

@@ -9,33 +9,37 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any
+from functools import partial
+from typing import Any, Literal
 
 from bloomish import ir
+from bloomish.checks.regained import regained_tables
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation import scope
 from bloomish.notation.collections import Collection
 from bloomish.notation.declarations import invariant
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
+from bloomish.notation.guidance import Claims as Claims
+from bloomish.notation.guidance import Guidance, guidance_of, inside_claims, mistakes_in, unmerged
 from bloomish.notation.program import Program
 from bloomish.notation.source import comment_at, fail, span_at, user_frame
 
 OBSERVABLE = ("table", "channel", "input", "output", "invariant")
 OWN = ("table", "scratch", "const", "roster", "invariant")
 """The kinds of collections that claims may declare themselves."""
+View = Literal["", "repeated", "staged", "synced", "lost"]
+"""The option of `across`, if it has one."""
+VIEWED = {"repeated": "input", "staged": "scratch", "synced": "table", "lost": "table"}
+"""The kind of collection that each option is for."""
 ONLY_TABLES = "claims count no ticks, and only their tables outlast a step"
-
-
-class Claims(Program):
-    """The base of a class with the invariants of a cluster: see `Cluster.claiming`."""
 
 
 class Across(Collection):
     """A collection of the claims that shows one of the nodes."""
 
-    __slots__ = ("_repeated", "_source")
-    _repeated: bool
+    __slots__ = ("_source", "_view")
+    _view: View
     _source: Collection
 
 
@@ -45,26 +49,48 @@ class Assumption(Collection):
     __slots__ = ()
 
 
-def across(collection: Any, *, repeated: bool = False) -> Collection:
+def across(
+    collection: Any,
+    *,
+    repeated: bool = False,
+    staged: bool = False,
+    synced: bool = False,
+    lost: bool = False,
+) -> Collection:
     """Show a collection of all nodes to the rules of a `Claims` class.
 
     A table shows the rows that it has now.  A channel, an input or an output shows all rows that it
-    has ever had.  The first column is the node; a channel has its receiver there already.  With
-    `repeated`, an input shows only the rows that a node has got in more than one tick.
+    has ever had.  The first column is the node; a channel has its receiver there already.
+
+    - `repeated`: the rows that an input of a node has got in more than one tick.
+    - `staged`: the rows that `<+` has left in a scratch for the next tick.
+    - `synced`: the rows that a `regained` table had at the last sync, to which a crash goes back.
+    - `lost`: the rows that a table had on disks that were lost.  Proofs then cover such losses.
     """
-    _inside_claims("`across`")
-    if not isinstance(collection, Collection) or collection.kind not in OBSERVABLE:
+    inside_claims("`across`")
+    options: dict[View, bool] = {
+        "repeated": repeated,
+        "staged": staged,
+        "synced": synced,
+        "lost": lost,
+    }
+    views = [view for view, is_chosen in options.items() if is_chosen]
+    if not isinstance(collection, Collection) or not (staged or collection.kind in OBSERVABLE):
         fail(
             "CLA02",
             f"`across` takes a table, a channel, an input or an output, not `{collection!r}`",
             "write `across(Server.owner)`; derive a view again from what it reads, and declare a "
             'roster as `roster("server")`',
         )
-    if repeated and collection.kind != "input":
-        fail("CLA02", f"only an input can be repeated, not the {collection.kind}", "leave it out")
+    for view in views:
+        if collection.kind != VIEWED[view]:
+            kind = "an input" if view == "repeated" else f"a {VIEWED[view]}"
+            fail("CLA02", f"only {kind} can be {view}, not the {collection.kind}", "leave it out")
+    if len(views) > 1:
+        fail("CLA02", "`across` takes one option at a time", "write a line for each of them")
     columns = collection.columns
-    if collection.kind != "table":
-        columns = tuple(ir.Column(one.name, _unmerged(one.type)) for one in columns)
+    if collection.kind not in ("table", "scratch") or lost:
+        columns = tuple(ir.Column(one.name, unmerged(one.type)) for one in columns)
     if collection.kind != "channel":
         taken = {one.name for one in columns}
         name = next(name for name in ("node", "at", f"{max(taken)}_at") if name not in taken)
@@ -73,42 +99,15 @@ def across(collection: Any, *, repeated: bool = False) -> Collection:
     frame = user_frame()
     data = ir.Collection("", "input", columns, doc=comment_at(frame), span=span_at(frame))
     shown = Across(data, lattices=collection._lattices)
-    shown._source, shown._repeated = collection, repeated
+    shown._source, shown._view = collection, views[0] if views else ""
     return shown
 
 
 def assumption(*args: Any, **columns: Any) -> Collection:
     """Declare what clients or operators never do.  The claims are about runs without such a row."""
-    _inside_claims("`assumption`")
+    inside_claims("`assumption`")
     declared = invariant(*args, **columns)
     return Assumption(declared._data, lattices=declared._lattices)
-
-
-def _inside_claims(what: str) -> None:
-    if not any(issubclass(base, Claims) for base in scope.required(what).bases):
-        fail(
-            "CLA01",
-            f"{what} is about a whole cluster, but this class is the program of one node",
-            "write it in a class of its own: `class Safety(Claims):`",
-        )
-
-
-def chain_carrier(type_: ir.Type) -> ir.Type | None:
-    """Return the plain type of a lattice's values if any two of them compare, else None."""
-    match type_:
-        case ir.Lattice("Max" | "Min", (inner,)) if not isinstance(inner, ir.Lattice):
-            return inner
-        case ir.Lattice("Bool"):
-            return ir.Plain("bool")
-        case ir.Lattice("Lex", (version, value)):
-            first, second = chain_carrier(version), chain_carrier(value)
-            return ir.TupleOf((first, second)) if first and second else None
-    return None
-
-
-def _unmerged(type_: ir.Type) -> ir.Type:
-    """Return the type of a column in a history, where rows do not merge."""
-    return (chain_carrier(type_) or ir.Plain("Any")) if isinstance(type_, ir.Lattice) else type_
 
 
 @dataclass(frozen=True)
@@ -117,10 +116,16 @@ class Observed:
 
     name: str
     kind: ir.Kind
+    """Staged rows count as a table, and the rows of lost disks as an input."""
     sources: Mapping[str, str]
-    repeated: bool
+    view: View
     is_input: bool
     """Do its rows come from outside the cluster?"""
+
+    @property
+    def is_twin(self) -> bool:
+        """Is it a second view of a collection that the claims also show as it is?"""
+        return self.view not in ("", "staged")
 
 
 @dataclass(frozen=True)
@@ -131,6 +136,7 @@ class CompiledClaims:
     observed: tuple[Observed, ...]
     invariants: tuple[str, ...]
     assumptions: tuple[str, ...]
+    guidance: Guidance
 
     @property
     def statements(self) -> tuple[str, ...]:
@@ -141,6 +147,15 @@ class CompiledClaims:
     def inputs(self) -> list[Observed]:
         """The observed collections whose rows come from outside the cluster."""
         return [one for one in self.observed if one.is_input]
+
+    def twin(self, observed: Observed, view: View = "") -> Observed | None:
+        """Return another view of the same collection, if the claims have it."""
+        same = (one for one in self.observed if one.sources == observed.sources)
+        return next((one for one in same if one.view == view), None)
+
+    def loses_disks(self, role: str) -> bool:
+        """Return whether the claims cover the loss of a disk in a role."""
+        return any(one.view == "lost" and role in one.sources for one in self.observed)
 
 
 def claims_about(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledClaims:
@@ -158,9 +173,14 @@ def claims_about(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledCla
     observed = tuple(_observed(one, roles) for one in declared if isinstance(one, Across))
     assumptions = tuple(one.name for one in declared if isinstance(one, Assumption))
     stated = (one.name for one in source.program.collections if one.kind == "invariant")
-    invariants = tuple(name for name in stated if name not in assumptions)
-    result = CompiledClaims(source, observed, invariants, assumptions)
+    guidance = guidance_of(_bodies(claims), {role: _bodies(one) for role, one in roles.items()})
+    invariants = tuple(name for name in stated if name not in (*assumptions, *guidance.contracts))
+    result = CompiledClaims(source, observed, invariants, assumptions, guidance)
     for error in _mistakes(result, roles):
+        raise error
+    for error in mistakes_in(
+        guidance, source.program, invariants, partial(_behind, source.program)
+    ):
         raise error
     return result
 
@@ -180,7 +200,19 @@ def _observed(shown: Across, roles: Mapping[str, type[Program]]) -> Observed:
             "name a collection of a program that a role runs, or of a class that it inherits",
             code="CLA03",
         )
-    is_input = source.kind == "input"
+    if shown._view == "synced" and any(
+        source.name not in regained_tables(programs[role]) for role in sources
+    ):
+        raise ProgramError(
+            shown._data.span,
+            f"`{source.name}` is no regained table, so it has no rows that wait for a sync",
+            "leave out `synced=True`",
+            code="CLA03",
+        )
+    kind: ir.Kind = (
+        "input" if shown._view == "lost" else "table" if shown._view == "staged" else source.kind
+    )
+    is_input = kind == "input"
     if source.kind == "channel":  # roles share a channel if it has the same name in messages
         collections = programs[next(iter(sources))].collections
         wire = next(one.wire for one in collections if one.name == source.name)
@@ -188,7 +220,7 @@ def _observed(shown: Across, roles: Mapping[str, type[Program]]) -> Observed:
         is_input = all(
             r.head != name for role, name in sources.items() for r in programs[role].rules
         )
-    return Observed(shown.name, source.kind, sources, shown._repeated, is_input)
+    return Observed(shown.name, kind, sources, shown._view, is_input)
 
 
 def _mistakes(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[ProgramError]:
@@ -201,11 +233,13 @@ def _mistakes(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[Prog
 
     for name, one in observed.items():
         twins = [other for other in claims.observed if other.sources == one.sources]
-        if [other.repeated for other in twins].count(False) != 1:
-            what = f"the collection behind `{name}` must be shown once without `repeated`"
+        views = [other.view for other in twins]
+        if [other.is_twin for other in twins].count(False) != 1 or views.count("synced") > 1:
+            option = next(filter(None, views), "repeated")
+            what = f"the collection behind `{name}` must be shown once without `{option}`"
             yield error("CLA03", name, what, "keep one line `name = across(...)` for it")
     for name, collection in collections.items():
-        if name not in observed and collection.kind not in OWN:
+        if name not in (*observed, *claims.guidance.calls) and collection.kind not in OWN:
             what = f"claims run on no node, so they cannot have the {collection.kind} `{name}`"
             yield error("CLA04", name, what, "show that of a node with `across(...)`")
         if collection.kind == "roster" and collection.role not in roles:
@@ -222,7 +256,7 @@ def _mistakes(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[Prog
     for facts in program.facts:
         if facts.at is not None:
             yield ProgramError(facts.span, ONLY_TABLES, "leave out `at`", code="CLA04")
-    for name in claims.statements:
+    for name in (*claims.statements, *claims.guidance.contracts):
         if all(rule.head != name for rule in program.rules):
             what = f"no rule derives `{name}`, so it says nothing"
             yield error("CLA05", name, what, f"write when it is violated: `{name}(...) <= ...`")

@@ -91,5 +91,6 @@ class Statements:
     rules: list[Stated] = field(default_factory=list)
     facts: list[Given] = field(default_factory=list)
     boundaries: list[Boundary] = field(default_factory=list)
+    hints: list[Any] = field(default_factory=list)  # of claims: see `guidance.py`
     # Literals that no rule has taken yet, by identity, and where each was written.
     loose: dict[int, tuple[object, ir.Span]] = field(default_factory=dict)

@@ -23,8 +23,12 @@ from bloomish.ir.service import is_source
 GOLDEN = Path(__file__).parent.parent / "golden" / "coordinate" / "decisions.txt"
 
 
-TOO_SLOW = ("tests.programs.worlds.ordering", "bloomish.programs.serving")
-"""This module and this package are left out. Their programs contain a whole log, which is slow."""
+TOO_SLOW = (
+    "tests.programs.worlds.ordering",
+    "bloomish.programs.serving",
+    "bloomish.programs.log.proof",
+)
+"""This module and these packages are left out. They contain a whole log, which is slow."""
 
 
 def modules() -> Iterator[str]:

@@ -83,33 +83,41 @@ class Judge:
         return (*rows.items(), *((one, first_rows(self.claims.source, one)) for one in self._own))
 
     def _first_rows(self, observed: Observed, role: str) -> Rows:
+        if observed.view == "staged":
+            return frozenset()
         return first_rows(self._programs[role], observed.sources[role])
 
     def after(self, state: State, step: Ticked | Crashed) -> State:
         """Return the state after a step."""
         before = dict(state)
         rows = before | dict(self.verdict(state).tables)
-        for name, new in step.rows if isinstance(step, Ticked) else self._lost(step):
+        for name, new in step.rows if isinstance(step, Ticked) else self._lost(step, before):
             observed = self._observed[name]
             new = new if observed.kind == "channel" else _at(step.node, new)
             if observed.kind == "table":
                 rows[name] = new.union(row for row in before[name] if row[0] != step.node)
                 continue
-            if observed.repeated:
-                twins = (one for one in self.claims.observed if one.sources == observed.sources)
-                new &= before[next(one.name for one in twins if not one.repeated)]
+            if observed.view == "repeated" and (twin := self.claims.twin(observed)):
+                new &= before[twin.name]
             if not new <= before[name]:
                 rows[name] = before[name] | new
         return tuple(rows.items())
 
-    def _lost(self, crash: Crashed) -> Iterable[tuple[str, Rows]]:
-        """Yield the tables that a crash takes back to their first rows."""
+    def _lost(self, crash: Crashed, before: Mapping[str, Rows]) -> Iterable[tuple[str, Rows]]:
+        """Yield the tables that a crash takes back, and the rows that a lost disk had."""
         role = next(role for role, nodes in self._rosters.items() if crash.node in nodes)
         durable = {one.name for one in self._programs[role].program.collections if one.durable}
         for observed in self._observed.values():
             name = observed.sources.get(role)
             if name and observed.kind == "table" and (crash.disk_lost or name not in durable):
                 yield observed.name, self._first_rows(observed, role)
+            elif name and (observed.kind == "table" or observed.view == "lost" and crash.disk_lost):
+                twin = self.claims.twin(observed, "" if crash.disk_lost else "synced")
+                if twin is not None:
+                    yield (
+                        observed.name,
+                        frozenset(row[1:] for row in before[twin.name] if row[0] == crash.node),
+                    )
 
     def _verdict(self, state: State) -> Verdict:
         evaluator, rows = self._evaluator, dict(state)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from bloomish.notation.claims import Observed
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
-from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
+from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator, Staged
+from bloomish.runtime.evaluate.reference.relation import Relation
 
 Rows = frozenset[Row]
 
@@ -62,12 +64,22 @@ class ObservingEvaluator(ReferenceEvaluator):
         return super()._send(self._leaving)
 
     def _rows(self, observed: Observed, name: str) -> Iterable[Row]:
-        if observed.kind == "table":
+        if observed.view == "lost":
+            return ()
+        if observed.view == "staged":
+            staged = self._state.staged.get(name, Staged())
+            return Relation(self._schemas[name], (*staged.events, *staged.view))
+        if observed.kind == "table":  # a simulated node syncs after each tick
             return self.next_rows(name)
         if observed.kind != "channel" or observed.is_input:
             return self.contents(name)
         left = (row for channel, row in self._leaving if channel == name)
         return (*left, *self._state.standing.get(name, ()))
+
+    def stage(self, scratches: Mapping[str, Iterable[Row]]) -> None:
+        """Give scratches the rows that an earlier tick has left for the next one."""
+        staged = {name: Staged(tuple(rows)) for name, rows in scratches.items()}
+        self._state = replace(self._state, staged=staged)
 
     def next_rows(self, table: str) -> Iterable[Row]:
         """Return the rows with which a table begins the next tick."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from bloomish.analysis.induction.lemmas import LemmaProver
 from bloomish.analysis.induction.prover import Prover
 from bloomish.analysis.induction.result import Candidate, Replay, Tables
 from bloomish.ir.errors import BloomishError
@@ -12,6 +13,7 @@ from bloomish.ir.order import order_key
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import RowRefused, TickFailed
+from bloomish.runtime.simulation.claims.contracts import check_contracts
 from bloomish.runtime.simulation.claims.judge import Judge, State, loadable
 from bloomish.runtime.simulation.claims.observing import Crashed, ObservingEvaluator
 from bloomish.targets.load import Target
@@ -28,7 +30,9 @@ def prover_of(
             "  help: write invariants in `class Safety(Claims):`, and then "
             "`cluster = Cluster(...).claiming(Safety)`"
         )
-    return Prover(cluster, cluster.claims, partial(replay, cluster), seed, show)
+    check_contracts(cluster.claims)
+    prover = LemmaProver if cluster.claims.guidance.lemmas else Prover
+    return prover(cluster, cluster.claims, partial(replay, cluster), seed, show)
 
 
 def replay(cluster: CompiledCluster, candidate: Candidate) -> Replay | None:
@@ -44,8 +48,8 @@ def replay(cluster: CompiledCluster, candidate: Candidate) -> Replay | None:
     try:
         if step.kind == "start":
             after = judge.start()
-        elif step.kind == "crash":
-            after = judge.after(before, Crashed(candidate.node))
+        elif step.kind in ("crash", "wipe"):
+            after = judge.after(before, Crashed(candidate.node, step.kind == "wipe"))
         else:
             after, local = _ticked(judge, programs[step.role], candidate, before)
         earlier = {} if step.kind == "start" else judge.verdict(before).violated
@@ -60,12 +64,16 @@ def _ticked(
 ) -> tuple[State, Tables]:
     observed, node, role = judge.claims.observed, candidate.node, candidate.step.role
     evaluator = ObservingEvaluator(loadable(source), observed, node, candidate.rosters)
-    tables = {
-        one.sources[role]: [row[1:] for row in candidate.state[one.name] if row[0] == node]
-        for one in observed
-        if one.kind == "table" and role in one.sources
-    }
-    evaluator.load({**candidate.local, **tables})
+
+    def tables(view: str) -> Tables:
+        return {
+            one.sources[role]: [row[1:] for row in candidate.state[one.name] if row[0] == node]
+            for one in observed
+            if one.kind == "table" and role in one.sources and one.view == view
+        }
+
+    evaluator.load({**candidate.local, **tables("")})
+    evaluator.stage(tables("staged"))
     for name, rows in candidate.arrivals.items():
         evaluator.insert(name, rows)
     evaluator.tick()

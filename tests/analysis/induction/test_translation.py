@@ -12,36 +12,32 @@ from bloomish.analysis.induction import expressions, matches
 from bloomish.analysis.induction.counterexamples import Search
 from bloomish.analysis.induction.expressions import Expressions
 from bloomish.analysis.induction.quantifiers import every
-from bloomish.analysis.induction.relations import Relation
+from bloomish.analysis.induction.relations import Relation, Relations
 from bloomish.analysis.induction.result import Candidate, Step
 from bloomish.analysis.induction.sorts import NODE
 from bloomish.analysis.induction.steps import Transition, infer_sorts
 from bloomish.analysis.induction.system import System
-from bloomish.analysis.induction.values import constant
-from bloomish.analysis.logic.formulas import Term, and_, equal, implies, not_, number, or_
+from bloomish.analysis.induction.values import Values
+from bloomish.analysis.logic.formulas import FALSE, Term, and_, equal, implies, not_, number, or_
 from bloomish.analysis.logic.quantified import refute
 from bloomish.runtime.simulation.claims.proving import replay
 from bloomish.targets.load import load
-from tests.analysis.induction import conditions, generated
+from tests.analysis.induction import conditions, generated, wholes
 from tests.analysis.induction.generated import NODES
+from tests.analysis.induction.pins import Pins
 
 STEPS = 3_000_000
 INTS = 8
 
 
-def exactly(transition: Transition, relation: Relation, rows) -> Term:
+def exactly(transition: Transition, pins: Pins, relation: Relation, rows) -> Term:
     """Return the formula that a relation has these rows, in all columns that are translated."""
-    values, found = transition.relations.values, transition.relations.rows(relation)
+    found = transition.relations.rows(relation)
     places = [place for place, column in enumerate(relation.layout) if column.form != "hidden"]
     plain = [place for place in places if relation.layout[place].form == "plain"]
 
-    def is_value(term, value) -> Term:
-        if isinstance(term, Term) and values.kind(term) == "Any":  # its text tells 1 from 1.0
-            return equal(term, transition.theory.literal(repr(value), term.sort))
-        return values.equal(term, constant(value))
-
     def is_row(row, places) -> Term:
-        return and_(*(is_value(found.values[at], row[at]) for at in places))
+        return and_(*(pins.is_value(found.values[at], row[at]) for at in places))
 
     only = implies(found.test, or_(*(is_row(row, places) for row in rows)))
     each = (every(found.variables, implies(is_row(row, plain), found.test)) for row in rows)
@@ -50,7 +46,7 @@ def exactly(transition: Transition, relation: Relation, rows) -> Term:
 
 def pinned(transition: Transition, candidate: Candidate, after) -> tuple[list[Term], Term]:
     """Return the formulas of the state and the arrivals, and that of the evaluator's result."""
-    theory = transition.theory
+    theory, pins = transition.theory, Pins(transition.relations.values)
     nodes = [theory.literal(name, NODE) for name in NODES]
     node = theory.variable(NODE)
     roster = every([node], equal(theory.role("node")(node), or_(*(equal(node, n) for n in nodes))))
@@ -60,11 +56,13 @@ def pinned(transition: Transition, candidate: Candidate, after) -> tuple[list[Te
         (transition.before, candidate.state),
         (transition.arrivals, candidate.arrivals),
     ):
-        given += [exactly(transition, relation, rows[name]) for name, relation in relations.items()]
+        given += [
+            exactly(transition, pins, relation, rows[name]) for name, relation in relations.items()
+        ]
     result = and_(
-        *(exactly(transition, one, after[name]) for name, one in transition.after.items())
+        *(exactly(transition, pins, one, after[name]) for name, one in transition.after.items())
     )
-    return given, result
+    return [*given, *pins.facts()], result
 
 
 def example(seed: int, exact: bool, folder: Path, generator):
@@ -79,7 +77,9 @@ def example(seed: int, exact: bool, folder: Path, generator):
             print(error)
             continue
         state, arrivals = generator.state(chance)
-        step = Step(chance.choice(["tick"] * 10 + ["crash", "start"]), "node")
+        step = Step(
+            chance.choice(getattr(generator, "STEPS", ["tick"] * 10 + ["crash", "start"])), "node"
+        )
         candidate = Candidate(step, {"node": NODES}, NODES[0], state, {}, arrivals)
         system = System(cluster, cluster.claims)
         gaps = infer_sorts(system)
@@ -149,3 +149,50 @@ MISTAKES = {
 def test_generated_conditions_find_a_mistake(mistake: str, tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setattr(*MISTAKES[mistake])
     assert any(is_excluded(*example(seed, False, tmp_path, conditions)) for seed in range(100))
+
+
+def is_whole_step_excluded(seed: int, folder: Path) -> bool:
+    system, candidate, after = example(seed, False, folder, wholes)
+    if candidate.step.kind == "tick" and seed % 2 and after["best"] == candidate.state["best"]:
+        after = after | {"synced": candidate.state["synced"]}  # such a tick need not sync
+    return is_excluded(system, candidate, after)
+
+
+@pytest.mark.slow
+@pytest.mark.sample(6)
+@pytest.mark.parametrize("seed", range(200))
+def test_a_generated_step_with_opaque_values(seed: int, tmp_path: Path) -> None:
+    assert not is_whole_step_excluded(seed, tmp_path)
+
+
+OPAQUE_MISTAKES = {
+    "an Any is equal only to the same number": (Expressions, "_may_be_number", lambda *_: False),
+    "a skipped call returns": (Expressions, "maybe", lambda self: self),
+    "a merge keeps the worse value": (
+        Relations,
+        "_is_below",
+        lambda self, value, top, column, real=Relations._is_below: real(self, top, value, column),
+    ),
+    "every tick syncs": (Transition, "_synced", lambda self, tick, observed, name: tick.next(name)),
+    "no rows are staged": (
+        Transition,
+        "_table_after",
+        lambda self, tick, observed, name, real=Transition._table_after: (
+            None if observed.view == "staged" else real(self, tick, observed, name)
+        ),
+    ),
+    "an Any is no other value": (
+        Values,
+        "same",
+        lambda self, left, right, real=Values.same: (
+            FALSE if self.is_any(left) != self.is_any(right) else real(self, left, right)
+        ),
+    ),
+}
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("mistake", OPAQUE_MISTAKES)
+def test_opaque_steps_find_a_mistake(mistake: str, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr(*OPAQUE_MISTAKES[mistake])
+    assert any(is_whole_step_excluded(seed, tmp_path) for seed in range(200))

@@ -1,0 +1,54 @@
+"""Functions that `calls` shows to contracts.
+
+Such a function is a symbol, of which the prover knows only that equal arguments give equal results.
+Its relation has the calls that a step is sure to make, and contracts speak of that relation.  So a
+contract says nothing about arguments for which the function fails.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.induction.relations import Relation, Relations
+from bloomish.analysis.induction.sorts import Column, Untranslatable, sorts_in
+from bloomish.analysis.induction.values import Value, shaped, terms_in
+from bloomish.analysis.logic.formulas import Term
+from bloomish.notation.guidance import Called
+
+
+class Call(NamedTuple):
+    """The result of a call, and the formula that the call has returned."""
+
+    result: Value
+    returned: Term
+
+
+class Calls:
+    """The functions with contracts, in one step."""
+
+    def __init__(self, relations: Relations, shown: Mapping[str, Called]) -> None:
+        self._values = relations.values
+        self._names = {called.python: name for name, called in shown.items()}
+        self.relations: dict[str, Relation] = {}
+        for name, (declared, _) in shown.items():
+            layout = []
+            for place, type_ in enumerate((*declared.params, declared.result)):
+                shape = relations.theory.sorts.of_argument(("calls", name, place), type_)
+                layout.append(Column("plain", shape, ir.Column("", type_)))
+            key = relations.key_of(tuple(layout))
+            self.relations[name] = Relation(tuple(layout), relations.theory.over(key), {})
+
+    def call(self, python: Callable[..., Any], arguments: Sequence[Value]) -> Call | None:
+        """Return the call of a function, or None if no contract can speak of it."""
+        if (name := self._names.get(python)) is None:
+            return None
+        relation, theory = self.relations[name], self._values.theory
+        *parameters, result = relation.layout
+        if isinstance(type_ := result.declared.type, ir.Lattice) and type_.name != "SetUnion":
+            raise Untranslatable("a function that may return a bottom")
+        given = terms_in(self._values.fit(list(arguments), [one.shape for one in parameters]))
+        sorts = enumerate(sorts_in(result.shape))
+        terms = [theory.unknown(("calls", name, at), given, sort) for at, sort in sorts]
+        return Call(shaped(result.shape, iter(terms)), relation.has(*given, *terms))

@@ -1,0 +1,76 @@
+"""Proves claims whose invariants name their premises.
+
+A question with all invariants of a large proof is too much for the solver.  So a lemma gets only
+those that it names, and it is proved if they are.  Premises before a step may form circles, because
+the induction is over steps.  Premises in the same state may not, which `guidance.py` checks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bloomish.analysis.induction.prover import ATTEMPTS, MILLION, Attempt, Prover, Stage
+from bloomish.analysis.induction.result import Answer, Proof, Step
+from bloomish.analysis.logic.formulas import not_
+from bloomish.notation.guidance import Premises
+
+LEMMA_ATTEMPTS = (
+    Attempt(True, MILLION),
+    Attempt(False, MILLION),
+    Attempt(True, 2 * MILLION),
+    Attempt(False, 2 * MILLION),
+    Attempt(True, 4 * MILLION),
+)
+FOR_STEPS = Stage(LEMMA_ATTEMPTS, (), 0)
+FOR_STATES = Stage(sorted(LEMMA_ATTEMPTS, key=lambda one: one.focused), (), 0)
+"""Laws that steps seldom need, such as that quorums meet, are what lemmas follow from."""
+
+
+class LemmaProver(Prover):
+    """An invariant that is no lemma may use all invariants, before the step."""
+
+    attempts = (*LEMMA_ATTEMPTS, *ATTEMPTS)
+
+    def prove(self) -> Proof:
+        self._check_assumptions()
+        invariants = self._claims.invariants
+        failed = {answer.invariant: answer for answer in self.failures()}
+        causes = {name: [name] for name in failed}
+        while news := [n for n in invariants if n not in causes and causes.keys() & self._used(n)]:
+            for name in news:
+                found = (cause for one in self._used(name) for cause in causes.get(one, ()))
+                causes[name] = list(dict.fromkeys(found))
+                failed[name] = Answer(name, "unknown", needs=causes[name])
+        return Proof([failed.get(name, Answer(name, "proved")) for name in invariants], self._gaps)
+
+    def failures(self) -> Iterator[Answer]:
+        """Yield the invariants that are not proved, even if their premises hold."""
+        invariants = self._claims.invariants
+        for done, name in enumerate(invariants, 1):
+            self._show(f"proving {name} ({done} of {len(invariants)})")
+            if (answer := self.failure(name)) is not None:
+                yield answer
+
+    def _premises(self, name: str) -> Premises:
+        return self._claims.guidance.lemmas.get(name, Premises(self._claims.invariants))
+
+    def _used(self, name: str) -> tuple[str, ...]:
+        premises = self._premises(name)
+        return (*premises.before, *premises.after)
+
+    def failure(self, name: str) -> Answer | None:
+        """Return why one invariant does not follow from its premises, or None if it does."""
+        premises = self._premises(name)
+        if premises.is_implied:
+            state = self._transition(Step("start"))  # its state "before" is any state
+            known = [state.holds[one] for one in (*premises.after, *self._claims.assumptions)]
+            if self._refutes(state, not_(state.holds[name]), [*state.given, *known], FOR_STATES):
+                return None
+            return Answer(name, "unknown", rule=self._system.judge.collections[name].span)
+        for question in self._questions([name]):
+            transition = self._transition(question.step)
+            known = transition.premises(list(dict.fromkeys((name, *premises.before))))
+            known += [transition.holds_after[one] for one in premises.after]
+            if not self._refutes(transition, question.goal.violated, known, FOR_STEPS):
+                return self._broken(question, 0) or self._unknown(question.step, question.goal)
+        return None

@@ -1,0 +1,149 @@
+"""Values that are taken as a whole: `Any`, maps, and the records and sets that `opaque` names.
+
+Each such type is one sort.  Fields, elements and sizes are functions on that sort, which mean the
+same in every rule, at every node, and in the claims.  No law says that two values with the same
+parts are one value, so proofs cannot use that.
+
+A theory with bounds has too few values for all tuples.  It does without the laws that need them,
+which is safe, because the evaluator replays each counterexample.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+
+from bloomish.analysis.induction.quantifiers import every, some
+from bloomish.analysis.induction.sorts import NODE, Shape, sorts_in
+from bloomish.analysis.induction.theory import StepTheory, true
+from bloomish.analysis.logic.formulas import (
+    Function,
+    Sort,
+    Term,
+    all_equal,
+    and_,
+    apply,
+    compare,
+    equal,
+    forall,
+    implies,
+    not_,
+    number,
+    or_,
+)
+
+TAGS = {"bool": -1, "int": -2, "float": -3, "str": -4}
+"""No value has two of these kinds.  The tag of a tuple is its length."""
+
+
+class Opaque:
+    """The symbols and the laws of opaque values, in one theory."""
+
+    def __init__(self, theory: StepTheory) -> None:
+        self._theory = theory
+        self._sorts = theory.sorts
+        self._places: dict[Term, int] = {}
+        """The terms that are items of an `Any`, with their places."""
+        self._node_places: dict[int | None, None] = {}
+        """The places at which rules read an address.  None stands for the whole value."""
+
+    def _symbol(self, key: Hashable, sorts: Sequence[Sort], result: Sort) -> Function:
+        return self._theory.function(sorts, result, key=("opaque", key))
+
+    def _constructed(
+        self, key: Hashable, terms: Sequence[Term], parts: Sequence[Function], sort: Sort
+    ) -> Term:
+        """Return the value that is made of some terms, and of which `parts` return them again."""
+        theory, sorts = self._theory, [one.sort for one in terms]
+        make = self._symbol(key, sorts, sort)
+        if theory.bounds is None and theory.first_time(("opaque", key, sort, *sorts)):
+            items = theory.variables(sorts)
+            made = make(*items)
+            law = all_equal([part(made) for part in parts], items)
+            if isinstance(key, int):
+                law = and_(law, equal(self._symbol("tag", [sort], "Int")(made), number(key, "Int")))
+            theory.know(forall(items, law, [made]), true(make))
+        return make(*terms)
+
+    # ------------------------------------------------------------------- records
+
+    def field_symbols(self, sort: Sort) -> list[Function]:
+        """Return the functions that give the terms of a record, from left to right."""
+        fields = sorts_in(self._sorts.fields(sort))
+        return [self._symbol(("field", at), [sort], one) for at, one in enumerate(fields)]
+
+    def record(self, sort: Sort, terms: Sequence[Term]) -> Term:
+        """Return the record that consists of these terms."""
+        return self._constructed("record", terms, self.field_symbols(sort), sort)
+
+    # ----------------------------------------------------------------------- Any
+
+    def _item_symbol(self, place: int) -> Function:
+        return self._symbol(("item", place), [self._sorts.any], self._sorts.any)
+
+    def item(self, whole: Term, place: int) -> Term:
+        """Return an item of an `Any` that is a tuple."""
+        item = self._item_symbol(place)(whole)
+        self._places[item] = place
+        return item
+
+    def tuple_(self, items: Sequence[Term]) -> Term:
+        """Return the `Any` that is the tuple of these."""
+        parts = [self._item_symbol(place) for place in range(len(items))]
+        return self._constructed(len(items), items, parts, self._sorts.any)
+
+    def _reader(self, sort: Sort) -> Function:
+        return self._symbol("read", [self._sorts.any], sort)
+
+    def as_any(self, term: Term) -> Term:
+        """Return a value of another sort as an `Any`."""
+        is_whole = self._sorts.type_of(term.sort) is not None
+        key = "whole" if is_whole else TAGS.get(self._sorts.kind(term.sort), "other")
+        return self._constructed(key, [term], [self._reader(term.sort)], self._sorts.any)
+
+    def read(self, term: Term, sort: Sort) -> Term:
+        """Return an `Any` as a value of a sort.  If it is none, the tick fails."""
+        if sort == NODE:
+            self._node_places[self._places.get(term)] = None
+        return self._reader(sort)(term)
+
+    # -------------------------------------------------------------- sets and maps
+
+    def key_shape(self, container: Term) -> Shape:
+        """Return the sorts of the elements of a set or an `Any`, or of the keys of a map."""
+        sorts = self._sorts
+        return sorts.any if container.sort == sorts.any else sorts.keys(container.sort)
+
+    def has(self, container: Term, key: Sequence[Term]) -> Term:
+        """Return that a set or an `Any` has an element, or that a map has a key."""
+        return self._theory.unknown(("opaque", "has"), [container, *key], "Bool")
+
+    def entry(self, container: Term, key: Sequence[Term]) -> list[Term]:
+        """Return the terms of the value that a map has for a key.  A set has none."""
+        sorts = enumerate(sorts_in(self._sorts.entries(container.sort)))
+        return [self._theory.unknown(("opaque", at), [container, *key], one) for at, one in sorts]
+
+    def _size_symbol(self, sort: Sort) -> Function:
+        return self._symbol("size", [sort], "Int")
+
+    def size(self, container: Term) -> Term:
+        """Return the size of a set, a map or an `Any`."""
+        return self._size_symbol(container.sort)(container)
+
+    def state_quorum_law(self, sort: Sort) -> None:
+        """State that two sets of nodes meet, if together they are larger than a list of members.
+
+        Otherwise one has a node that no member names.  A member names at most one node, by the item
+        that rules read as an address.
+        """
+        theory, any_ = self._theory, self._sorts.any
+        for place in self._node_places:
+            one, other, members, member, node = theory.variables([sort, sort, any_, any_, NODE])
+            named = self._reader(NODE)(member if place is None else self.item(member, place))
+            stranger = every([member], not_(and_(self.has(members, [member]), equal(named, node))))
+            inside = [self.has(one, [node]), self.has(other, [node])]
+            witness = some([node], or_(and_(*inside), and_(or_(*inside), stranger)))
+            sizes = [self.size(one), self.size(other), self.size(members)]
+            larger = compare(">", apply("+", *sizes[:2], sort="Int"), sizes[2])
+            law = forall([one, other, members], implies(larger, witness), sizes)
+            uses = [true(self._size_symbol(sort)), true(self._size_symbol(any_))]
+            theory.know(law, *uses, remote=True)

@@ -1,0 +1,247 @@
+"""What claims can tell the prover: premises of lemmas, contracts of functions, and what to ignore.
+
+A contract is assumed, after generated calls have tested it.  All else only decides whether a proof
+is found.  It cannot make a false claim provable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from graphlib import CycleError, TopologicalSorter
+from typing import Any, NamedTuple, Self
+
+from bloomish import ir
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.text import type_text
+from bloomish.lattices.structure import has_any
+from bloomish.notation import scope
+from bloomish.notation.collections import Collection
+from bloomish.notation.columns import column_type
+from bloomish.notation.declarations import invariant
+from bloomish.notation.functions import Function
+from bloomish.notation.program import Program
+from bloomish.notation.source import comment_at, fail, span_at, user_frame
+
+
+class Claims(Program):
+    """The base of a class with the invariants of a cluster: see `Cluster.claiming`."""
+
+
+def inside_claims(what: str) -> scope.Scope:
+    """Return the class body that is running, which must be one of claims."""
+    body = scope.required(what)
+    if not any(issubclass(base, Claims) for base in body.bases):
+        fail(
+            "CLA01",
+            f"{what} is about a whole cluster, but this class is the program of one node",
+            "write it in a class of its own: `class Safety(Claims):`",
+        )
+    return body
+
+
+def chain_carrier(type_: ir.Type) -> ir.Type | None:
+    """Return the plain type of a lattice's values if any two of them compare, else None."""
+    match type_:
+        case ir.Lattice("Max" | "Min", (inner,)) if not isinstance(inner, ir.Lattice):
+            return inner
+        case ir.Lattice("Bool"):
+            return ir.Plain("bool")
+        case ir.Lattice("Lex", (version, value)):
+            first, second = chain_carrier(version), chain_carrier(value)
+            return ir.TupleOf((first, second)) if first and second else None
+    return None
+
+
+def unmerged(type_: ir.Type) -> ir.Type:
+    """Return the type of a column in a history, where rows do not merge."""
+    return (chain_carrier(type_) or ir.Plain("Any")) if isinstance(type_, ir.Lattice) else type_
+
+
+class Premises(NamedTuple):
+    """The invariants that the proof of a lemma may use."""
+
+    before: tuple[str, ...] = ()
+    """They hold before the step, as the lemma itself does."""
+    after: tuple[str, ...] = ()
+    """They hold in the state about which the lemma is proved."""
+    is_implied: bool = False
+    """Does the lemma follow from `after` in every state, whatever the step was?"""
+
+
+class Lemma(Collection):
+    """An invariant whose proof uses only the invariants that it names."""
+
+    __slots__ = ("_premises",)
+    _premises: Premises
+
+    def using(self, before: str = "", *, after: str = "") -> Self:
+        """Prove that each step keeps the lemma, if these invariants hold before and after it."""
+        self._premises = Premises(_names(before), _names(after))
+        return self
+
+    def implied_by(self, invariants: str) -> Self:
+        """Prove that the lemma holds in every state in which these invariants hold."""
+        self._premises = Premises((), _names(invariants), is_implied=True)
+        return self
+
+
+class Contract(Collection):
+    """A collection of the claims whose rows would be wrong results of functions."""
+
+    __slots__ = ()
+
+
+class Calls(Collection):
+    """A collection of the claims with the arguments and the results of a function."""
+
+    __slots__ = ("_function",)
+    _function: Function
+
+
+def _names(text: Any) -> tuple[str, ...]:
+    if not isinstance(text, str):
+        fail("CLA07", f"premises are names in one text, not {text!r}", 'write `using("one other")`')
+    return tuple(text.split())
+
+
+def lemma(*args: Any, **columns: Any) -> Lemma:
+    """Declare an invariant that names its premises, with `.using(...)` or `.implied_by(...)`."""
+    inside_claims("`lemma`")
+    declared = invariant(*args, **columns)
+    made = Lemma(declared._data, lattices=declared._lattices)
+    return made.using()
+
+
+def contract(*args: Any, **columns: Any) -> Collection:
+    """Declare what functions never return.  Its rules read `calls`, and `prove` tests them."""
+    inside_claims("`contract`")
+    declared = invariant(*args, **columns)
+    return Contract(declared._data, lattices=declared._lattices)
+
+
+def calls(function: Any) -> Collection:
+    """Show the calls of a function to contracts: a column for each argument, then the result.
+
+    The prover then knows of the function only its contracts, and that it is deterministic.
+    """
+    inside_claims("`calls`")
+    if not isinstance(function, Function):
+        fail("CLA07", f"`calls` takes a `@function`, not {function!r}", "write `calls(majority)`")
+    declared, frame = function._decl, user_frame()
+    names = (*(f"argument_{place}" for place in range(len(declared.params))), "result")
+    types = map(unmerged, (*declared.params, declared.result))
+    columns = tuple(map(ir.Column, names, types))
+    shown = Calls(ir.Collection("", "input", columns, doc=comment_at(frame), span=span_at(frame)))
+    shown._function = function
+    return shown
+
+
+def opaque(*types: Any) -> None:
+    """Let the prover take each value of these record types and set types as a whole."""
+    body = inside_claims("`opaque`")
+    for type_ in map(column_type, types):
+        is_set = isinstance(type_, ir.Lattice) and type_.name == "SetUnion" and not has_any(type_)
+        if not (is_set or isinstance(type_, ir.TupleOf) and type_.items):
+            fail(
+                "CLA07",
+                f"`opaque` takes records, and sets without `Any`, not {type_text(type_)}",
+                "write `opaque(Ballot, SetUnion(Address))`",
+            )
+        body.statements.hints.append(type_)
+
+
+def arbitrary(*collections: Any) -> None:
+    """Let the prover ignore the rules of these collections: a proof holds for any rows in them."""
+    body = inside_claims("`arbitrary`")
+    for collection in collections:
+        if not isinstance(collection, Collection) or collection.kind not in ("scratch", "table"):
+            fail(
+                "CLA07",
+                f"`arbitrary` takes scratches and tables of the nodes, not `{collection!r}`",
+                "write `arbitrary(Node.suspect)`",
+            )
+        body.statements.hints.append(collection)
+
+
+class Called(NamedTuple):
+    """A function of which contracts speak."""
+
+    declared: ir.FunctionDecl
+    python: Callable[..., Any]
+
+
+@dataclass(frozen=True)
+class Guidance:
+    """All that the claims about one cluster tell the prover, as data."""
+
+    lemmas: Mapping[str, Premises] = field(default_factory=dict)
+    contracts: tuple[str, ...] = ()
+    calls: Mapping[str, Called] = field(default_factory=dict)
+    opaque: frozenset[ir.Type] = frozenset()
+    arbitrary: Mapping[str, frozenset[str]] = field(default_factory=dict)
+    """The names of collections, for each role."""
+
+
+def guidance_of(
+    bodies: Sequence[scope.Scope], roles: Mapping[str, Sequence[scope.Scope]]
+) -> Guidance:
+    """Return the guidance in the class bodies of claims, given the class bodies of each role."""
+    declared = [one for body in bodies for one in body.statements.declared]
+    hints = [one for body in bodies for one in body.statements.hints]
+    ignored = [one for one in hints if isinstance(one, Collection)]
+    guidance = Guidance(
+        {one.name: one._premises for one in declared if isinstance(one, Lemma)},
+        tuple(one.name for one in declared if isinstance(one, Contract)),
+        {
+            one.name: Called(one._function._decl, one._function.__wrapped__)
+            for one in declared
+            if isinstance(one, Calls)
+        },
+        frozenset(one for one in hints if not isinstance(one, Collection)),
+    )
+    arbitrary = {
+        role: frozenset(one.name for one in ignored if one._root in own)
+        for role, own in roles.items()
+    }
+    return replace(guidance, arbitrary=arbitrary)
+
+
+def mistakes_in(
+    guidance: Guidance,
+    program: ir.Program,
+    invariants: Sequence[str],
+    behind: Callable[[str], Sequence[str]],
+) -> Iterator[ProgramError]:
+    """Yield what is wrong with guidance.  `behind` returns all that a collection depends on."""
+    collections = {one.name: one for one in program.collections}
+
+    def error(name: str, what: str, fix: str) -> ProgramError:
+        return ProgramError(collections[name].span, what, fix, code="CLA07")
+
+    for name, premises in guidance.lemmas.items():
+        for premise in (*premises.before, *premises.after):
+            if premise not in invariants:
+                what = f"`{name}` names the premise `{premise}`, which is no invariant"
+                yield error(name, what, "name lemmas and invariants of the same claims")
+    try:
+        TopologicalSorter({name: one.after for name, one in guidance.lemmas.items()}).prepare()
+    except CycleError as cycle:
+        names = cycle.args[1]
+        what = f"lemmas rest on each other in one state: {', '.join(names)}"
+        yield error(names[0], what, "use one of them only before the step")
+    shown: dict[Callable[..., Any], str] = {}
+    for name, called in guidance.calls.items():
+        if shown.setdefault(called.python, name) != name:
+            what = f"the calls of `{called.declared.name}` are shown twice"
+            yield error(name, what, f"use `{shown[called.python]}`")
+    for name in guidance.contracts:
+        for read in behind(name)[1:]:
+            if read not in guidance.calls and collections[read].kind not in ("scratch", "const"):
+                what = f"the contract `{name}` reads `{read}`, but it may only speak of calls"
+                yield error(name, what, "make it an `invariant`, so that it is proved")
+    for name, collection in collections.items():
+        if collection.kind in ("invariant", "table") and name not in guidance.contracts:
+            for read in guidance.calls.keys() & behind(name):
+                what = f"`{name}` reads `{read}`, but only contracts see calls"
+                yield error(name, what, "call the function in the rule")

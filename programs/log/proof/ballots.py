@@ -1,0 +1,239 @@
+"""A ballot is won once, by its leader, and has one proposal for each slot.
+
+A replica that has lost its disk has forgotten its old epochs. So a lemma about what a replica
+remembers speaks only of ballots whose epoch is above `lost`.
+"""
+
+from bloomish import Address, _, each, either, field, lemma, notin, scratch, size, variables
+from bloomish.programs.log.functions import Ballot, Batch
+from bloomish.programs.log.proof.history import Assumed, Seen
+
+ballot, batch, cast, earlier, epoch, first, highest, members, node, now, other = variables(
+    "ballot batch cast earlier epoch first highest members node now other"
+)
+one, quorum, slot, votes = variables("one quorum slot votes")
+
+
+class Replicas(Assumed):
+    """What holds of each replica by itself."""
+
+    # These tables begin with a row, and no rule deletes it.
+    row_missing = lemma(node=Address).using("synced_row_missing")
+    row_missing(node) <= Seen.replicas(node) & notin(Seen.promised(node, _))
+    row_missing(node) <= Seen.replicas(node) & notin(Seen.current(node, _, _))
+    row_missing(node) <= Seen.replicas(node) & notin(Seen.truncated(node, _))
+    row_missing(node) <= Seen.replicas(node) & notin(Seen.applied(node, _))
+
+    # A sync copies these rows.
+    synced_row_missing = lemma(node=Address).using(after="row_missing")
+    synced_row_missing(node) <= Seen.replicas(node) & notin(Seen.synced_current(node, _, _))
+    synced_row_missing(node) <= Seen.replicas(node) & notin(Seen.synced_truncated(node, _))
+    synced_row_missing(node) <= Seen.replicas(node) & notin(Seen.synced_applied(node, _))
+
+    # A replica applies nothing without a configuration, and takes one snapshot at a time.
+    bad_cursor = lemma(node=Address).using("row_missing synced_astray")
+    bad_cursor(node) <= Seen.current(node, slot, _) & (slot < 1)
+    bad_cursor(node) <= (
+        Seen.current(node, slot, _) & (slot > 1) & notin(Seen.configuration(node, _))
+    )
+    bad_cursor(node) <= Seen.taking(node, one, _, _, _) & (one != 0)
+
+    # The number of an epoch is its first slot.
+    bad_epoch = lemma(slot=int).using("astray bad_cursor")
+    bad_epoch(slot) <= Seen.in_epoch(slot, epoch, _) & either(epoch < 1, epoch > slot)
+
+    held = scratch(node=Address, ballot=Ballot)
+    held(node, ballot) <= Seen.promised(node, ballot)
+    held(node, ballot) <= Seen.campaign(node, ballot)
+
+    # A replica takes up only ballots of its own epoch.
+    ballot_ahead = lemma(node=Address).using("row_missing unknown_members bad_epoch false_snapshot")
+    ballot_ahead(node) <= (
+        held(node, ballot) & Seen.configuration(node, now) & (ballot.epoch > now.epoch)
+    )
+    ballot_ahead(node) <= (
+        held(node, ballot) & (ballot.epoch > 0) & notin(Seen.configuration(node, _))
+    )
+
+    # It does so only as a member.
+    ballot_of_stranger = lemma(node=Address).using("unknown_members")
+    ballot_of_stranger(node) <= (
+        held(node, ballot) & (ballot.epoch > 0) & notin(Seen.member(ballot.epoch, node))
+    )
+
+    # A new disk has no vote in the epochs of the lost one.
+    lost_ballot = lemma(node=Address).using("row_missing")
+    lost_ballot(node) <= (
+        held(node, ballot) & Seen.lost(node, epoch) & (ballot.epoch > 0) & (ballot.epoch <= epoch)
+    )
+
+    # Only a member leads, and it has promised a ballot of a real epoch.
+    null_ballot = lemma(ballot=Ballot).using("row_missing unknown_members bad_epoch")
+    null_ballot(ballot) <= Seen.campaign(_, ballot) & (ballot.epoch <= 0)
+    null_ballot(ballot) <= Seen.established(_, ballot) & (ballot.epoch <= 0)
+    null_ballot(ballot) <= Seen.prepare(_, ballot, _, _) & (ballot.epoch <= 0)
+    null_ballot(ballot) <= Seen.accept(_, ballot, _, _, _) & (ballot.epoch <= 0)
+    null_ballot(ballot) <= Seen.wanted(_, _, ballot, _, _) & (ballot.epoch <= 0)
+
+    # A replica campaigns in its own name, and only if it has the state of the epoch.
+    bad_campaign = lemma(node=Address).using("row_missing ballot_ahead")
+    bad_campaign(node) <= Seen.campaign(node, ballot) & (ballot.leader != node)
+    bad_campaign(node) <= (
+        Seen.campaign(node, ballot) & Seen.current(node, slot, _) & (ballot.epoch > slot)
+    )
+    bad_campaign(node) <= (
+        Seen.established(node, ballot) & Seen.current(node, slot, _) & (ballot.epoch > slot)
+    )
+
+    # An acceptor votes in the ballot that it has promised, and its promise only rises.
+    voted_ahead = lemma(node=Address).using("row_missing ballot_ahead")
+    voted_ahead(node) <= (
+        Seen.has_voted(node, ballot, _) & Seen.lost(node, epoch) & (ballot.epoch > epoch)
+        & Seen.promised(node, highest) & (highest < ballot)
+    )
+
+    # The same holds of the votes that it keeps.
+    vote_ahead = lemma(node=Address).using("row_missing")
+    vote_ahead(node) <= (
+        Seen.vote(node, _, cast) & Seen.promised(node, highest) & (cast.version() > highest)
+    )
+
+    # Above the truncation point, only a later vote replaces a vote.
+    vote_forgotten = lemma(node=Address).using(
+        "row_missing voted_ahead ballot_ahead synced_vote_forgotten"
+    )
+    vote_forgotten(node) <= (
+        Seen.has_voted(node, ballot, slot) & Seen.lost(node, epoch) & (ballot.epoch > epoch)
+        & Seen.truncated(node, first) & (slot >= first) & notin(Seen.vote(node, slot, _))
+    )
+    vote_forgotten(node) <= (
+        Seen.has_voted(node, ballot, slot) & Seen.lost(node, epoch) & (ballot.epoch > epoch)
+        & Seen.truncated(node, first) & (slot >= first) & Seen.vote(node, slot, cast)
+        & (cast.version() < ballot)
+    )
+
+    # A tick that deletes votes syncs, so the truncation point on disk is not behind them.
+    synced_vote_forgotten = lemma(node=Address).using(after="vote_forgotten")
+    synced_vote_forgotten(node) <= (
+        Seen.has_voted(node, ballot, slot) & Seen.lost(node, epoch) & (ballot.epoch > epoch)
+        & Seen.synced_truncated(node, first) & (slot >= first) & notin(Seen.vote(node, slot, _))
+    )
+    synced_vote_forgotten(node) <= (
+        Seen.has_voted(node, ballot, slot) & Seen.lost(node, epoch) & (ballot.epoch > epoch)
+        & Seen.synced_truncated(node, first) & (slot >= first) & Seen.vote(node, slot, cast)
+        & (cast.version() < ballot)
+    )
+
+
+class Ballots(Replicas):
+    """What holds of leaders and their proposals."""
+
+    used = scratch(node=Address, ballot=Ballot)
+    used(node, ballot) <= Seen.has_won(node, ballot, _, _)
+    used(node, ballot) <= Seen.prepare(_, ballot, node, _)
+    used(node, ballot) <= Seen.promise(node, ballot, _, _)
+    used(node, ballot) <= Seen.vote_page(node, ballot, _, _, _)
+    used(node, ballot) <= Seen.promises(node, ballot, _, _)
+    used(node, ballot) <= Seen.pages_end(node, ballot, _, _)
+
+    # A leader promises its own ballot, on disk, before it uses it. Its next ballot is higher.
+    ballot_reused = lemma(node=Address).using("row_missing ballot_ahead")
+    ballot_reused(node) <= (
+        used(node, ballot) & Seen.lost(node, epoch) & (ballot.epoch > epoch)
+        & Seen.promised(node, highest) & (highest < ballot)
+    )
+
+    # A leader remembers that it has won, as long as it uses the ballot.
+    win_forgotten = lemma(node=Address).using(
+        "row_missing ballot_reused null_ballot", after="lost_ballot null_ballot"
+    )
+    win_forgotten(node) <= (
+        Seen.has_won(node, ballot, _, _) & Seen.campaign(node, ballot)
+        & notin(Seen.established(node, ballot))
+    )
+
+    # A ballot is won by its leader, with a majority of its epoch.
+    won_badly = lemma(ballot=Ballot).using("bad_campaign ballot_ahead unknown_members")
+    won_badly(ballot) <= Seen.has_won(node, ballot, _, _) & (ballot.leader != node)
+    won_badly(ballot) <= (
+        Seen.has_won(_, ballot, members, quorum) & (2 * size(quorum) <= size(members))
+    )
+    won_badly(ballot) <= (
+        Seen.has_won(_, ballot, members, _) & notin(Seen.in_epoch(_, ballot.epoch, members))
+    )
+
+    reported = scratch(ballot=Ballot, slot=int, voted=Ballot, batch=Batch)
+    reported(ballot, field((slot,), 0, int), field(cast, 0, Ballot), field(cast, 1, Batch)) <= (
+        Seen.promise(_, ballot, _, votes) & each(slot, cast, votes)
+    )
+    reported(ballot, field((slot,), 0, int), field(cast, 0, Ballot), field(cast, 1, Batch)) <= (
+        Seen.vote_page(_, ballot, _, _, votes) & each(slot, cast, votes)
+    )
+    reported(ballot, slot, cast.version(), cast.value()) <= (
+        Seen.promises(_, ballot, _, votes) & each(slot, cast, votes)
+    )
+
+    # An acceptor reports only earlier votes of the same epoch, and the empty vote of slot 0.
+    bad_report = lemma(ballot=Ballot).using("vote_ahead row_missing")
+    bad_report(ballot) <= (
+        reported(ballot, slot, earlier, _) & (slot != 0) & (earlier.epoch != ballot.epoch)
+    )
+    bad_report(ballot) <= reported(ballot, _, earlier, _) & (earlier > ballot)
+
+    # Each request, vote and decision goes back to a proposal.
+    never_proposed = lemma(ballot=Ballot)
+    never_proposed(ballot) <= (
+        Seen.proposal(node, ballot, slot, batch)
+        & notin(Seen.has_proposed(node, ballot, slot, batch))
+    )
+    never_proposed(ballot) <= (
+        Seen.wanted(_, _, ballot, slot, batch) & notin(Seen.has_proposed(_, ballot, slot, batch))
+    )
+    never_proposed(ballot) <= (
+        Seen.accept(_, ballot, _, slot, batch) & notin(Seen.has_proposed(_, ballot, slot, batch))
+    )
+    never_proposed(ballot) <= (
+        Seen.has_voted(_, ballot, slot) & notin(Seen.has_proposed(_, ballot, slot, _))
+    )
+    never_proposed(ballot) <= (
+        Seen.has_decided(_, ballot, slot, batch, _, _)
+        & notin(Seen.has_proposed(_, ballot, slot, batch))
+    )
+
+    # So does each vote that is kept or reported.
+    vote_invented = lemma(slot=int).using("never_proposed")
+    vote_invented(slot) <= (
+        Seen.vote(_, slot, cast) & (field(cast.version(), 0, int) > 0)
+        & notin(Seen.has_proposed(_, cast.version(), slot, cast.value()))
+    )
+    vote_invented(slot) <= (
+        reported(_, slot, ballot, batch) & (ballot.epoch > 0)
+        & notin(Seen.has_proposed(_, ballot, slot, batch))
+    )
+
+    # A leader proposes only after it has won.
+    unelected = lemma(node=Address).using("never_proposed")
+    unelected(node) <= (
+        Seen.has_proposed(node, ballot, _, _) & notin(Seen.has_won(node, ballot, _, _))
+    )
+    unelected(node) <= Seen.free(node, ballot, _) & notin(Seen.has_won(node, ballot, _, _))
+
+    # It has applied all slots of earlier epochs by then.
+    before_epoch = lemma(ballot=Ballot).using("bad_campaign never_proposed")
+    before_epoch(ballot) <= Seen.has_proposed(_, ballot, slot, _) & (slot < ballot.epoch)
+    before_epoch(ballot) <= Seen.free(_, ballot, slot) & (slot < ballot.epoch)
+
+    # Each proposal moves the free slot on.
+    slot_reused = lemma(ballot=Ballot).using("unelected win_forgotten never_proposed")
+    slot_reused(ballot) <= (
+        Seen.free(node, ballot, first) & Seen.has_proposed(node, ballot, slot, _) & (slot >= first)
+    )
+
+    # So the one leader of a ballot proposes once for each slot.
+    two_proposals = lemma(ballot=Ballot).using(
+        "unelected win_forgotten won_badly bad_campaign slot_reused never_proposed"
+    )
+    two_proposals(ballot) <= (
+        Seen.has_proposed(_, ballot, slot, batch) & Seen.has_proposed(_, ballot, slot, other)
+        & (batch != other)
+    )

@@ -1,0 +1,141 @@
+"""What the claims about the log see, and all that they assume."""
+
+from bloomish import (
+    Address, Any, Claims, Key, Max, SetUnion, _, across, arbitrary, as_record, assumption, calls,
+    collect, contract, each, field, opaque, roster, scratch, size, variables,
+)
+from bloomish.programs.log.functions import Ballot, Batch, above, after, gaps, majority
+from bloomish.programs.log.interface import Configuration, Member
+from bloomish.programs.log.packing import end_of_vote_page
+from bloomish.programs.log.paxos import Log
+from bloomish.programs.log.proof.replica import RecordingReplica, is_inserted
+
+ballot, batch, empty, end, epoch, first, higher, least, members, name, node, now, one = variables(
+    "ballot batch empty end epoch first higher least members name node now one"
+)
+slot, votes = variables("slot votes")
+
+
+class Seen(Claims):
+    """The state of all replicas, all messages so far, and the records of `replica.py`."""
+
+    opaque(Ballot, Batch, Configuration, SetUnion(Address))
+
+    # Safety does not depend on who leads, which commands and members are proposed, what is
+    # truncated, or when a replica pauses. So these collections may hold any rows.
+    arbitrary(
+        Log.offered, Log.abstains, Log.detector.suspect, Log.detector.passed_over, Log.closed,
+        Log.proposed, Log.stable, Log.helped, Log.busy, Log.damaged_state, Log.whole, Log.ended,
+        Log.outdated, Log.demanded, Log.known_as, Log.own_suggestion, Log.shunned_giver,
+        Log.made_by, Log.counted, Log.step, Log.round_hold, RecordingReplica.repair,
+    )
+
+    replicas = roster("replica")
+
+    disk = across(Log.disk)
+    configuration = across(Log.configuration)
+    promised = across(Log.promised)
+    vote = across(Log.vote)
+    wanted = across(Log.wanted, staged=True)
+    campaign = across(Log.campaign)
+    promises = across(Log.promises)
+    pages_end = across(Log.vote_pages_end)
+    established = across(Log.established)
+    free = across(Log.free)
+    proposal = across(Log.proposal)
+    tally = across(Log.tally)
+    giving = across(Log.giving)
+    taking = across(Log.taking)
+
+    log = across(Log.log)
+    current = across(Log.current)
+    applied = across(Log.applied)
+    truncated = across(Log.truncated)
+    synced_log = across(Log.log, synced=True)
+    synced_current = across(Log.current, synced=True)
+    synced_applied = across(Log.applied, synced=True)
+    synced_truncated = across(Log.truncated, synced=True)
+    lost_configuration = across(Log.configuration, lost=True)
+
+    prepare = across(Log.prepare)
+    promise = across(Log.promise)
+    vote_page = across(Log.vote_page)
+    accept = across(Log.accept)
+    voted = across(Log.voted)
+    decide = across(Log.decide)
+    entry = across(Log.entry)
+    offer = across(Log.offer)
+
+    has_proposed = across(RecordingReplica.has_proposed)
+    has_voted = across(RecordingReplica.has_voted)
+    has_won = across(RecordingReplica.has_won)
+    has_decided = across(RecordingReplica.has_decided)
+    has_settled = across(RecordingReplica.has_settled)
+    has_applied = across(RecordingReplica.has_applied)
+    has_reached = across(RecordingReplica.has_reached)
+    has_delivered = across(RecordingReplica.has_delivered)
+    has_taken = across(RecordingReplica.has_taken)
+    has_moved = across(RecordingReplica.has_moved)
+
+    founders = scratch(members=Any)
+    in_epoch = scratch(slot=int, epoch=int, members=Any)    # the slot belongs to this epoch
+    member = scratch(epoch=int, node=Address)
+    chosen = scratch(epoch=int, slot=int, batch=Batch)      # a majority of the epoch voted for it
+    certain = scratch(slot=int, batch=Batch)                # and the slot belongs to that epoch
+    lost = scratch(node=Key(Address), epoch=Max(int))       # the last epoch of its lost disks, or 0
+
+    founders(collect(Member(node, ""))) <= replicas(node)
+    in_epoch(1, 1, members) <= founders(members)
+    in_epoch(slot, epoch, members) <= has_reached(_, slot, epoch, members)
+    member(epoch, as_record(one, Member).replica) <= (
+        in_epoch(_, epoch, members) & each(one, members)
+    )
+    chosen(ballot.epoch, slot, batch) <= has_decided(_, ballot, slot, batch, _, _)
+    certain(slot, batch) <= in_epoch(slot, epoch, _) & chosen(epoch, slot, batch)
+    lost(node, 0) <= replicas(node)
+    lost(node, now.epoch) <= lost_configuration(node, now)
+
+
+class Assumed(Seen):
+    """What the runtime sees to, and what the Python functions of the log return."""
+
+    # A new disk gets a name that no earlier configuration has. So it has no vote in an old epoch.
+    disk_name_reused = assumption(node=Address)
+    disk_name_reused(node) <= (
+        Seen.configuration(node, now) & each(one, now.members) & Seen.disk(node, name)
+        & (one == Member(node, name)) & Seen.lost(node, epoch) & (now.epoch <= epoch)
+        & (epoch > 0)
+    )
+
+    majority_calls = calls(majority)
+    above_calls = calls(above)
+    after_calls = calls(after)
+    gaps_calls = calls(gaps)
+    page_calls = calls(end_of_vote_page)    # a page may end anywhere
+    inserted_calls = calls(is_inserted)     # any rounds may be inserted
+
+    # A majority is more than half of the members.
+    small_majority = contract(least=int)
+    small_majority(least) <= majority_calls(members, least) & (2 * least <= size(members))
+
+    # The next ballot is higher, is of the same epoch, and names the node.
+    wrong_ballot = contract(node=Address)
+    wrong_ballot(node) <= above_calls(ballot, node, higher) & (higher <= ballot)
+    wrong_ballot(node) <= (
+        above_calls(ballot, node, higher) & (field(higher, 0, int) != field(ballot, 0, int))
+    )
+    wrong_ballot(node) <= above_calls(_, node, higher) & (field(higher, 2, Address) != node)
+
+    # The first free slot is above all voted ones, and not below the first one that was asked for.
+    wrong_free_slot = contract(slot=int)
+    wrong_free_slot(end) <= after_calls(_, first, end) & (end < first)
+    wrong_free_slot(end) <= after_calls(votes, _, end) & each(slot, _, votes) & (slot >= end)
+
+    # A gap has no vote, and lies between the first slot and the first free one.
+    wrong_gap = contract(first=int)
+    wrong_gap(first) <= gaps_calls(_, first, empty) & each(slot, empty) & (slot < first)
+    wrong_gap(first) <= gaps_calls(votes, first, empty) & each(slot, empty) & each(slot, _, votes)
+    wrong_gap(first) <= (
+        gaps_calls(votes, first, empty) & after_calls(votes, first, end) & each(slot, empty)
+        & (slot >= end)
+    )

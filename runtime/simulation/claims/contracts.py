@@ -1,0 +1,117 @@
+"""Tests the contracts of functions on generated arguments, before a proof assumes them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from random import Random
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.scalars import TABLE
+from bloomish.ir.text import value_text
+from bloomish.ir.walk import atoms_of
+from bloomish.lattices.records import with_records
+from bloomish.lattices.structure import expand
+from bloomish.lattices.values import Values
+from bloomish.notation.claims import CompiledClaims
+from bloomish.notation.guidance import Called
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
+
+ROUNDS = 300
+"""How many sets of calls are tried.  Each has up to two calls of each function."""
+PLAIN: Mapping[str, Sequence[Any]] = {
+    "int": (*range(-2, 9), *range(4), 100, 1000),
+    "float": (-1.5, 0.0, 1.0, 2.5, 1e9),
+    "bool": (False, True),
+    "str": ("", "a", "b", "ab", "é"),
+    "Address": ("", "a-0", "a-1", "b-0"),
+    "bytes": (b"", b"a", b"\xff"),
+    **{one.name: tuple(map(one.example, range(1, 4))) for one in TABLE},
+}
+
+
+def check_contracts(claims: CompiledClaims) -> None:
+    """Raise ProgramError if generated calls violate a contract, or if no call could test one."""
+    guidance, program = claims.guidance, claims.source.program
+    if not guidance.contracts:
+        return
+    needed = list(guidance.contracts)
+    for head in needed:
+        read = (atom.collection for r in program.rules if r.head == head for atom in atoms_of(r))
+        needed += [name for name in dict.fromkeys(read) if name not in needed]
+    rules = tuple(rule for rule in program.rules if rule.head in needed)
+    evaluator = ReferenceEvaluator(replace(program, rules=rules), claims.source.externals)
+    fresh, values = evaluator.snapshot(), Values(program.lattices, claims.source.externals.lattices)
+    shown = {name: called for name, called in guidance.calls.items() if name in needed}
+    spans = {one.name: one.span for one in program.collections}
+    untested = set(shown)
+    for seed in range(ROUNDS):
+        made = {name: _calls(called, values, seed) for name, called in shown.items()}
+        untested -= {name for name, rows in made.items() if rows}
+        evaluator.restore(fresh)
+        for name, rows in made.items():
+            evaluator.insert(name, rows)
+        try:
+            evaluator.tick()
+        except TickFailed as failure:
+            what = f"a contract cannot be evaluated: {failure.message}"
+            fix = "a contract must have a value for all calls that return"
+            raise ProgramError(failure.span, what, fix, code="CLA07") from None
+        for name in filter(evaluator.contents, guidance.contracts):
+            texts = (_text(shown[one], row) for one, rows in made.items() for row in rows)
+            what = f"the contract `{name}` is violated by the calls: {'; '.join(texts) or 'none'}"
+            raise ProgramError(spans[name], what, "correct it, or the function", code="CLA07")
+    for name in sorted(untested):
+        what = f"no generated call of `{shown[name].declared.name}` returned, so nothing was tested"
+        raise ProgramError(spans[name], what, "give its parameters exact types", code="CLA07")
+
+
+def _text(called: Called, row: Row) -> str:
+    *arguments, result = map(value_text, row)
+    return f"{called.declared.name}({', '.join(arguments)}) = {result}"
+
+
+def _calls(called: Called, values: Values, seed: int) -> list[Row]:
+    """Return some calls that return.  Functions with the same parameters get the same arguments."""
+    declared, chance, rows = called.declared, Random(seed), []
+    function = with_records(called.python, declared.params, values.declared)
+    for _ in range(min(seed, 1 + seed * 3 // (2 * ROUNDS))):
+        try:
+            arguments = [values.lift(_value(one, chance, values), one) for one in declared.params]
+            rows.append((*arguments, values.lift(function(*arguments), declared.result)))
+        except Exception:  # a call that fails stops its tick, so no contract is about it
+            continue
+    return rows
+
+
+def _value(type_: ir.Type, chance: Random, values: Values) -> Any:
+    def one(inner: ir.Type) -> Any:
+        return _value(inner, chance, values)
+
+    def several(inner: ir.Type) -> tuple[Any, ...]:
+        return tuple(one(inner) for _ in range(chance.choice([0, 1, 2, 3, 4, 5])))
+
+    match type_:
+        case ir.TupleOf(items):
+            return tuple(map(one, items))
+        case ir.Plain(choices=choices) if choices:
+            return chance.choice(choices)
+        case ir.Plain(name, of) if of is not None:
+            return several(of) if name == "List" else chance.choice([None, one(of)])
+        case ir.Plain("Any"):
+            leaf = ir.Plain(chance.choice(["int", "str", "Address", "bool", "float"]))
+            pair = ir.TupleOf((leaf, ir.Plain(chance.choice(["int", "str"]))))
+            return chance.choice([None, one(leaf), one(pair), several(leaf), several(pair)])
+        case ir.Plain(name):
+            return chance.choice(PLAIN[name])
+    assert isinstance(type_, ir.Lattice)
+    if type_.name in values.declared:
+        return one(values.declared[type_.name].carrier)
+    core = expand(type_)
+    if core.name == "Bool":
+        return one(ir.Plain("bool"))
+    inner = core.args[0] if len(core.args) == 1 else ir.TupleOf(core.args)
+    return several(inner) if core.name in ("SetUnion", "MapUnion", "Antichain") else one(inner)

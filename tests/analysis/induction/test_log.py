@@ -1,0 +1,112 @@
+"""The proof of the log holds, and is about the rules that services and plans run."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from dataclasses import replace
+from functools import cache
+
+import pytest
+
+from bloomish import coordinate, ir
+from bloomish.analysis.induction.system import System
+from bloomish.checks.regained import regained_tables
+from bloomish.ir.text import rule_text
+from bloomish.notation.elaborate import compiled
+from bloomish.programs.log.paxos import Reads
+from bloomish.programs.log.stalls import Stalls
+from bloomish.runtime.simulation.claims.proving import prover_of
+from bloomish.targets.load import load
+from tests.analysis.induction.log_mistakes import MISTAKES
+from tests.analysis.induction.subjects import PROGRAMS
+
+PROOF = "bloomish.programs.log.proof"
+MARK = "vote_pages_end"
+"""A table that each log has."""
+ASSUMED = {"inserted_round"}
+"""The proof takes these rows for a function of the position, whatever derives them."""
+
+
+def run(*arguments: str) -> subprocess.CompletedProcess:
+    command = [sys.executable, "-m", *arguments]
+    return subprocess.run(command, capture_output=True, text=True, cwd=PROGRAMS.parent)
+
+
+@pytest.mark.slow
+def test_the_log_is_proved() -> None:
+    done = run("bloomish", "prove", "bloomish.programs.log", "--format", "json")
+    report = json.loads(done.stdout)
+    assert [one for one in report["invariants"] if one["answer"] != "proved"] == []
+    assert {"two_commands", "decision_undone"} <= {one["name"] for one in report["invariants"]}
+    assert done.returncode == 0 and "only nodes of replica lose disks" in str(report["assumed"])
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("seed", range(1, 10))
+def test_the_log_is_proved_with_another_seed(seed: int) -> None:
+    assert list(prover_of(load(PROOF), seed).failures()) == []
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("mistake", MISTAKES)
+def test_a_planted_mistake_is_unproved(mistake: str) -> None:
+    """This shows that the proof fails.  It does not show a run in which the mistake does harm."""
+    done = run("tests.analysis.induction.log_mistakes", mistake)
+    assert done.stdout.split() == ["unproved:", MISTAKES[mistake].lemma], done.stderr
+
+
+@cache
+def read_by_the_proof() -> set[str]:
+    cluster = load(PROOF).cluster
+    return System(cluster, cluster.claims).roles["replica"].read_by_proofs() - ASSUMED
+
+
+def texts(program: ir.Program, prefix: str) -> set[str]:
+    """Return the rules and the declarations that the proof reads, without the path of their log."""
+    names = {prefix + name for name in read_by_the_proof()}
+    found = [rule_text(rule) for rule in program.rules if rule.head in names]
+    found += [
+        f"{one.name} {one.kind} {one.durable} {one.columns}"
+        for one in program.collections
+        if one.name in names
+    ]
+    found += [f"{one.collection} {one.rows}" for one in program.facts if one.collection in names]
+    found += [f"{name} is regained" for name in regained_tables(program) & names]
+    return {text.replace(prefix, "") for text in found}
+
+
+def differences(program: ir.Program) -> list[set[str]]:
+    """Return for each log of a program how it differs from the proved one."""
+    proved = [texts(compiled(one).program, "") for one in (Stalls, Reads)]
+    prefixes = [c.name.removesuffix(MARK) for c in program.collections if c.name.endswith(MARK)]
+    return [min((texts(program, one) ^ own for own in proved), key=len) for one in prefixes]
+
+
+@pytest.mark.slow
+@pytest.mark.sample("bank")
+@pytest.mark.parametrize(
+    "name",
+    sorted(one.stem for one in (PROGRAMS / "services").glob("[a-z]*.py")),
+)
+def test_a_service_runs_the_proved_rules(name: str) -> None:
+    roles = coordinate(load(f"bloomish.programs.services.{name}"), "").deployed.deployment.roles
+    found = [one for role in roles for one in differences(role.program)]
+    assert found and not any(found)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("target", ["bloomish.programs.multipaxos", "bloomish.programs.user_names"])
+def test_a_plan_runs_the_proved_rules(target: str) -> None:
+    roles = coordinate(load(target), "paxos").deployed.deployment.roles
+    found = [one for role in roles for one in differences(role.program)]
+    assert found and not any(found)
+
+
+@pytest.mark.slow
+def test_an_added_rule_is_noticed() -> None:
+    program = compiled(Stalls).program
+    rule = next(one for one in program.rules if one.head == "settled")
+    added = replace(rule, head="learned")
+    assert differences(replace(program, rules=(*program.rules, added))) == [{rule_text(added)}]
