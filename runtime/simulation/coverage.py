@@ -114,7 +114,12 @@ def coverage(
         properties = (*properties, *claims.invariants)
         judge = _Judge(claims.source.program, cluster.judge.fired())
         names = (name for name in claims.invariants if not judge.has_tested(name))
-        untested += (UntestedProperty(name, judge.why_untested(name)) for name in names)
+        broken = " and ".join(f"`{one}`" for one in claims.assumptions if judge.has_derived(one))
+        excluded = f"; runs were not judged after they violated the assumption {broken}"
+        untested += (
+            UntestedProperty(name, judge.why_untested(name) + excluded * bool(broken))
+            for name in names
+        )
     if POST in properties and not kept_promise:
         untested.append(UntestedProperty(POST, f"it never had a row that `{PRE}` had, too"))
     if compared is not None:
@@ -224,6 +229,10 @@ class _Judge:
         return any(
             self._has_tested_rule(rule, (*above, collection)) for rule in self._rules(collection)
         )
+
+    def has_derived(self, collection: str) -> bool:
+        """Return whether a rule has derived a row of a collection."""
+        return any(self._has_fired(rule.name) for rule in self._rules(collection))
 
     def why_untested(self, collection: str) -> str:
         """Return which premises never held; "" if no rule derives the invariant."""

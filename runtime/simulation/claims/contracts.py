@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from random import Random
+from types import CodeType
 from typing import Any
 
 from bloomish import ir
@@ -21,8 +22,10 @@ from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 
 ROUNDS = 300
-"""How many sets of calls are tried.  Each has up to two calls of each function."""
-PLAIN: Mapping[str, Sequence[Any]] = {
+"""How many sets of calls are tried.  The first has none, and the last has five of each function."""
+Pools = Mapping[str, Sequence[Any]]
+"""Values of each plain type."""
+PLAIN: Pools = {
     "int": (*range(-2, 9), *range(4), 100, 1000),
     "float": (-1.5, 0.0, 1.0, 2.5, 1e9),
     "bool": (False, True),
@@ -47,9 +50,9 @@ def check_contracts(claims: CompiledClaims) -> None:
     fresh, values = evaluator.snapshot(), Values(program.lattices, claims.source.externals.lattices)
     shown = {name: called for name, called in guidance.calls.items() if name in needed}
     spans = {one.name: one.span for one in program.collections}
-    untested = set(shown)
+    untested, pools = set(shown), _pools(list(shown.values()))
     for seed in range(ROUNDS):
-        made = {name: _calls(called, values, seed) for name, called in shown.items()}
+        made = {name: _calls(called, values, pools, seed) for name, called in shown.items()}
         untested -= {name for name, rows in made.items() if rows}
         evaluator.restore(fresh)
         for name, rows in made.items():
@@ -74,22 +77,40 @@ def _text(called: Called, row: Row) -> str:
     return f"{called.declared.name}({', '.join(arguments)}) = {result}"
 
 
-def _calls(called: Called, values: Values, seed: int) -> list[Row]:
+def _pools(shown: Sequence[Called]) -> Pools:
+    """Return the plain values to try: small ones, and those that the functions name."""
+    codes = [called.python.__code__ for called in shown]
+    named = [
+        called.python.__globals__.get(n)
+        for called in shown
+        for n in called.python.__code__.co_names
+    ]
+    for code in codes:
+        named += code.co_consts
+        codes += [one for one in code.co_consts if isinstance(one, CodeType)]
+    ints = [one + step for one in named if type(one) is int for step in (-1, 0, 1)]
+    texts = [one for one in named if type(one) is str and len(one) < 20]
+    return {**PLAIN, "int": (*PLAIN["int"], *ints), "str": (*PLAIN["str"], *texts)}
+
+
+def _calls(called: Called, values: Values, pools: Pools, seed: int) -> list[Row]:
     """Return some calls that return.  Functions with the same parameters get the same arguments."""
     declared, chance, rows = called.declared, Random(seed), []
     function = with_records(called.python, declared.params, values.declared)
-    for _ in range(min(seed, 1 + seed * 3 // (2 * ROUNDS))):
+    for _ in range(min(seed, max(1, seed * 10 // ROUNDS - 4))):
         try:
-            arguments = [values.lift(_value(one, chance, values), one) for one in declared.params]
+            arguments = [
+                values.lift(_value(one, chance, values, pools), one) for one in declared.params
+            ]
             rows.append((*arguments, values.lift(function(*arguments), declared.result)))
         except Exception:  # a call that fails stops its tick, so no contract is about it
             continue
     return rows
 
 
-def _value(type_: ir.Type, chance: Random, values: Values) -> Any:
+def _value(type_: ir.Type, chance: Random, values: Values, pools: Pools) -> Any:
     def one(inner: ir.Type) -> Any:
-        return _value(inner, chance, values)
+        return _value(inner, chance, values, pools)
 
     def several(inner: ir.Type) -> tuple[Any, ...]:
         return tuple(one(inner) for _ in range(chance.choice([0, 1, 2, 3, 4, 5])))
@@ -106,7 +127,7 @@ def _value(type_: ir.Type, chance: Random, values: Values) -> Any:
             pair = ir.TupleOf((leaf, ir.Plain(chance.choice(["int", "str"]))))
             return chance.choice([None, one(leaf), one(pair), several(leaf), several(pair)])
         case ir.Plain(name):
-            return chance.choice(PLAIN[name])
+            return chance.choice(pools[name])
     assert isinstance(type_, ir.Lattice)
     if type_.name in values.declared:
         return one(values.declared[type_.name].carrier)

@@ -127,6 +127,12 @@ def test_a_false_contract_is_refused_with_a_call(tmp_path) -> None:
         words(subject(tmp_path, KEEPS_FIRST, with_contract("(n > 0)"), FIRST))
 
 
+def test_a_contract_is_tested_on_the_numbers_that_its_function_names(tmp_path) -> None:
+    rare = FIRST.replace("abs(item)", "-1 if item == 70_001 else abs(item)")
+    with pytest.raises(ProgramError, match="70001"):
+        words(subject(tmp_path, KEEPS_FIRST, with_contract("(n < 0)"), rare))
+
+
 CASES = {
     "fields of Any": (
         """
@@ -272,3 +278,16 @@ def test_an_open_step_names_the_rules_of_the_nodes(tmp_path, capsys) -> None:
     assert status(["prove", subject(tmp_path, node, claims)]) == 3
     text = capsys.readouterr().out
     assert "UNKNOWN: low, after a tick of a node" in text and ": kept(n * n) <= put(n)" in text
+
+
+def test_sim_names_an_assumption_that_its_inputs_violate(tmp_path, capsys) -> None:
+    claims = """
+        put = across(Node.put)
+        odd = assumption(n=int)
+        twice = invariant(n=int)
+        odd(n) <= put(_, n) & (n != 123456)
+        twice(n) <= put(a, n) & put(b, n) & (a != b) & put(_, 123456)
+    """
+    node = "put = input(n=int)\nkept = table(n=int)\nkept(n) <= put(n)"
+    assert status(["sim", subject(tmp_path, node, claims), "--seeds", "2"]) == 3
+    assert "violated the assumption `odd`" in capsys.readouterr().out

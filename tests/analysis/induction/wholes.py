@@ -31,6 +31,7 @@ class Node(Program):
     told = channel(to=Address, n=int, marks=Marks)
     shown = output(n=Key(int), s=SetUnion(Address))
     held = output(condition=int, n=int, a=Any)
+    holds = scratch(condition=int, n=int, a=Any)
     later = scratch(n=int, a=Any)
     ignored = scratch(n=int)
     listed = scratch(a=Any)
@@ -42,6 +43,7 @@ class Node(Program):
     height = table(n=Max(int), durable=True)
     protocol(by="a test", regained=(height,))
     height <= [(0,)]
+    held <= holds
     best(Tag(n, w)) <= put(n, w, _) & (n > 1)
     ignored(n) <= put(n, _, _)
     listed(collect((w, ""))) <= nodes(w)
@@ -152,7 +154,7 @@ def program(chance: random.Random, exact: bool) -> str:
     """Return the text of a cluster whose claims observe everything.  It may be ill-formed."""
     heads = [one.replace("ANY", chance.choice(ANYS)) for one in chance.sample(HEADS, 3)]
     lines = [HEAD, *(body(chance, head, chance.choice([0, 0, 1])) for head in heads)]
-    lines += [body(chance, f"held({at}, n, a) <=", 1) for at in range(3)]
+    lines += [body(chance, f"holds({at}, n, a) <=", 1) for at in range(3)]
     lines += ["class All(Claims):", f"    opaque({', '.join(chance.sample(OPAQUE, 2))})"]
     return "\n".join([*lines, *(f"    {name} = across(Node.{name})" for name in OBSERVED), CLAIMS])
 
