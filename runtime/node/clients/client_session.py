@@ -47,8 +47,6 @@ class ClientSession:
         """How many answers the client has, or the node has forgotten."""
         self._unconfirmed: deque[bytes] = deque()
         self._size = 0
-        self.sent = 0
-        """How many bytes of answers it has got."""
         self.unsent: deque[tuple[str, int, Row]] = deque()
         """Answers that wait until the client has read earlier ones: output, request and row.
 
@@ -103,6 +101,7 @@ class ClientSession:
                 break
             numbers.append(unsent.popleft()[1])
             rows.append(row)
+        self.quota.answered(len(rows), sum(map(len, rows)))
         return output, numbers, rows
 
     def keep(self, bodies: Sequence[bytes], confirmed: int = 0) -> None:
@@ -110,11 +109,9 @@ class ClientSession:
 
         A confirmation may wait behind many questions.  So old answers are forgotten without one.
         """
-        size = sum(map(len, bodies))
-        self.sent += size
         if self.name:
             self._unconfirmed += bodies
-            self._size += size
+            self._size += sum(map(len, bodies))
         if confirmed:
             self.confirm(confirmed)
         while self._size + _KEEPING * len(self._unconfirmed) > UNCONFIRMED:

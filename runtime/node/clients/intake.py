@@ -19,8 +19,9 @@ from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.node.clients.reading import RequestError
 
 FIRST_QUOTA, LARGEST_QUOTA = 128, 2_048
-ANSWER_BYTES = 4 << 20
-"""The quota aims at so many bytes of answers for each tick."""
+ANSWER_BYTES = 1 << 20
+"""The quota aims at so many bytes of answers for each tick.  Deriving small rows takes 50 times
+as much memory."""
 OPEN, OPEN_BYTES = 100_000, 128 << 20
 """How many questions of a client may be without an answer, and about how many bytes of them."""
 LOOK, PATIENCE = 0.05, 2.0
@@ -32,23 +33,27 @@ class Quota:
 
     def __init__(self) -> None:
         self.size = FIRST_QUOTA
-        self._tick = self._used = self._sent = 0
+        self._tick = self._used = 0
+        self._answers = self._bytes = 0
+        """What the client has got since the quota was last used up."""
 
-    def use(self, questions: int, tick: int, sent: int) -> bool:
-        """Count questions that come after a tick.  Return whether the quota is used up.
-
-        `sent` is how many bytes of answers the client has got so far.
-        """
+    def use(self, questions: int, tick: int) -> bool:
+        """Count questions that come after a tick.  Return whether the quota is used up."""
         if tick != self._tick:
-            self._tick, self._used, self._sent = tick, 0, sent
+            self._tick, self._used = tick, 0
         self._used += questions
         return self._used >= self.size
 
-    def renew(self, sent: int, is_behind: bool) -> None:
-        """Adapt to the answers of the tick that has used up the quota."""
-        fitting = 0 if is_behind else self._used * ANSWER_BYTES // max(sent - self._sent, 1)
-        self.size = max(1, self.size // 8, min(fitting, 4 * self.size, LARGEST_QUOTA))
-        self._tick = -1
+    def answered(self, answers: int, size: int) -> None:
+        """Note the size of some answers."""
+        self._answers, self._bytes = self._answers + answers, self._bytes + size
+
+    def renew(self) -> None:
+        """Begin again after the quota was used up.  Without new answers, its size stays."""
+        if self._answers:
+            fitting = self._answers * ANSWER_BYTES // self._bytes
+            self.size = max(1, min(fitting, 4 * self.size, LARGEST_QUOTA))
+        self._tick, self._answers, self._bytes = -1, 0, 0
 
 
 class OpenQuestions:

@@ -319,7 +319,7 @@ class ClientRequests:
         """Let a client wait if the node has taken enough of its questions."""
         if (client := session.client) is not None:
             session.open_questions.add(client, count, size)
-            is_used_up = session.quota.use(count, self._core.tick_number, session.sent)
+            is_used_up = session.quota.use(count, self._core.tick_number)
             if is_used_up and "quota" not in client.holds:
                 client.hold("quota")
                 self._throttled.append((session, client))
@@ -612,7 +612,7 @@ class ClientRequests:
             for client, request in decided:
                 reply(client, request, None)
             for session, client in throttled:
-                session.quota.renew(session.sent, bool(session.unsent))
+                session.quota.renew()
                 client.release("quota")
 
         return tell

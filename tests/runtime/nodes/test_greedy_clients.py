@@ -1,13 +1,16 @@
 """One connection cannot fill a node, and a client that reads its answers does not notice."""
 
 import asyncio
+import json
 import re
 import socket
 import subprocess
 import sys
 import time
+from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
+from urllib.parse import urlsplit
 
 import pytest
 
@@ -16,7 +19,8 @@ from bloomish import Program, compile, connect, input, output, table, variables
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.runtime.network.framing import Kind, framed, hello, pack
 from bloomish.runtime.node.clients import replies, requests, watched_queries
-from bloomish.runtime.node.clients.requests import intake
+from bloomish.runtime.node.clients.intake import LOOK, Quota
+from tests.api.served import served
 from tests.runtime.nodes.support import in_virtual_time
 from tests.runtime.nodes.test_requests import Caller, started, ticks
 from tests.services.programs.bakery import Bakery
@@ -40,6 +44,12 @@ cluster = Cluster(shelf=Shelf * 1)
 LONG = 200_000
 
 
+def peak_of(process):
+    """Return the most megabytes that a process has had."""
+    status = Path(f"/proc/{process.pid}/status").read_text()
+    return int(re.search(r"VmHWM:\s+(\d+)", status)[1]) // 1024
+
+
 @pytest.fixture
 def shelf(tmp_path):
     """Yield a node with a short row, two long ones, and a key with many rows."""
@@ -48,11 +58,7 @@ def shelf(tmp_path):
     file.write_text(f'program = "shelf.py"\n[nodes]\nshelf-0 = "127.0.0.1:{port}"\n')
     command = [sys.executable, "-m", "bloomish", "node", "shelf-0", "--cluster", file]
     with subprocess.Popen([*command, "--data", tmp_path / "data"]) as process:
-
-        def peak():
-            status = Path(f"/proc/{process.pid}/status").read_text()
-            return int(re.search(r"VmHWM:\s+(\d+)", status)[1]) // 1024
-
+        peak = partial(peak_of, process)
         try:
             with connect(file, timeout=60) as node:
                 for row in (("a", [0], "a" * LONG), ("b", [0], "b" * LONG), ("c", [0], "c")):
@@ -104,6 +110,27 @@ def test_a_client_that_reads_gets_all_its_answers_on_one_connection(shelf):
     assert asyncio.run(main()) == 1 and shelf.peak() - before < 200
 
 
+@pytest.mark.slow
+def test_answers_that_nobody_reads_take_little_memory_in_the_api(tmp_path):
+    (tmp_path / "shelf.py").write_text(SHELF)
+    with served(tmp_path / "shelf.py") as api:
+        assert api.post("/put", json={"k": "a", "rows": [0], "v": "a" * LONG}).ok
+        body = json.dumps({"watches": [{"query": "get", "arguments": {"k": "a"}}] * 1_000})
+        head = f"Host: localhost\r\nContent-Type: application/json\r\nContent-Length: {len(body)}"
+        sent = (
+            "GET /get?k=a HTTP/1.1\r\nHost: localhost\r\n\r\n" * 1_500,
+            f"POST /watch.events HTTP/1.1\r\n{head}\r\n\r\n{body}",
+        )
+        before = peak_of(api.process)
+        for text in sent:
+            with socket.create_connection(("127.0.0.1", urlsplit(api.url).port), 60) as silent:
+                silent.sendall(text.encode())
+                assert silent.recv(15) == b"HTTP/1.1 200 OK"
+                time.sleep(2)
+                assert api.get("/get?k=b").json() == {"rows": []}
+        assert peak_of(api.process) - before < 60
+
+
 name, x = variables("name x")
 
 
@@ -126,8 +153,8 @@ def errors(caller):
 
 @pytest.mark.parametrize(("limit", "text"), [("OPEN", ""), ("OPEN_BYTES", "x" * 100)])
 def test_questions_without_an_answer_are_bounded(monkeypatch, limit, text):
-    monkeypatch.setattr(intake, limit, 8 * (len(text) or 1))
-    monkeypatch.setattr(intake, "PATIENCE", 0.1)
+    monkeypatch.setattr(f"{Quota.__module__}.{limit}", 8 * (len(text) or 1))
+    monkeypatch.setattr(f"{Quota.__module__}.PATIENCE", 0.1)
 
     async def main():
         node = started(Gate)
@@ -140,7 +167,7 @@ def test_questions_without_an_answer_are_bounded(monkeypatch, limit, text):
             await asyncio.sleep(0.01)
         caller.ask(8, "ask", "wait", ("", text), False)
         caller.ask(9, "insert", "open", ((1,),))
-        await asyncio.sleep(2 * intake.LOOK)
+        await asyncio.sleep(2 * LOOK)
         caller.ask(10, "ask", "wait", ("", text), False)
         (error,) = errors(caller)
         assert "8 questions without an answer" in error and len(node.clients.questions.asked) == 1
@@ -153,21 +180,24 @@ def test_questions_without_an_answer_are_bounded(monkeypatch, limit, text):
 async def test_a_tick_takes_a_quota_that_grows_with_small_answers():
     node = started(Gate)
     caller, taken = Caller(node), []
-    for first in range(0, 40_000, 10_000):
+    for first in range(0, 50_000, 10_000):
         number = first
         while not caller.holds:
             caller.ask(number := number + 1, "ask", "wait", ("", ""), False)
         taken.append(number - first)
+        if first:  # without answers, it stays
+            caller.ask(0, "insert", "open", ((1,),))
         await ticks()
-    assert taken == [128, 512, 2_048, 2_048]
+    assert taken == [128, 128, 512, 2_048, 2_048]
     await node.close()
 
 
 def test_large_answers_shrink_the_quota():
-    quota = intake.Quota()
-    assert quota.use(128, 1, 0)
-    quota.renew(128 * LONG, is_behind=False)
-    assert quota.size == 20
+    quota = Quota()
+    assert quota.use(128, 1)
+    quota.answered(3, 3 * LONG)
+    quota.renew()
+    assert quota.size == 5 and not quota.use(4, 1)
 
 
 @in_virtual_time
