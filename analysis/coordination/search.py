@@ -34,7 +34,7 @@ from bloomish.analysis.coordination.plan import (
 )
 from bloomish.analysis.coordination.rewrite import rewritten
 from bloomish.analysis.coordination.seal.seal import insert_seals
-from bloomish.analysis.coordination.splice import without_unused_channels
+from bloomish.analysis.coordination.splice import label_of, without_unused_channels
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
@@ -216,7 +216,7 @@ def _with_coarser_seals(start: Analysed, request: Request, last: Attempt) -> Ite
 def attempt(start: Analysed, request: Request, strategy: Strategy) -> Attempt:
     """Insert one mechanism after the other until nothing is flagged or nothing helps."""
     state = Attempt(start)
-    passes = _passes(request, strategy)
+    passes = _passes(start, request, strategy)
     given_up = set(request.refused)
     for point in (one for one in state.unguarded if (one.role, one.rule) in given_up):
         why = request.refused[point.role, point.rule] or f"{IN_A_STREAM}: {point.why}"
@@ -297,13 +297,19 @@ def _affected(report: Report) -> int:
     return sum(verdict.word == "needs coordination" for verdict in report.verdicts)
 
 
-def _passes(request: Request, strategy: Strategy) -> dict[Mechanism, Pass]:
+def _passes(start: Analysed, request: Request, strategy: Strategy) -> dict[Mechanism, Pass]:
     """Return the pass that inserts each mechanism, from the cheapest to the dearest.
 
     One pass inserts both kinds of order.  It gives a single node and shards a local one.
     """
+    plain = frozenset(
+        label_of(one)
+        for role in start.deployed.deployment.roles
+        for one in role.program.collections
+        if one.kind == "channel" and not one.durable
+    )
     logs = LogOptions(
-        request.log, request.shards, request.proved, request.agreed, request.mechanism
+        request.log, request.shards, request.proved, request.agreed, request.mechanism, plain
     )
     return {
         "delivery": insert_deliveries,

@@ -97,7 +97,7 @@ def test_the_flag_is_gone(variant: str, tmp_path: Path) -> None:
 def test_a_bank_that_debits_and_then_sends_needs_no_commit() -> None:
     made = coordinate(f"{BANKS}:forwarding")
     assert made.after.status == 0
-    assert {one.mechanism for one in made.plan.insertions} == {"consensus"}
+    assert {one.mechanism for one in made.plan.insertions} == {"local order", "delivery"}
 
 
 @pytest.mark.slow(quick=["answering"])

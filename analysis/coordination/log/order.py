@@ -111,6 +111,8 @@ class LogOptions:
     """Whether `now()` and `random()` behind a log get agreed values."""
     forced: Mechanism | None = None
     """With "consensus", shards share a log, too.  With "local order", replicas follow a sender."""
+    plain: frozenset[str] = frozenset()
+    """The channels that were not durable before any insertion."""
 
 
 def insert_logs(
@@ -368,7 +370,8 @@ class _Ordering:
         if agreed.beat:
             deployed = add(deployed, role, [agreed.beat.collection])
             entries.append(agreed.beat)
-        sending = send_to_logs(deployed, role, paths, entries, log, ORIGIN, bool(agreed))
+        submitted = replace(log, plain=self.options.plain)
+        sending = send_to_logs(deployed, role, paths, entries, submitted, ORIGIN, bool(agreed))
         deployed = sending.deployed
         if not log.outbox:
             deployed = _into_queues(deployed, system, role, nodes, log is FOLLOWERS)
