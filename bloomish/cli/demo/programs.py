@@ -108,7 +108,8 @@ class _Play:
             for table in ("drawn", "paid"):
                 await self._until(nodes, "bank", table, lambda found: any(found.values()))
             for bank, accounts in (("bank-0", ["alice"]), ("bank-1", ["bob", "carol"])):
-                balances: dict[Any, Any] = dict(await nodes[bank].contents("balance"))
+                held: list[Any] = await nodes[bank].contents("balance")
+                balances = dict(held)
                 for account in accounts:
                     self.scenes.balances[account] = balances[account]
                     self._say(f"  {bank}      {account} has {balances[account]}")

@@ -146,14 +146,16 @@ def test_a_replica_is_ready_if_its_log_goes_on_and_it_keeps_up() -> None:
         ),
     ):
         held = {**alive, **change}
-        evaluator = SimpleNamespace(contents=lambda name, held=held: held.get(name, []))
+        evaluator = SimpleNamespace(
+            program=program, contents=lambda name, held=held: held.get(name, [])
+        )
         assert why_not_ready(log_states(program, evaluator)) == why  # type: ignore[arg-type]
 
 
 def test_what_operators_see_of_a_log() -> None:
     held: dict[str, list[tuple[object, ...]]] = {}
-    evaluator: Any = SimpleNamespace(contents=lambda name: held.get(name, []))
     program = compile(Replica).program
+    evaluator: Any = SimpleNamespace(program=program, contents=lambda name: held.get(name, []))
     new = LogState("", 0, 0, "", False, (), False, (), "", "", "", votes=False)
     assert list(log_states(program, evaluator)) == [new]
     held |= {
