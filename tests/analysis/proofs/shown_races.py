@@ -42,6 +42,8 @@ def shown(seed):
     with patch.object(limits, "ROUNDS", 100):  # an endless recursion would take minutes to fail
         report = with_races(check(runnable), runnable)
     world = World(program, externals, size)
+    for node in world.nodes.values():  # no real clock is as low as a constant of a program
+        node.tick = lambda now, tick=node.tick: tick(now + 1e9)
     racy = [
         verdict
         for verdict in report.verdicts
