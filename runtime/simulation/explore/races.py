@@ -305,19 +305,26 @@ class RaceSearch:
         )
         witness = Witness(witness.inserts, *briefly, (difference,))
         witness = witness.at(difference.node, with_inputs=True)
-        shown = tuple(point.id for point in goal.points if self._shows(point, first, second))
+        is_alone = len(goal.points) == 1 and not goal.needs_a_point
+        shown = tuple(one.id for one in goal.points if self._shows(one, first, second, is_alone))
         if goal.needs_a_point and not shown:
             return None
         return Race(goal.collection, witness, shown, first.has_faults or second.has_faults)
 
-    def _shows(self, point: Point, first: Replayed, second: Replayed) -> bool:
-        """Return whether what a point of order warns of has happened in two runs."""
+    def _shows(self, point: Point, first: Replayed, second: Replayed, is_alone: bool) -> bool:
+        """Return whether what a point of order warns of has happened in two runs.
+
+        A point `is_alone` if the verdict that differs has no other one.
+        """
         for node, head in heads_of(point, self.whole):
             wire = head.wire or head.name
             if point.kind == PointKind.KEY_RACE.value:
                 feeding = _feeding(self.whole.member(node).program, point.rule)
                 possible = {(node, head.name, name) for name in feeding}
                 has_happened = not possible.isdisjoint(first.conflicts | second.conflicts)
+                # Behind `notin`, the first row for a key wins without any conflict.
+                if is_alone and not (first.has_faults or second.has_faults):
+                    has_happened |= first.end(node, head.name) != second.end(node, head.name)
             elif point.kind == PointKind.SENT_ONCE.value:
                 has_happened = wire in first.lost | second.lost
             elif point.kind == PointKind.FORGOTTEN.value:
