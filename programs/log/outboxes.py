@@ -58,6 +58,11 @@ class TickByTick(Lasting):
     target = scratch(replica=Address)
     earliest = scratch(first=int, lowest=int)
 
+    # After a start, all kept commands are outstanding again. Those that the log has go together.
+    Lasting.unsent(number, -1, low, command) <+ (
+        Submitting.kept(command, number, low) & notin(Submitting.next(_)) & (number >= 0)
+        & notin(Lasting.unsent(number, _, _, _))
+    )
     earliest(first, lowest) <= Submitting.lowest(lowest) & Lasting.unsent(lowest, first, _, _)
     Ordering.submission(replica, session, number, low, command) <~ (
         earliest(first, lowest) & Lasting.unsent(number, first, low, command)

@@ -45,6 +45,7 @@ CUT = "partition server-2|server-0,server-1,client-0 0.3-3"
 class Wire(Program):
     put = channel(to=Address, id=int, key=int, n=int, durable=True)
     take = channel(to=Address, id=int, key=int, n=int)
+    tell = channel(to=Address, id=int, key=int, n=int, fifo=True)
     report = channel(to=Address, node=Address, id=int, durable=True)
 
 
@@ -98,6 +99,21 @@ class Leases(Wire):
     lots(k, random()) <+- Wire.put(_, _, k, _)
 
 
+class Repeating(Wire):
+    """Keeps sending one row. The others travel on a FIFO channel."""
+
+    servers = roster("server")
+    ask = input(id=int, key=int, n=int)
+    first = table(id=int, durable=True)
+    first <= [(-1,)]
+    Wire.put(to, i, 0, 1) <~ first(i) & servers(to)
+    Wire.tell(to, i, k, n) <~ ask(i, k, n) & servers(to)
+
+
+class Told(Values):
+    Values.values(k, n) <+- Wire.tell(_, _, k, n)
+
+
 class Bank(Wire):
     balance = table(key=Key(int), n=int, durable=True)
     balance <= [(0, 9)]
@@ -119,6 +135,7 @@ CLUSTERS = {
     "showing": (Cluster(server=Showing * 3, client=ToAll), {}),
     "reporting": (Cluster(server=Reporting * 3, client=ToAll), {}),
     "leases": (Cluster(server=Leases * 3, client=ToAll), {}),
+    "standing beside FIFO": (Cluster(server=Told * 3, client=Repeating), {}),
     "shards": (Cluster(server=Owners * 3, client=ToOne), {}),
     "shards with a log": (Cluster(server=Owners * 3, client=ToOne), {"mechanism": "paxos"}),
     "bank": (Cluster(server=Bank * 2, client=Transferring), {}),
