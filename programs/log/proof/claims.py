@@ -10,7 +10,7 @@ ballot, batch, commands, first, higher, node, number, other, slot = variables(
 
 
 class LogClaims(Positions):
-    """The records are never erased, so both claims also compare a replica with its own past."""
+    """The records are never erased, so both claims are about all times, across crashes."""
 
     # No two replicas deliver different commands at one position: a replica that has passed a
     # position in a round has got all that any replica has got there.

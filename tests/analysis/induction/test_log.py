@@ -57,6 +57,14 @@ def test_a_planted_mistake_is_unproved(mistake: str) -> None:
     assert done.stdout.split() == ["unproved:", MISTAKES[mistake].lemma], done.stderr
 
 
+@pytest.mark.slow
+def test_a_simulated_run_keeps_the_lemmas() -> None:
+    done = run("bloomish", "sim", PROOF, "--seeds", "1", "--for", "150", "--rows", "3")
+    assert done.returncode in (0, 3) and "claim violated" not in done.stdout, done.stdout
+    assert "NOT TESTED: two_commands" not in done.stdout
+    assert "NOT TESTED: decision_undone" not in done.stdout
+
+
 @cache
 def read_by_the_proof() -> set[str]:
     cluster = load(PROOF).cluster

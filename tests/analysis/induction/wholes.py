@@ -154,7 +154,7 @@ def program(chance: random.Random, exact: bool) -> str:
     """Return the text of a cluster whose claims observe everything.  It may be ill-formed."""
     heads = [one.replace("ANY", chance.choice(ANYS)) for one in chance.sample(HEADS, 3)]
     lines = [HEAD, *(body(chance, head, chance.choice([0, 0, 1])) for head in heads)]
-    lines += [body(chance, f"holds({at}, n, a) <=", 1) for at in range(3)]
+    lines += [body(chance, f"holds({at}, n, a) <=", 1) for at in range(6)]
     lines += ["class All(Claims):", f"    opaque({', '.join(chance.sample(OPAQUE, 2))})"]
     return "\n".join([*lines, *(f"    {name} = across(Node.{name})" for name in OBSERVED), CLAIMS])
 
@@ -169,8 +169,8 @@ def state(chance: random.Random) -> tuple[dict, dict]:
     def tag() -> tuple:
         return number(), chance.choice(NODES[:2])
 
-    def marks(least: int) -> tuple:
-        keys = sorted(chance.sample(range(3), chance.randrange(least, 3)))
+    def marks() -> tuple:
+        keys = sorted(chance.sample(range(3), chance.randrange(1, 3)))
         return tuple((key, (tag(), number())) for key in keys)
 
     def anys() -> list:
@@ -180,13 +180,13 @@ def state(chance: random.Random) -> tuple[dict, dict]:
         "put": [],
         "shown": [],
         "held": [],
-        "told": sorted({(at, 0, marks(1)) for _ in range(2)}),
+        "told": sorted({(at, 0, marks()) for _ in range(2)}),
         "later": [(at, number(), chance.choice(some))],
-        "bag": [(at, anys()[0])],
+        "bag": [(at, chance.choice([1.0, *some]))],
         "best": [(at, tag())],
         "lost": [(NODES[1], tag())],
         "boxed": [(at, 1, (number(), tuple(anys())))],
-        "marks": [(at, 0, marks(0)), (at, 1, marks(1))],
+        "marks": [(at, 0, chance.choice([(), marks()])), (at, 1, marks())],
         "group": [(at, n, frozenset(chance.sample(NODES, number()))) for n in range(2)],
         "height": [(at, 2)],
         "synced": [(at, 1)],
