@@ -96,7 +96,13 @@ newest: .venv/for-test
 		$$($(DEPENDENCIES)) pytest pytest-timeout pytest-xdist hypothesis duckdb
 	PYTHONPATH=$(CURDIR) build/newest/bin/python $(PYTEST) $(SELECTION)
 
-bench: .venv/for-bench
+# Bytewax and Pathway pin many of our dependencies, too.
+build/stream-peers:
+	$(PYTHON) -m venv $@
+	$@/bin/python -m pip install --quiet 'bytewax==0.21.*' 'pathway==0.33.*' \
+		'opentelemetry-sdk<1.39' || { rm -rf $@; exit 1; }
+
+bench: .venv/for-bench build/stream-peers
 	$(BIN)/python -m benchmarks
 
 check: .venv/for-check

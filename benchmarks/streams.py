@@ -1,0 +1,153 @@
+"""Windows over a stream: four queries of Nexmark, beside Bytewax and Pathway.
+
+Ours run on two processes, with durable channels and tables.  A third one, this one, is the client.
+It waits until each batch is on disk, and its processor time counts, too.  The peers run in one
+process each, from an environment of their own: `make build/stream-peers`.
+
+All figures are events per processor second, without the start.  The systems take turns, and each
+figure is the best of its turns.  Each run must have the results that plain Python computes.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import gc
+import json
+import logging
+import subprocess
+import time
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import psutil
+
+from benchmarks import nexmark
+from benchmarks.row import Row, beside
+from bloomish import launch
+from bloomish.runtime.client.client import RemoteNode
+
+log = logging.getLogger(__name__)
+ROOT = Path(__file__).parent.parent
+PROGRAM = ROOT / "benchmarks" / "programs" / "auctions.py"
+PEERS = ROOT / "build" / "stream-peers" / "bin" / "python"
+UNIT = "events/s"
+FAR = 1 << 40
+"""A watermark that closes all windows."""
+WINDOWED = ("placed", "hops", "best", "joined", "sellers")
+
+
+def run(quick: bool) -> Iterable[Row]:
+    """Yield all figures."""
+    if not PEERS.exists():
+        raise RuntimeError("Bytewax and Pathway are missing\n  help: run `make build/stream-peers`")
+    events, turns = (100_000, 1) if quick else (500_000, 3)
+    rates = _rates(events, 1_000, turns, "inserted", "written out", "Bytewax", "folded", "Pathway")
+    ours, name = rates["inserted"], "batches of 1,000"
+    yield beside(name, UNIT, ours, "Bytewax 0.21, windows", rates["Bytewax"], at_least=1.5)
+    yield beside(name, UNIT, ours, "Bytewax 0.21, folded batches", rates["folded"])
+    yield beside(name, UNIT, ours, "Pathway 0.33, static CSV", rates["Pathway"], at_least=1.5)
+    yield beside(name, UNIT, ours, "marks written out", rates["written out"], at_least=0.9)
+    rates = _rates(events // 5, 100, turns, "inserted", "Bytewax")
+    ours, name = rates["inserted"], "batches of 100"
+    yield beside(name, UNIT, ours, "Bytewax 0.21, windows", rates["Bytewax"], at_least=0.5)
+    yield from asyncio.run(_memory(4 * events))
+
+
+def _rates(events: int, size: int, turns: int, *systems: str) -> dict[str, float]:
+    """Return the best rate of each system."""
+    seconds: dict[str, Callable[[], float]] = {
+        "inserted": lambda: asyncio.run(_seconds("declared", events, size)),
+        "written out": lambda: asyncio.run(_seconds("written_out", events, size)),
+        "Bytewax": partial(_peer, "bytewax", events, size, "windows"),
+        "folded": partial(_peer, "bytewax", events, size, "folded"),
+        "Pathway": partial(_peer, "pathway", events, size, "static"),
+    }
+    best = dict.fromkeys(systems, 0.0)
+    for turn in range(1, turns + 1):
+        for system in systems:
+            log.info("%s, batches of %d, turn %d of %d", system, size, turn, turns)
+            best[system] = max(best[system], events / seconds[system]())
+    return best
+
+
+def _peer(name: str, events: int, size: int, form: str) -> float:
+    command = [str(PEERS), "-m", f"benchmarks.peers.with_{name}", str(events), str(size), form]
+    done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True)
+    return float(json.loads(done.stdout))
+
+
+@asynccontextmanager
+async def _running(form: str) -> AsyncIterator[tuple[RemoteNode, RemoteNode, list[psutil.Process]]]:
+    """Start a cluster.  Yield its source, its worker and their processes."""
+    with TemporaryDirectory() as data:
+        target, is_declared = f"{PROGRAM}:{form}", form == "declared"
+        async with launch(target, coordinate=is_declared, data=data, check=False) as cluster:
+            source, worker = await cluster.connect("source-0"), await cluster.connect("worker-0")
+            yield source, worker, [psutil.Process(m.process.pid) for m in cluster.members.values()]
+
+
+async def _insert(source: RemoteNode, batch: nexmark.Batch) -> None:
+    await asyncio.gather(
+        source.insert("person", batch.persons),
+        source.insert("auction", batch.auctions),
+        source.insert("bid", batch.bids),
+        source.insert("watermark", [(batch.watermark,)]),
+    )
+
+
+async def _emitted(worker: RemoteNode, window: int) -> None:
+    """Wait until query 7 has a window."""
+    results = worker.watch("q7")
+    async for row in results:
+        if row[0] >= window:
+            break
+    await results.close()
+
+
+async def _seconds(form: str, events: int, size: int) -> float:
+    """Return the processor time of the nodes and the client, until the client has all results."""
+    given = nexmark.batches(events, size)
+    last = max(bid[4] for bid in given[-1].bids) // nexmark.WINDOW
+    gc.freeze()
+    async with _running(form) as (source, worker, nodes):
+
+        def seconds() -> list[float]:
+            return [*(sum(one.cpu_times()[:2]) for one in nodes), time.process_time()]
+
+        before = seconds()
+        for batch in given:
+            await _insert(source, batch)
+        await source.insert("watermark", [(FAR,)])
+        await _emitted(worker, last)
+        results = {query: await worker.contents(query) for query in ("q3", "q5", "q7", "q8")}
+        used = [end - start for start, end in zip(before, seconds(), strict=True)]
+    gc.unfreeze()
+    nexmark.check(results, given)
+    log.info("source, worker, client: %s µs per event", [round(s / events * 1e6, 2) for s in used])
+    return sum(used)
+
+
+async def _memory(events: int) -> list[Row]:
+    """Compare the worker after all events with the worker after a tenth of them.
+
+    The client waits for each window, so that no backlog of messages counts.
+    """
+    log.info("memory")
+    rows, memory = [], []
+    async with _running("declared") as (source, worker, nodes):
+        for batch in nexmark.batches(events, 1_000):
+            await _insert(source, batch)
+            if batch.watermark % nexmark.WINDOW == 0:
+                await _emitted(worker, batch.watermark // nexmark.WINDOW - 1)
+            if batch.watermark in (events // 10, events):
+                rows.append(sum([len(await worker.contents(name)) for name in WINDOWED]))
+                memory.append(nodes[1].memory_info().rss / 2**20)
+    after, before = f"after {events:,} events", f"after {events // 10:,}"
+    note = "with query 3, all results and the buffers of the store"
+    return [
+        beside(f"rows of windows {after}", "rows", rows[1], before, rows[0], at_most=1.1),
+        beside(f"the worker's memory {after}", "MiB", memory[1], before, memory[0], note=note),
+    ]
