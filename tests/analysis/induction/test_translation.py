@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -20,6 +21,8 @@ from bloomish.analysis.induction.system import System
 from bloomish.analysis.induction.values import Values
 from bloomish.analysis.logic.formulas import FALSE, Term, and_, equal, implies, not_, number, or_
 from bloomish.analysis.logic.quantified import refute
+from bloomish.runtime.evaluate.evaluator import RowRefused
+from bloomish.runtime.simulation.claims.observing import ObservingEvaluator
 from bloomish.runtime.simulation.claims.proving import replay
 from bloomish.targets.load import load
 from tests.analysis.induction import conditions, generated, wholes
@@ -151,8 +154,17 @@ def test_generated_conditions_find_a_mistake(mistake: str, tmp_path: Path, monke
     assert any(is_excluded(*example(seed, False, tmp_path, conditions)) for seed in range(100))
 
 
+def distinct_rows(self, observed, name: str, real=ObservingEvaluator._rows) -> list:
+    """Refuse a step whose rows differ only as 1, 1.0 and True do.  The judge would keep one."""
+    rows = list(real(self, observed, name))
+    if len(set(rows)) < len(set(map(repr, rows))):
+        raise RowRefused(f"{name} has rows that Python calls equal: {rows}")
+    return rows
+
+
 def is_whole_step_excluded(seed: int, folder: Path) -> bool:
-    system, candidate, after = example(seed, False, folder, wholes)
+    with patch.object(ObservingEvaluator, "_rows", distinct_rows):
+        system, candidate, after = example(seed, False, folder, wholes)
     if candidate.step.kind == "tick" and seed % 2 and after["best"] == candidate.state["best"]:
         after = after | {"synced": candidate.state["synced"]}  # such a tick need not sync
     return is_excluded(system, candidate, after)
