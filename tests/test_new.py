@@ -14,7 +14,7 @@ from tests.pages import ROOT
 
 @pytest.fixture(scope="session")  # once it is loaded, `new` would refuse its name
 def project(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("new") / "Box-Office"
+    folder = tmp_path_factory.mktemp("new") / "Toy-Museum"
     assert run(["new", str(folder)]) == 0
     return folder
 

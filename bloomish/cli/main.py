@@ -21,7 +21,7 @@ TASKS = {
         "book": 'Run the systems of the book "Distributed systems for fun and profit".',
         "repl": "Run one node step by step, and look at its rows.",
         "show": "Print a program as rules, as data, as a plan or as a picture.",
-        "client": "Print a Python class with the inputs and outputs of a program as methods.",
+        "client": "Print a typed class with the inputs and outputs of a program as methods.",
     },
     "Check": {
         "check": "Say which outputs are right without coordination, and why the others are not.",

@@ -25,7 +25,7 @@ Cells = Sequence[str | None]
 _ESCAPE = re.compile(r"\\(?:([0-7]{1,3})|x([0-9A-Fa-f]{1,2})|(.))", re.DOTALL)
 _CONTROLS = dict(zip("bfnrtv", "\b\f\n\r\t\v", strict=True))
 _CSV_CELL = re.compile(r'"((?>(?:[^"]++|"")*))"(?=,|\Z)|([^,"]*+)(?=,|\Z)')
-_ARRAY_PART = re.compile(r'([{}])|"((?:[^"\\]|\\.)*+)"|([^{},"]+)|,', re.DOTALL)
+_ARRAY_PART = re.compile(r'([{}])|"((?>(?:[^"\\]|\\.)*))"|([^{},"]+)|,', re.DOTALL)
 _INTERVAL = re.compile(r"(?:([-+]?\d+) days?)? ?(?:([-+]?)(\d+):(\d\d):(\d\d(?:\.\d+)?))?")
 
 

@@ -92,7 +92,7 @@ async def test_questions_that_come_together_get_the_same_replies(
     together = await replies(requests)
     assert len(together) == len(requests) and len(one_by_one) == 7
     assert sum("the node rejected it" in reply for reply in together.values()) == 1
-    monkeypatch.setattr(questions.Questions, "take", lambda *_: 0)
+    monkeypatch.setattr(questions.Questions, "take", lambda *_: (0, 0))
     monkeypatch.setattr(questions, "_answered", questions.answered_in_python)
     assert await replies(requests) == together
 

@@ -99,6 +99,7 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
         "outstanding": {"b-0": 9, "z-0": 0}, "received": {}, "unacknowledged": [],
         "pending": False, "rejected_rows": 0, "clients": 0, "why_not_ready": "", "logs": [],
         "store_bytes": 0, "disk_free_bytes": None, "identity": None, "suspended": [],
+        "frontiers": [], "late_rows": {},
         "undecided_seconds": 0.0, "certificate_days": None, "service": None,
         "checksums": {}, "checksum_seconds": 0.0, "differences": {}, "outvoted": False,
         "repairs": [],
@@ -138,14 +139,15 @@ async def test_rows_are_repeated_after_some_round_trips_and_then_less_often(
 
 @in_virtual_time
 async def test_an_acknowledgement_starts_the_waits_anew() -> None:
+    """The receiver counts as busy for a second after it."""
     node = started(Kept)
     peer = Queue(node, "y-0")
     for sent in (1, 2):
         await insert(node, "know", ("y-0", sent))
     await asyncio.sleep(1)
     arrive(node, first_acknowledgement(node))
-    await asyncio.sleep(1.3)
-    assert [one for one in peer.sent if one[0] > 1] == [(1.55, 2), (1.75, 2), (2.15, 2)]
+    await asyncio.sleep(2.3)
+    assert [one for one in peer.sent if one[0] > 1] == [(2.55, 2), (2.75, 2), (3.15, 2)]
     await node.close()
 
 
