@@ -488,7 +488,11 @@ def _paths(before: CompiledCluster, log: Log, shards: int) -> tuple[str, ...]:
     if not log.outbox:
         return (free_path(before, "turn"),)
     base = free_path(before, "order")
-    return (base,) if shards == 1 else tuple(f"{base}_{n}" for n in range(1, shards + 1))
+    if shards == 1:
+        return (base,)
+    while free_path(before, f"{base}_1") != f"{base}_1":  # the logs of another role
+        base += "_"
+    return tuple(f"{base}_{n}" for n in range(1, shards + 1))
 
 
 def _entry(system: System, role: str, node: str, key: Shard) -> Entry:

@@ -167,6 +167,9 @@ class ChangedRole:
         found = {}
         for name, others in self._read_instead.items():
             width = len(self.declared[name].columns)
+            # No rule may be left that reads the rows, because the log forwards them itself.
+            unread = {f"{log}ordered_{name.replace('.', '_')}" for log in self.logs}
+            others = others | (unread & self.declared_after.keys())
             alike = (
                 one.name
                 for one in map(self.declared_after.__getitem__, sorted(others))

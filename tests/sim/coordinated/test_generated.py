@@ -40,6 +40,14 @@ def test_the_judge_has_no_objection_to_a_few_programs():
     assert_no_objection(range(2, 8))
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "seed", [pytest.param(869, id="two roles with shards"), pytest.param(908, id="only forwarded")]
+)
+def test_the_judge_has_no_objection_to_rare_programs(seed):
+    assert_no_objection([seed])
+
+
 @pytest.mark.campaign
 def test_the_judge_has_no_objection_to_new_programs(many_seeds):
     assert_no_objection(many_seeds)
