@@ -36,19 +36,19 @@ class Lasting(Submitting):
     )
 
 
-class DurableOutbox(Outbox, Lasting):
+class DurableOutbox(Lasting, Outbox):
     """A durable `Outbox`."""
 
 
-class DurableDetectingOutbox(DetectingOutbox, Lasting):
+class DurableDetectingOutbox(Lasting, DetectingOutbox):
     """A durable `DetectingOutbox`."""
 
 
-class DurableSequencedPeer(SequencedPeer, Lasting):
+class DurableSequencedPeer(Lasting, SequencedPeer):
     """A durable `SequencedPeer`."""
 
 
-class DurableReplicatedPeer(ReplicatedPeer, Lasting):
+class DurableReplicatedPeer(Lasting, ReplicatedPeer):
     """A durable `ReplicatedPeer`."""
 
 
@@ -83,11 +83,11 @@ class FifoDetectingOutbox(TickByTick):
     TickByTick.target(replica) <= log.detector.leader(replica)
 
 
-class FifoSequencedPeer(Sequenced, FifoOutbox):
+class FifoSequencedPeer(FifoOutbox, Sequenced):
     """A FIFO `SequencedPeer`."""
 
 
-class FifoReplicatedPeer(Replicated, TickByTick):
+class FifoReplicatedPeer(TickByTick, Replicated):
     """A FIFO `ReplicatedPeer`. A leader sends its own commands to itself."""
 
     TickByTick.target(replica) <= Replicated.log.detector.leader(replica)
