@@ -412,7 +412,7 @@ def interference(promised: Place, entry: str = "") -> str:
         """Return for each rule of a place whether it belongs to the protocol."""
         rules, role = place.makers + place.cut_off, place.role
         is_far = role is not promised.role
-        if not shipped:
+        if not shipped or promises.lists_participants(place.collection):
             return [role.is_inner(rule, guard) for rule in rules]
         # A class can extend a promise to its own rules, but these were never model-checked.
         return [

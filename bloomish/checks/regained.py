@@ -33,7 +33,7 @@ def regained_tables(program: ir.Program) -> frozenset[str]:
             )
         }
     # Others delete the commands that a replica has reported as applied.  No snapshot may have to
-    # bring them back after a crash, if the replica needs each one.
+    # bring them back after a crash, if it would lose rows by that.  It has given its answers.
     logs = behind_logs(program)
-    regained -= {f"{path}.log.current" for path in logs if logs[path].needs_every_command}
+    regained -= {f"{path}.log.current" for path in logs if not logs[path].may_repair}
     return frozenset(c.name for c in program.collections if c.durable and c.name in regained)

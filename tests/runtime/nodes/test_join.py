@@ -16,6 +16,7 @@ import pytest
 import uvloop
 
 from bloomish import BloomishError, NodeUnavailable, RemoteNode, connect, join
+from bloomish.checks.behind_logs import BehindLog
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.transport import open_listener
@@ -110,7 +111,10 @@ async def test_a_replica_that_has_lost_its_disk_has_no_vote(
 
 @pytest.mark.slow
 @async_test
-async def test_a_watch_says_that_a_snapshot_may_have_taken_its_events(tmp_path, caplog) -> None:
+async def test_a_watch_says_that_a_snapshot_may_have_taken_its_events(
+    tmp_path, caplog, monkeypatch
+) -> None:
+    monkeypatch.setattr(BehindLog, "needs_every_command", ())  # or this log would wait instead
     async with AsyncExitStack() as stack:
         cluster, (first, second, third) = await three_replicas(stack, tmp_path)
         await asyncio.gather(first.status(), second.status(), third.status())  # they have begun
