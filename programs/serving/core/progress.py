@@ -29,13 +29,13 @@ class Progress(Program):
     ))
     last_free_call = scratch(number=Max(int))       # the last that this sender has answered, or 0
     # At a start, a sender has skipped the numbers above `after`, up to `last`.
-    own_skipped_range = table(sender=Key(Address), after=Key(int), last=Max(int), durable=True)
+    own_skipped_span = table(sender=Key(Address), after=Key(int), last=Max(int), durable=True)
     # The base has later calls of a sender, and none with such a number.
-    skipped_range = table(sender=Key(Address), after=Key(int), last=Max(int), durable=True)
+    skipped_span = table(sender=Key(Address), after=Key(int), last=Max(int), durable=True)
 
 
 class ProgressRules(Progress, LogPort):
-    BASE = (Progress.sender_progress, Progress.skipped_range)
+    BASE = (Progress.sender_progress, Progress.skipped_span)
 
     Progress.own_progress(sequence, number) <= (
         LogPort.sender(me) & Progress.sender_progress(me, sequence, number)

@@ -110,7 +110,7 @@ class RequestRules(Answers, Catalog, Clocks, Progress, Replies, Requests, Sessio
     Sessions.request_need(request, me, number) <= (
         Requests.timely_request(request, _, token) & each(entry, token.needs) & LogPort.sender(me)
         & (me == as_record(entry, Need).sender) & (number == as_record(entry, Need).number)
-        & Progress.own_skipped_range(me, after, last) & (after < number) & (number <= last)
+        & Progress.own_skipped_span(me, after, last) & (after < number) & (number <= last)
     )
 
     # --- the id may be known

@@ -82,7 +82,7 @@ class SessionRules(Clocks, Progress, Replies, Sessions, LogPort):
 
     Sessions.request_need <= waiting_need
     skipped_call(sender, number) <= (
-        Sessions.request_need(_, sender, number) & Progress.skipped_range(sender, after, last)
+        Sessions.request_need(_, sender, number) & Progress.skipped_span(sender, after, last)
         & (after < number) & (number <= last)
     )
     final_call(sender, number) <= (
@@ -119,7 +119,7 @@ class SessionRules(Clocks, Progress, Replies, Sessions, LogPort):
         & notin(Sessions.patient_request(request))
     )
     lost_need(request, sender, number) <= (
-        overdue_need(request, sender, number) & Progress.own_skipped_range(sender, after, last)
+        overdue_need(request, sender, number) & Progress.own_skipped_span(sender, after, last)
         & (after < number) & (number <= last)
     )
     lost_need(request, sender, number) <= (

@@ -66,10 +66,10 @@ class AdmissionRules(Admissions, Answers, Generations, Progress, Rounds, LogPort
         Admissions.admitted_write(_, write) & (as_record(write, Skip).table == SKIP)
         & Admissions.admitted_bundle(sender, _, _)
     )
-    Progress.skipped_range(sender, greatest(after, number), last) <+ (
+    Progress.skipped_span(sender, greatest(after, number), last) <+ (
         told_range(sender, after, last) & Progress.sender_progress(sender, _, number)
         & (number < last)
     )
-    Progress.skipped_range(sender, after, last) <+ (
+    Progress.skipped_span(sender, after, last) <+ (
         told_range(sender, after, last) & notin(Progress.sender_progress(sender, _, _))
     )

@@ -46,7 +46,7 @@ class PendingCallRules(Answers, Generations, PendingCalls, Progress, LogPort):
     Progress.last_free_call(number) <= LogPort.sender(me) & PendingCalls.last_number(me, number)
     PendingCalls.used_number(number) <= Progress.last_free_call(number)
     PendingCalls.used_number(number) <= LogPort.start_time(number, False)
-    Progress.own_skipped_range(me, last, number) <+ (
+    Progress.own_skipped_span(me, last, number) <+ (
         LogPort.start_time(number, False) & LogPort.sender(me) & Progress.last_free_call(last)
         & (last < number)
     )
