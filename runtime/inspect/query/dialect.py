@@ -5,9 +5,10 @@ sqlglot translates between dialects, so it treats some expressions as equal that
 
 from __future__ import annotations
 
+from contextlib import suppress
 from itertools import pairwise
 
-from sqlglot import Dialect, TokenType, exp
+from sqlglot import Dialect, TokenType, exp, parse_one
 from sqlglot.errors import SqlglotError
 
 from bloomish.ir.errors import BloomishError
@@ -34,6 +35,21 @@ def statements_in(text: str, kind: str = "query", help_: str = HELP) -> list[exp
         if call.name == _MOD:
             call.set("this", "mod")
     return trees
+
+
+def name_quoted_expressions(tree: exp.Query) -> None:
+    """Give an alias to each result that the query names by its text, as in `"sum(price)"`.
+
+    A rewrite changes that text, and SQLite takes an unknown name in quotes for a string.
+    """
+    quoted = {one.name for one in tree.find_all(exp.Column) if one.this.args.get("quoted")}
+    for name in sorted(quoted):
+        with suppress(SqlglotError):
+            meant = parse_one(name, read="sqlite")
+            for select in [*tree.find_all(exp.Select)]:
+                for cell in select.expressions:
+                    if cell == meant and not isinstance(cell, (exp.Column, exp.Alias, exp.Star)):
+                        cell.replace(exp.alias_(cell, name, quoted=True))
 
 
 def text_of(tree: exp.Expr) -> str:

@@ -8,11 +8,10 @@ a place that is not known here is an error, so SQLite never takes its bytes for 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
 
-from sqlglot import exp, parse_one
+from sqlglot import exp
 from sqlglot.errors import SqlglotError
 from sqlglot.optimizer.qualify import qualify
 
@@ -68,7 +67,6 @@ def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> str:
                 map(exp.to_identifier, _names(rows)),
             )
             rows.set("alias", exp.TableAlias(this=name, columns=[*columns]))
-    _name_quoted_expressions(tree)
     try:
         tree = qualify(tree, dialect="sqlite", schema=schema, validate_qualify_columns=False)
     except SqlglotError as fault:
@@ -81,21 +79,6 @@ def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> str:
     }
     _Scope(tables).query(tree)
     return text_of(tree)
-
-
-def _name_quoted_expressions(tree: exp.Query) -> None:
-    """Give an alias to each result that the query names by its text, as in `"sum(price)"`.
-
-    The rewrite changes that text, and SQLite takes an unknown name in quotes for a string.
-    """
-    quoted = {one.name for one in tree.find_all(exp.Column) if one.this.args.get("quoted")}
-    for name in sorted(quoted):
-        with suppress(SqlglotError):
-            meant = parse_one(name, read="sqlite")
-            for select in [*tree.find_all(exp.Select)]:
-                for cell in select.expressions:
-                    if cell == meant and not isinstance(cell, (exp.Column, exp.Alias, exp.Star)):
-                        cell.replace(exp.alias_(cell, name, quoted=True))
 
 
 def _names(rows: exp.Values) -> list[str]:

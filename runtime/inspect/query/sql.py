@@ -25,7 +25,12 @@ from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.input.cells import typed_json
 from bloomish.runtime.inspect.query import decimals
 from bloomish.runtime.inspect.query.column_types import define, fill, shown, sql_type
-from bloomish.runtime.inspect.query.dialect import HELP, statements_in, text_of
+from bloomish.runtime.inspect.query.dialect import (
+    HELP,
+    name_quoted_expressions,
+    statements_in,
+    text_of,
+)
 from bloomish.runtime.inspect.query.exact import exact
 from bloomish.runtime.inspect.query.typed import Typing
 from bloomish.runtime.inspect.query.views import (
@@ -54,6 +59,7 @@ class Select:
     def __init__(self, text: str, collections: Mapping[str, ir.Collection], values: Values) -> None:
         self._text, self._values = text, values
         self._tree = _parsed(text)
+        name_quoted_expressions(self._tree)
         by_name = {name.lower(): one for name, one in collections.items()}
         own = {one.alias.lower() for one in self._tree.find_all(exp.CTE)}
         self.tables: dict[str, ir.Collection] = {}

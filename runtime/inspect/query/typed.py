@@ -137,6 +137,10 @@ class Typing:
         """Rewrite an expression, and return what stands in its place."""
         if isinstance(node, exp.Column):
             return self._note(node, _column(node, sources))
+        if isinstance(node, exp.Paren) and _is_constant(constant := node.unnest()):
+            if not constant.is_number:  # a number may need its brackets: `- (-1)`
+                node.replace(constant)
+                return constant
         if _is_constant(node):
             return node
         if isinstance(node, (exp.Select, exp.Subquery, exp.SetOperation)):

@@ -120,6 +120,8 @@ ROWS = [
         ("seen > '2030-01-31 07'", [1]),
         ("size = 'LARGE'", [2]),
         ("size > 'm'", [1]),
+        ("\"on\" != ('true')", [2]),
+        ('day = (SELECT "max(day)" FROM (SELECT max(day) FROM t))', [2]),
         ("""tags != '["a","b"]'""", [2]),
         ("coalesce(seen, 'never') = 'never'", [2]),
         ("seen + 'PT1H' = '2030-01-31 09:00'", [1]),
