@@ -179,6 +179,7 @@ def test_a_move_with_long_values_ends_before_the_next_journal_is_full(
     """Otherwise the commit that fills it waits for the rest."""
     monkeypatch.setattr(journal, "ROOM", 200_000)
     monkeypatch.setattr(moving, "PATIENCE", 0.0)
+    monkeypatch.setattr(database, "HEAVY", 1 << 40)  # or the speed of the disk decides
     writer, keys = Writer(tmp_path, Copies), count()
     store, rooms = writer.store, []
     while len(rooms) < 3:
