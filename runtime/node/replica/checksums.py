@@ -219,10 +219,11 @@ class Checksums:
         self._aim([NOWHERE] * len(logs))
         return True
 
-    def step(self, timer: Callable[[], float] = time.thread_time) -> bool:
+    def step(self, timer: Callable[[], float] | None = None) -> bool:
         """Sum some rows.  Return whether more are left.  `timer` measures what that costs."""
         if not self._rounds:
             return False
+        timer = timer or time.thread_time  # Python in a browser lacks it, and passes its own
         began = timer()
         has_more = self._digests.step()
         if not self._digests.follows_writes:
