@@ -17,6 +17,7 @@ import uvloop
 
 from bloomish import BloomishError, NodeUnavailable, RemoteNode, connect, join
 from bloomish.checks.behind_logs import BehindLog
+from bloomish.programs.maelstrom import lin_kv
 from bloomish.runtime.network.certificates import add_certificates
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.transport import open_listener
@@ -36,10 +37,12 @@ def cluster_file(folder: Path, program: str, *nodes: str) -> Path:
     return path
 
 
-async def three_replicas(stack: AsyncExitStack, folder: Path) -> tuple[Path, list[JoinedNode]]:
+async def three_replicas(
+    stack: AsyncExitStack, folder: Path, program: str = "bloomish.programs.maelstrom.lin_kv"
+) -> tuple[Path, list[JoinedNode]]:
     """Run three replicas of a store in this program.  Return their cluster file, too."""
     names = [f"node-{number}" for number in range(3)]
-    cluster = cluster_file(folder, "bloomish.programs.maelstrom.lin_kv", *names)
+    cluster = cluster_file(folder, program, *names)
     joining = (join(cluster, name=name, data=folder) for name in names)
     return cluster, await asyncio.gather(*map(stack.enter_async_context, joining))
 
@@ -115,8 +118,12 @@ async def test_a_watch_says_that_a_snapshot_may_have_taken_its_events(
     tmp_path, caplog, monkeypatch
 ) -> None:
     monkeypatch.setattr(BehindLog, "needs_every_command", ())  # or this log would wait instead
+    # A process remembers the rules of each program, so this test needs a program of its own.
+    (own := tmp_path / "gaps.py").write_text(
+        Path(lin_kv.__file__).read_text().replace("KeyValue", "Gaps")
+    )
     async with AsyncExitStack() as stack:
-        cluster, (first, second, third) = await three_replicas(stack, tmp_path)
+        cluster, (first, second, third) = await three_replicas(stack, tmp_path, str(own))
         await asyncio.gather(first.status(), second.status(), third.status())  # they have begun
         await third.close()
         written = await first.watch("write_ok")
