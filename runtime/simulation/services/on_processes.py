@@ -12,14 +12,12 @@ from pathlib import Path
 
 from bloomish.analysis.load import load_target
 from bloomish.runtime.network.cluster_file import located
-from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.simulation.services import journal
 from bloomish.runtime.simulation.services.history import ServiceHistory
 from bloomish.runtime.simulation.services.machine import Machine
 from bloomish.runtime.simulation.services.real_groups import RealGroups
 from bloomish.runtime.simulation.services.real_service import RealService
-from bloomish.runtime.simulation.torture.process_faults import inject_faults
-from bloomish.runtime.simulation.torture.proxy_network import ProxyNetwork
+from bloomish.runtime.simulation.torture.process_faults import AttackedCluster, inject_faults
 from bloomish.runtime.simulation.torture.run import TortureResult, TortureSettings, run_torture
 from bloomish.targets.roles import Role, roles
 from bloomish.targets.spec import TargetSpec
@@ -44,11 +42,7 @@ async def torture_services(settings: TortureSettings, seed: int) -> TortureResul
 
 
 async def _work(
-    settings: TortureSettings,
-    seed: int,
-    outcome: TortureResult,
-    cluster: RunningCluster,
-    network: ProxyNetwork,
+    settings: TortureSettings, seed: int, outcome: TortureResult, cluster: AttackedCluster
 ) -> None:
     begun = time.monotonic()
     groups: dict[object, list[Role]] = {}
@@ -57,7 +51,7 @@ async def _work(
             key = declared.partition.roles if declared.partition else role.name
             groups.setdefault(key, []).append(role)
     services = [
-        (RealService if isinstance(key, str) else RealGroups)(roles_, cluster, seed)
+        (RealService if isinstance(key, str) else RealGroups)(roles_, cluster.processes, seed)
         for key, roles_ in groups.items()
     ]
     stopped = asyncio.Event()
@@ -68,7 +62,7 @@ async def _work(
             *(one.client(n, settings, stopped) for one in services for n in range(settings.clients))
         )
         try:
-            await inject_faults(outcome.schedule, cluster, network, lambda text: None)
+            await inject_faults(outcome.schedule, cluster, lambda text: None)
             healed = time.monotonic()
             async with asyncio.timeout(settings.recovery):
                 for service in services:

@@ -7,7 +7,6 @@ story says, everything after it happens later, too.
 from __future__ import annotations
 
 import asyncio
-import os
 import tempfile
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -17,16 +16,13 @@ from functools import partial
 from pathlib import Path
 
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.operate.cluster.cluster import RunningCluster, launch
-from bloomish.runtime.operate.cluster.launcher import LocalProcesses
 from bloomish.runtime.simulation.story.play import Failure, Played, differs, hands_over
 from bloomish.runtime.simulation.story.story import Step, Story, column_types
 from bloomish.runtime.simulation.torture.process_faults import (
+    AttackedCluster,
     is_possible,
-    resume_node,
-    stop_node,
+    launch_for_attack,
 )
-from bloomish.runtime.simulation.torture.proxy_network import ProxyNetwork
 from bloomish.runtime.simulation.world.agreement import disagreement, replicated
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
@@ -48,25 +44,16 @@ def play_on_processes(story: Story, cluster: SimulatedCluster, evaluator: str = 
 async def _play(story: Story, cluster: SimulatedCluster, evaluator: str, folder: Path) -> Played:
     assert cluster.declared is not None, "a story is about a Cluster"
     trace = folder / "trace.jsonl"
-    log = os.open(folder / "nodes.log", os.O_WRONLY | os.O_CREAT)
-    async with (
-        ProxyNetwork(cluster.nodes) as network,
-        launch(
-            cluster.declared,
-            evaluator=evaluator,
-            data=folder / "data",
-            trace=trace,
-            routes=network.seen,
-            report=lambda text: None,  # deaths are counted below
-            check=False,
-            launcher=LocalProcesses(log),
-        ) as running,
-    ):
-        player = _Player(story, cluster, running, network, trace)
+    async with launch_for_attack(
+        cluster.declared,
+        folder / "nodes.log",
+        evaluator=evaluator,
+        data=folder / "data",
+        trace=trace,
+    ) as attacked:
+        player = _Player(story, cluster, attacked, trace)
         failures = [failure async for failure in player.play()]
-        killed = "was killed by SIGKILL"
-        failures += [Failure("", one) for one in running.deaths if not one.endswith(killed)]
-    os.close(log)
+        failures += [Failure("", one) for one in attacked.unintended_deaths]
     run, *records = player.records()
     assert isinstance(run, RunRecord)
     records = sorted((*player.events, *records), key=lambda record: record.time)
@@ -77,8 +64,7 @@ async def _play(story: Story, cluster: SimulatedCluster, evaluator: str, folder:
 class _Player:
     story: Story
     cluster: SimulatedCluster
-    running: RunningCluster
-    network: ProxyNetwork
+    attacked: AttackedCluster
     trace: Path
     events: list[EventRecord] = field(default_factory=list)
     inserts: list[asyncio.Future[None]] = field(default_factory=list)
@@ -95,7 +81,7 @@ class _Player:
             began = max(began, loop.time() - moment / SECOND)
         await asyncio.gather(*self.inserts)
         with suppress(TimeoutError):
-            await asyncio.wait_for(self.running.quiet(), REST)
+            await asyncio.wait_for(self.attacked.processes.quiet(), REST)
         for step in sorted(self.story.steps, key=lambda step: step.verb == "shows no"):
             if step.at_end:
                 for failure in await self._check(step):
@@ -116,20 +102,18 @@ class _Player:
     # -- what happens
 
     async def _begin(self, fault: LinkFault | NodeFault) -> list[Failure]:
+        await self.attacked.begin(fault)
         if isinstance(fault, LinkFault):
-            self.network.cut(fault)
             self._note("partition", fault.left[0], fault.groups)
         else:
-            await stop_node(fault, self.running)
             self._note("paused" if fault.kind == "pause" else "crashed", fault.node)
         return []
 
     async def _end(self, fault: LinkFault | NodeFault) -> list[Failure]:
+        await self.attacked.end(fault)
         if isinstance(fault, LinkFault):
-            self.network.heal(fault)
             self._note("heal", fault.left[0], fault.groups)
         else:
-            await resume_node(fault, self.running)
             self._note("resumed" if fault.kind == "pause" else "restarted", fault.node)
         return []
 
@@ -137,7 +121,7 @@ class _Player:
         if step.verb:
             return await self._check(step)
         for node in step.nodes:
-            if node in self.running.running:
+            if node in self.attacked.processes.running:
                 # A paused node answers later.
                 inserting = asyncio.ensure_future(self._insert(node, step))
                 self.inserts.append(inserting)
@@ -145,7 +129,7 @@ class _Player:
         return []
 
     async def _insert(self, node: str, step: Step) -> None:
-        async with self.running.connect(node) as client:
+        async with self.attacked.processes.connect(node) as client:
             await client.insert(step.collection, [step.row])
 
     def _note(self, what: str, node: str, text: str = "") -> None:
@@ -155,7 +139,7 @@ class _Player:
 
     async def _check(self, step: Step) -> list[Failure]:
         """Wait until the nodes show what they must; return a failure for each that does not."""
-        nodes = [node for node in step.nodes if node in self.running.running]
+        nodes = [node for node in step.nodes if node in self.attacked.processes.running]
         if not nodes:
             return [Failure(step.collection, f"{step}: no such node is running")]
         failures = []
@@ -175,7 +159,7 @@ class _Player:
         """Return what a node holds now; for an output of events, all that it has handed over."""
         if hands_over(self.cluster.member(node).program, collection):
             return self._handed_over(node, collection)
-        async with self.running.connect(node) as client:
+        async with self.attacked.processes.connect(node) as client:
             return await client.contents(collection)
 
     def _handed_over(self, node: str, collection: str) -> list[Row]:
@@ -198,14 +182,14 @@ class _Player:
         failures = []
         for member, collection in self.cluster.collections("invariant", "eventually"):
             name, node = collection.name, member.node
-            if name in self.story.told or node not in self.running.running:
+            if name in self.story.told or node not in self.attacked.processes.running:
                 continue
             if collection.kind == "invariant" and (rows := self._handed_over(node, name)):
                 failures.append(Failure(name, f"invariant violated: {name}{rows[0]} of {node}"))
             elif collection.kind == "eventually" and not await self._rows(node, name):
                 failures.append(Failure(name, f"never came: {name} of {node}"))
         for one in replicated(self.cluster):
-            nodes = tuple(node for node in one.nodes if node in self.running.running)
+            nodes = tuple(node for node in one.nodes if node in self.attacked.processes.running)
             held = {node: await self._rows(node, one.collection) for node in nodes}
             if differ := disagreement(replace(one, nodes=nodes), held):
                 failures.append(Failure(one.collection, f"replicas differ: {differ}"))

@@ -16,10 +16,15 @@ from __future__ import annotations
 import asyncio
 import random
 import signal
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.operate.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.cluster import RunningCluster, launch
+from bloomish.runtime.operate.cluster.launcher import LocalProcesses
 from bloomish.runtime.simulation.torture.proxy_network import ProxyNetwork
 from bloomish.runtime.simulation.world.fault_schedule import (
     SECOND,
@@ -28,6 +33,7 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     NodeFault,
     ScheduledFault,
 )
+from bloomish.targets.roles import Roles
 
 KINDS = ("restart", "pause", "partition", "oneway")
 SHORTEST, LONGEST = 0.2, 2.5
@@ -99,79 +105,102 @@ def check_schedule(schedule: FaultSchedule) -> None:
             )
 
 
+@dataclass(frozen=True)
+class AttackedCluster:
+    """Real processes, and the proxies between them."""
+
+    processes: RunningCluster
+    network: ProxyNetwork
+
+    async def begin(self, fault: LinkFault | NodeFault) -> None:
+        """Cut the network, or pause or kill the process of a node."""
+        if isinstance(fault, LinkFault):
+            self.network.cut(fault)
+        elif fault.kind == "pause":
+            self.processes.kill(fault.node, signal.SIGSTOP)
+        else:
+            self.processes.kill(fault.node)
+            await self.processes.wait_for("dead", fault.node)
+
+    async def end(self, fault: LinkFault | NodeFault) -> None:
+        """Heal the network, let a paused node go on, or start a killed node again."""
+        if isinstance(fault, LinkFault):
+            self.network.heal(fault)
+        elif fault.kind == "pause":
+            self.processes.kill(fault.node, signal.SIGCONT)
+        else:
+            await self.processes.restart(fault.node)
+            await self.processes.wait_for("running", fault.node)
+
+    @property
+    def unintended_deaths(self) -> list[str]:
+        """The deaths of nodes that no fault has caused."""
+        return [one for one in self.processes.deaths if not one.endswith("was killed by SIGKILL")]
+
+
+@asynccontextmanager
+async def launch_for_attack(
+    declared: Roles, log: Path, **options: Any
+) -> AsyncIterator[AttackedCluster]:
+    """Start a cluster behind proxies.  The nodes print to `log`; `options` go to `launch`."""
+    with log.open("wb") as file:
+        async with (
+            ProxyNetwork(declared.nodes) as network,
+            launch(
+                declared,
+                report=lambda text: None,  # the caller reports `unintended_deaths`
+                check=False,
+                launcher=LocalProcesses(file.fileno()),
+                routes=network.seen,
+                **options,
+            ) as processes,
+        ):
+            yield AttackedCluster(processes, network)
+
+
 async def inject_faults(
-    schedule: FaultSchedule,
-    cluster: RunningCluster,
-    network: ProxyNetwork,
-    note: Callable[[str], None],
+    schedule: FaultSchedule, cluster: AttackedCluster, note: Callable[[str], None]
 ) -> None:
     """Let the faults happen; their times count from now.
 
     Return when all faults are over, and every restarted node is running.
     """
-    begun = asyncio.get_running_loop().time()
-    turns = {name: asyncio.Lock() for name in cluster.members}
+    loop = asyncio.get_running_loop()
+    begun = loop.time()
+    turns = {name: asyncio.Lock() for name in cluster.processes.members}
+
+    async def until(moment: int) -> None:
+        await asyncio.sleep(begun + moment / SECOND - loop.time())
+
+    async def on_links(fault: LinkFault) -> None:
+        await until(fault.start)
+        await cluster.begin(fault)
+        note(f"{fault.kind} {fault.groups} begins")
+        await until(fault.end)
+        await cluster.end(fault)
+        note(f"{fault.kind} {fault.groups} ends")
+
+    async def on_node(fault: NodeFault) -> None:
+        await until(fault.start)
+        async with turns[fault.node]:
+            if fault.node not in cluster.processes.running:
+                return  # the node has crashed for good
+            note(f"{fault.node} is {'paused' if fault.kind == 'pause' else 'killed'}")
+            await cluster.begin(fault)
+            if fault.kind == "crash":
+                return
+            try:
+                await until(fault.end)
+            except BaseException:
+                if fault.kind == "pause":  # a paused process would not react to the request to stop
+                    await cluster.end(fault)
+                raise
+            await cluster.end(fault)
+            note(f"{fault.node} {'goes on' if fault.kind == 'pause' else 'is back'}")
+
     async with asyncio.TaskGroup() as group:
         for fault in schedule:
             if isinstance(fault, LinkFault):
-                group.create_task(_on_links(fault, network, begun, note))
+                group.create_task(on_links(fault))
             elif isinstance(fault, NodeFault):
-                group.create_task(_on_node(fault, cluster, turns[fault.node], begun, note))
-
-
-async def _until(moment: int, begun: float) -> None:
-    await asyncio.sleep(begun + moment / SECOND - asyncio.get_running_loop().time())
-
-
-async def _on_links(
-    fault: LinkFault, network: ProxyNetwork, begun: float, note: Callable[[str], None]
-) -> None:
-    await _until(fault.start, begun)
-    network.cut(fault)
-    note(f"{fault.kind} {fault.groups} begins")
-    await _until(fault.end, begun)
-    network.heal(fault)
-    note(f"{fault.kind} {fault.groups} ends")
-
-
-async def _on_node(
-    fault: NodeFault,
-    cluster: RunningCluster,
-    turn: asyncio.Lock,
-    begun: float,
-    note: Callable[[str], None],
-) -> None:
-    await _until(fault.start, begun)
-    async with turn:
-        if cluster.members[fault.node].state != "running":
-            return  # the node has crashed for good
-        note(f"{fault.node} is {'paused' if fault.kind == 'pause' else 'killed'}")
-        await stop_node(fault, cluster)
-        if fault.kind == "crash":
-            return
-        try:
-            await _until(fault.end, begun)
-        except BaseException:
-            if fault.kind == "pause":  # a paused process would not react to the request to stop
-                await resume_node(fault, cluster)
-            raise
-        await resume_node(fault, cluster)
-        note(f"{fault.node} {'goes on' if fault.kind == 'pause' else 'is back'}")
-
-
-async def stop_node(fault: NodeFault, cluster: RunningCluster) -> None:
-    """Pause or kill the process of a node."""
-    if fault.kind == "pause":
-        cluster.kill(fault.node, signal.SIGSTOP)
-    else:
-        cluster.kill(fault.node)
-        await cluster.wait_for("dead", fault.node)
-
-
-async def resume_node(fault: NodeFault, cluster: RunningCluster) -> None:
-    """Let a paused node go on, or start a killed one again."""
-    if fault.kind == "pause":
-        cluster.kill(fault.node, signal.SIGCONT)
-    else:
-        await cluster.restart(fault.node)
-        await cluster.wait_for("running", fault.node)
+                group.create_task(on_node(fault))

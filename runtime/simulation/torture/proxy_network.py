@@ -1,6 +1,6 @@
 """Controls the network between the processes of a cluster, with a proxy for each pair of nodes.
 
-    async with Network(nodes) as network, launch(target, routes=network.seen) as cluster:
+    async with ProxyNetwork(nodes) as network, launch(target, routes=network.seen) as cluster:
         network.cut(fault)
         network.heal(fault)
 

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-import os
 import random
 import shutil
 import tempfile
@@ -19,8 +18,8 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from bloomish.runtime.operate.cluster.cluster import RunningCluster, launch
-from bloomish.runtime.operate.cluster.launcher import LocalProcesses, StartFailed
+from bloomish.runtime.operate.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.cluster.launcher import StartFailed
 from bloomish.runtime.simulation.linearizability.history import (
     History,
     HistoryEvent,
@@ -38,7 +37,7 @@ from bloomish.runtime.simulation.torture.clients import (
 )
 from bloomish.runtime.simulation.torture.load_generator import LoadGenerator
 from bloomish.runtime.simulation.torture.operations import OperationsSection
-from bloomish.runtime.simulation.torture.proxy_network import ProxyNetwork
+from bloomish.runtime.simulation.torture.process_faults import AttackedCluster, launch_for_attack
 from bloomish.runtime.simulation.world.fault_schedule import FaultSchedule, format_schedule
 from bloomish.targets.roles import NoSuchRole, Roles
 
@@ -146,7 +145,7 @@ def planned(settings: TortureSettings, seed: int) -> FaultSchedule:
     )
 
 
-Work = Callable[[TortureResult, RunningCluster, ProxyNetwork], Awaitable[None]]
+Work = Callable[[TortureResult, AttackedCluster], Awaitable[None]]
 """Lets clients work while it injects the faults."""
 
 
@@ -161,7 +160,7 @@ async def run_torture(
     recorders = [HistoryRecorder() for _ in settings.sections]
     kept = settings.folder or Path(tempfile.mkdtemp(prefix="bloomish-torture-"))
     kept.mkdir(parents=True, exist_ok=True)
-    log = os.open(_file(kept, settings, seed, "nodes", "log"), os.O_WRONLY | os.O_CREAT)
+    log = _file(kept, settings, seed, "nodes", "log")
     try:
         with tempfile.TemporaryDirectory(prefix="bloomish-data-", dir=settings.data) as data:
             work = work or partial(_run_clients, settings, seed, recorders)
@@ -170,8 +169,6 @@ async def run_torture(
         if settings.folder is None:
             shutil.rmtree(kept)
         raise
-    finally:
-        os.close(log)
     started = time.monotonic()
     for section, recorder in zip(settings.sections, recorders, strict=True):
         _judge(settings, section, recorder, outcome)
@@ -181,31 +178,16 @@ async def run_torture(
 
 
 async def _run(
-    settings: TortureSettings,
-    seed: int,
-    outcome: TortureResult,
-    work: Work,
-    data: str,
-    log: int,
+    settings: TortureSettings, seed: int, outcome: TortureResult, work: Work, data: str, log: Path
 ) -> None:
-    reports: list[str] = []
-    nodes = settings.declared.nodes
-    async with ProxyNetwork(nodes) as network:
-        try:
-            async with launch(
-                settings.declared,
-                evaluator=settings.evaluator,
-                seed=seed,
-                data=data,
-                report=reports.append,
-                check=False,
-                launcher=LocalProcesses(log),
-                routes=network.seen,
-            ) as cluster:
-                await work(outcome, cluster, network)
-                await _check_nodes(outcome, cluster)
-        except* StartFailed as fault:
-            outcome.problems.append(str(fault.exceptions[0]))
+    try:
+        async with launch_for_attack(
+            settings.declared, log, evaluator=settings.evaluator, seed=seed, data=data
+        ) as cluster:
+            await work(outcome, cluster)
+            await _check_nodes(outcome, cluster)
+    except* StartFailed as fault:
+        outcome.problems.append(str(fault.exceptions[0]))
 
 
 async def _run_clients(
@@ -213,8 +195,7 @@ async def _run_clients(
     seed: int,
     recorders: Sequence[HistoryRecorder],
     outcome: TortureResult,
-    cluster: RunningCluster,
-    network: ProxyNetwork,
+    cluster: AttackedCluster,
 ) -> None:
     """Let clients work while faults happen, and until each has an answer after the last fault."""
     loop = asyncio.get_running_loop()
@@ -234,11 +215,11 @@ async def _run_clients(
         for recorder in recorders:
             recorder.note(text)
 
-    clients, connections = _clients(settings, seed, recorders, cluster, answered)
+    clients, connections = _clients(settings, seed, recorders, cluster.processes, answered)
     staying = [asyncio.ensure_future(one.keep_connected()) for one in connections]
     working = [asyncio.ensure_future(one.run(stopped)) for one in clients]
     try:
-        await process_faults.inject_faults(outcome.schedule, cluster, network, note)
+        await process_faults.inject_faults(outcome.schedule, cluster, note)
         note("no more faults")
         waiting |= {id(one) for one in clients}
         healed, over = time.monotonic_ns(), loop.time()
@@ -299,15 +280,14 @@ def _clients(
     return clients, list(connections.values())
 
 
-async def _check_nodes(outcome: TortureResult, cluster: RunningCluster) -> None:
+async def _check_nodes(outcome: TortureResult, cluster: AttackedCluster) -> None:
     """Add the problems that the nodes have counted, and deaths that were not intended."""
-    for name, status in (await cluster.status()).items():
+    for name, status in (await cluster.processes.status()).items():
         for what in ("violations", "rows_rejected", "rows_refused", "frames_refused"):
             count = status["counters"][what]
             if count:
                 outcome.problems.append(f"{name}: {count} {what.replace('_', ' ')}")
-    killed = "was killed by SIGKILL"
-    outcome.problems += [one for one in cluster.deaths if not one.endswith(killed)]
+    outcome.problems += cluster.unintended_deaths
 
 
 def _judge(
