@@ -28,9 +28,9 @@ Result = TypeVar("Result")
 
 
 class _Ended(Exception):
-    """Stands for an exception that has ended a block and would end the event loop, too.
+    """Replaces an exception, such as Ctrl-C, that ends a `with` block.
 
-    An example is Ctrl-C.
+    The original exception would stop the event loop, too.
     """
 
 
@@ -128,7 +128,10 @@ class Block:
         self._process = os.getpid()
         self._task: Future[None]
         self._left: asyncio.Future[BaseException | None]
-        """The end of the block, with its exception."""
+        """A future that is set when the block ends.
+
+        Its result is the block's exception, or None.
+        """
 
     def enter(self) -> Any:
         """Enter the object, and return what it gives."""
@@ -180,7 +183,7 @@ def _set(future: asyncio.Future[Any], value: Any) -> None:
 
 
 def _needs_loop(thing: Any) -> bool:
-    """Return whether an object has something to wait for, unlike plain data."""
+    """Return whether an object has coroutine methods.  Plain data has none."""
     return _has_coroutines(type(thing))  # type: ignore[arg-type]
 
 

@@ -104,7 +104,10 @@ class RemoteNode(SharedState):
         self._has_taught = False
 
     def _known(self, collection: str) -> CollectionInfo:
-        """Return a collection.  If there is none, the node says so when it gets the request."""
+        """Return what is known about a collection, or `UNKNOWN`.
+
+        An unknown name is no error here, because the node reports it when it gets the request.
+        """
         return self.collections.get(collection, UNKNOWN)
 
     # -- inserting
@@ -183,7 +186,9 @@ class RemoteNode(SharedState):
                 self._session.plain_cancelled(future)
                 raise
             except (TimeoutError, RequestFailed):
-                success = None  # only a released request fails, and `go_on` sees that again
+                # Only a request that the engine has handed back to Python can fail.  `go_on` meets
+                # the same failure again.
+                success = None
             if future not in plain.released:
                 return success
             _, go_on = plain.released.pop(future)
@@ -200,7 +205,10 @@ class RemoteNode(SharedState):
         return answer_of(self.collections, output, answer)
 
     def _prepare_plain_questions(self) -> None:
-        """Let the engine ask the plain questions of this connection, if it leads to a program."""
+        """Let the engine ask this connection's plain questions (see `plain.py`).
+
+        This applies only if the node runs a program.  The calls of a service take another path.
+        """
         session = self._session
         self._has_taught = session.takes_batches
         if self._has_taught and REPLY not in self.collections and engine_built():
@@ -211,7 +219,7 @@ class RemoteNode(SharedState):
             session.plain.teach(self.collections)
 
     async def _go_on(self, request: Request) -> Answer:
-        """Finish a plain question that the engine has released."""
+        """Finish a plain question that the engine has handed back to Python: see `plain.py`."""
         output, answer = await self._session.outcome(request, USUAL)
         return answer_of(self.collections, output, answer)
 
@@ -241,7 +249,7 @@ class RemoteNode(SharedState):
         return ["", *values, *(named[name] for name in rest)]
 
     async def decided(self) -> None:
-        """Return when all that was inserted before is safe in the log of a coordinated program.
+        """Return when the log of a coordinated program has all rows that were inserted before.
 
         An `insert` returns when the row is safe on this node.  If the node then sends it to a log,
         a majority of the replicas has it on disk only when `decided` returns.  The same holds
@@ -286,7 +294,7 @@ class RemoteNode(SharedState):
         """
         if REPLY in self.collections and self._known(collection).kind != "output":
             options = {"limit": limit} if limit is not WATCH_LIMIT else {}
-            # A parameter of the call may also have one of these names.
+            # A parameter of the service's query may also be called `row` or `limit`.
             options |= {"row": row} if row is not None else {}
             return self.calls.watch(collection, values, named | options)
         if values or named:
@@ -445,7 +453,7 @@ class RemoteNode(SharedState):
         return str(await self._session.request("reach", other))
 
     async def flush(self) -> None:
-        """Return when the log has what the node has taken so far, from any client."""
+        """Return when the log has all that the node has accepted so far, from any client."""
         await self._session.request("decided")
         if PENDING_CALLS in self.collections:  # a free call may be in no command yet
             calls: list[Any] = (await self.selected([Selection(PENDING_CALLS)]))[0]
@@ -455,7 +463,7 @@ class RemoteNode(SharedState):
                 await asyncio.sleep(RETRY)
 
     async def drain(self) -> None:
-        """Let a replica of a service stop answering early, until its calls are in the log."""
+        """Stop a replica from answering calls early, and wait until the log has all its calls."""
         await self._session.ask(LEAVE, [""], None, True, False)
 
     async def copy_of_store(self) -> bytes:

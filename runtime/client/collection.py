@@ -49,19 +49,22 @@ class CollectionInfo:
 
     @cached_property
     def may_hold_dicts(self) -> tuple[bool, ...]:
-        """For each column: whether it may.  Empty if none does."""
+        """For each column, whether it may hold dicts.  The tuple is empty if no column may."""
         found = tuple(_holds(column.type, "MapUnion") for column in self.columns)
         return found if any(found) else ()
 
     @cached_property
     def forms(self) -> tuple[Conform, ...]:
-        """For each column: what turns a received value into one of its type.  Empty if nothing."""
+        """For each column, the function that converts a received value to the column's type.
+
+        The tuple is empty if no column needs a conversion.
+        """
         found = [_form(column.type) for column in self.columns]
         return tuple(form or (lambda value: value) for form in found) if any(found) else ()
 
     @cached_property
     def record(self) -> Conform:
-        """What turns a record in the first column into one of its type, if it has all fields."""
+        """The function that converts a complete record to the type of the first column."""
         type_ = self.columns[0].type
         if not _holds(type_, *_SETS) and (cls := named_tuple_of(type_)):
             return partial(tuple.__new__, cls)  # this runs no Python for a row

@@ -66,15 +66,15 @@ class NodeConnection(FramedConnection):
         self.reason = ""
         """Why the connection has ended."""
         self.refused = False
-        """Whether the node, or this side, objects to what the other one has sent."""
+        """Whether one side has rejected a message of the other side."""
         self.lagged = False
-        """Whether the node has closed it because this side read too slowly."""
+        """Whether the node has closed the connection because this side read too slowly."""
         self.given_up = False
-        """Whether this side has closed it because the node was of no use."""
+        """Whether the client has closed the connection because the node was silent or not ready."""
         self.has_others = False
         """Whether the client may go on at another replica."""
         self.heard = False
-        """Whether something has arrived since `keep_watch` looked last."""
+        """Whether any data has arrived since the last check by `keep_watch`."""
         self.unconfirmed = 0
         """How many bytes have arrived since the session last confirmed its answers."""
         self._writable = asyncio.Event()

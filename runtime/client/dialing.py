@@ -19,11 +19,14 @@ from bloomish.runtime.network.reachability import unless_back
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 
 MISTAKES = (ValueError, UnknownNode, CredentialsMissing)
-"""What does not get better by waiting."""
+"""The errors that a later attempt to connect would only repeat."""
 ONE_OF_MANY = 2.0
 """Seconds that a replica may take to answer, if there are others to try."""
 OPERATOR = {"operator": True, "checksums": True}
-"""What operators and replicas ask for in their HELLO: room at a full node, and checksums."""
+"""The options in the HELLO of operators and replicas.
+
+They ask for checksums, and to be admitted even if the node has reached its limit of clients.
+"""
 
 
 class Dialer:
@@ -44,7 +47,7 @@ class Dialer:
         """What each connection asks for in its HELLO."""
         self._address, self._cluster, self._tls, self.timeout = address, cluster, tls, timeout
         self.hopeless = False
-        """Whether the last attempt has failed in a way that waiting does not change."""
+        """Whether the last attempt has failed with an error that a retry would only repeat."""
         self.has_groups = False
         """Whether the address stands for all groups of a partitioned service."""
         self._last: NodeConnection | None = None
@@ -108,7 +111,8 @@ class Dialer:
     ) -> NodeConnection:
         """Connect to a replica that is ready, or else to one that answers.
 
-        The last one comes first unless it was given up, because it knows the session.
+        The replica of the last connection is tried first, because it knows the session.  If the
+        client has given up that connection, that replica is tried last.
         """
         last = self._last.node if self._last else ""
         random.shuffle(names)
@@ -168,7 +172,7 @@ class Dialer:
 
 
 def declared_roles(nodes: Iterable[str]) -> dict[str, list[str]]:
-    """Return the roles as a cluster declares them, each with those that its nodes are named after.
+    """Map each role that a cluster declares to the role names in the addresses of its nodes.
 
     The groups of a partitioned service `bank` are the roles `bank0`, `bank1`, and so on.
     """

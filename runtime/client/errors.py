@@ -16,7 +16,7 @@ class NodeUnavailable(RequestFailed):
     """The node cannot be reached, so the request had no effect; the text says why."""
 
     cause = ""
-    """Why nobody gets an answer now, if the node knows it."""
+    """The reason why the cluster cannot answer now, or an empty string if the node knows none."""
 
 
 class OutcomeUnknown(NodeUnavailable):

@@ -1,4 +1,4 @@
-"""Notices that the node of a client has died without a word, or cannot do its work."""
+"""Notices that a client's node has died without closing the connection, or cannot answer."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from bloomish.runtime.network.reachability import accepts, is_cut_off
 CHECK = 1.0
 """Seconds between two checks of a connection."""
 GLANCES = 4
-"""How often in that time a client that waits asks TCP whether its data gets through."""
+"""How often per `CHECK` a waiting client asks TCP whether its data gets through."""
 SUSPECT, MOVE = 3, 5
 """After SUSPECT checks without a sign of life, the machine is probed.  After MOVE checks, another
 replica is tried."""
@@ -26,24 +26,28 @@ async def keep_watch(
     is_waiting: Callable[[], bool],
     busy_seconds: Callable[[], float] = lambda: 0.0,
 ) -> None:
-    """Give up a connection that is of no use.
+    """Monitor a connection, and close it if its node is unreachable, silent or not ready.
 
     A node that is only busy keeps its client, unless other replicas could answer instead.  `ping`
-    asks for an answer; if there are others, that is why the node is not ready.  `is_waiting` says
-    whether some request has no answer yet.  `busy_seconds` says for how long the client's own call
-    may keep the node silent.  At another replica, that call would do the same.
+    sends a request to the node.  If there are other replicas, the reply is the reason why the node
+    is not ready, if any.  `is_waiting` says whether some request has no answer yet.  `busy_seconds`
+    says for how long the client's own call may keep the node silent.  At another replica, that call
+    would do the same.
     """
     silent = 0
     pinged: asyncio.Future[Any] | None = None
     while True:
         connection.heard = False
         glances = GLANCES if is_waiting() else 1
-        for _ in range(glances):  # counting looks is right even if this process was blocked
+        # Count the checks, not the seconds: a time in which this process was blocked is no silence
+        # of the node.
+        for _ in range(glances):
             await asyncio.sleep(CHECK / glances)
             if not connection.open:
                 return
             if is_cut_off(connection.transport.get_extra_info("socket")):
-                # TCP would wait longer and longer.  A new connection works as soon as one can.
+                # TCP would retransmit with ever longer pauses.  A new connection works as soon as
+                # the network is back.
                 connection.reason = "the machine of the node does not answer"
                 return connection.abort()
         silent = 0 if connection.heard else silent + 1

@@ -14,7 +14,7 @@ T = TypeVar("T")
 
 
 async def in_loop(loop: asyncio.AbstractEventLoop | None, work: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine in the loop of another thread, or without one in this loop."""
+    """Run a coroutine in the `loop` of another thread, or in this loop if `loop` is None."""
     if loop is None:
         return await work
     return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(work, loop))

@@ -89,7 +89,8 @@ def _client_class(name: str, program: ir.Program, blocking: bool) -> list[str]:
         f"    {_docstring(f'A node that runs {program.name}.')}",
         "",
         f"    def __init__(self, node: RemoteNode{' | Acting' * bool(has_callers)}) -> None:",
-        f"        self.node{': Any' * blocking} = node",  # its types are those with an event loop
+        # For a blocking client the node is `Any`, because `RemoteNode` is typed as async.
+        f"        self.node{': Any' * blocking} = node",
     ]
 
 
@@ -131,7 +132,8 @@ def _service_lines(program: ir.Program, types: _Types, blocking: bool) -> list[s
         typed = "Ok(*ok)"
         if answer := answers[one.name]:
             made = types.row(row, answer.columns, "row")
-            made = made.replace("(*row)", f"(*row[:{len(answer.columns)}])")  # more may come last
+            # A later version may add columns.
+            made = made.replace("(*row)", f"(*row[:{len(answer.columns)}])")
             typed = f"ok.with_rows([{made} for row in ok.rows])"
         result = f"Ok[{row or 'None'}]"
         lines += ["", f"    {define} {name}(", signature, f"    ) -> {result}:"]
@@ -188,7 +190,7 @@ def _imports(module: str, names: set[str]) -> Iterator[str]:
 
 
 def _in_dialogue(collection: ir.Collection) -> bool:
-    """Return whether a collection has questions or answers."""
+    """Return whether a collection carries questions or answers: its first column is `request`."""
     return bool(collection.columns) and collection.columns[0].name == REQUEST
 
 
@@ -364,7 +366,7 @@ class _Types:
         return f"{name}(*{row})" if own == cells else f"{name}({', '.join(own)})"
 
     def _own(self, type_: ir.Type, value: str) -> str:
-        """Return the expression that gives a received value the classes of this module."""
+        """Return the expression that converts a received value to the generated classes."""
         match structure(type_) if isinstance(type_, ir.Lattice) else type_:
             case ir.Plain(members=members) if members:
                 return f"{self.annotation(type_)}({value}.value)"
@@ -405,7 +407,7 @@ def _field(name: str, type_: str) -> str:
 
 
 def _override(name: str, base: type) -> str:
-    """Return what lets a member of a class hide an attribute of its base."""
+    """Return the `type: ignore` comment for a member that hides an attribute of `base`, or ""."""
     is_hiding = hasattr(base, name) or (base is not tuple and name in ("name", "value"))
     return "  # type: ignore[assignment, unused-ignore]" * is_hiding
 
@@ -418,7 +420,7 @@ def _fields(names: Iterable[str]) -> list[str]:
 def answers_to(program: ir.Program, question: str) -> Iterator[ir.Collection]:
     """Yield the outputs that can answer a question.
 
-    They are those to whose column `request` the rules pass on the value of the question's own.
+    An output can answer if the rules copy the question's `request` into its own column `request`.
     """
     reached: set[tuple[str, int]] = set()
     found = {(question, 0)}

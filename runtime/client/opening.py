@@ -1,4 +1,4 @@
-"""How one writes `connect` and `join`."""
+"""The base class of `connect` and `join`, which work with `async with`, `with` and `await`."""
 
 from __future__ import annotations
 

@@ -1,9 +1,10 @@
 """Lets the engine pack the plain requests of a client, and read their answers.
 
 A call or a question is *plain* if it has the usual time-out, and arguments only by position.  Most
-are, and succeed at once.  For them, Python only waits for a future.  At anything else, such as a
-refusal, a time-out or a lost connection, the engine *releases* the request.  It then is a `Request`
-like any other.  `service/plain_calls.py` has the part for services.
+are, and succeed at once.  For a plain request, Python only waits for a future.  If anything else
+happens, such as a refusal, a time-out or a lost connection, the engine *releases* the request: it
+hands the request back to Python.  It then is a `Request` like any other.  `service/plain_calls.py`
+has the part for services.
 """
 
 from __future__ import annotations
@@ -39,12 +40,15 @@ class Terms(NamedTuple):
 class PlainRequests(_engine.Batches):
     """The plain requests of one session.
 
-    A request can be plain only once its name has been learnt.
+    A request can be plain only after the engine has been told about its operation or input.
     """
 
     _waiters: list[Waiter]
     released: dict[asyncio.Future[Any], Released]
-    """By its future: each released request, until its caller goes on with it."""
+    """The requests that the engine has released, by their futures.
+
+    Each one stays here until its caller resumes it.
+    """
 
     def __new__(cls, asked: object, loop: asyncio.AbstractEventLoop) -> Self:
         limits = QUESTION_MAXIMUM // (BATCH + 1), BATCH, BATCH_OF_READS

@@ -13,7 +13,7 @@ from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM, MIB
 from bloomish.runtime.network.framing import EFFECTS, Kind, pack
 
 USUAL = 10.0
-"""The time-out of a question that names none."""
+"""The default time-out of a question, in seconds."""
 BATCH, BATCH_OF_READS = 512, 32
 """The most questions in a batch, and the most reads.  Reads leave earlier, so that client and node
 work at the same time."""
@@ -60,7 +60,10 @@ def packed(number: int, request: Request) -> bytes:
 
 
 def packed_together(first: int, questions: Sequence[Sequence[object]]) -> bytes:
-    """Return the message of a batch; nothing if its questions must be judged one by one."""
+    """Return the message of a batch, or b"" if the batch is too big or cannot be packed.
+
+    The caller then packs the questions one by one.
+    """
     try:
         body = pack((_REQUEST, first, "ask_all", questions))
     except (TypeError, ValueError, OverflowError, RecursionError):

@@ -1,17 +1,17 @@
 """The requests and watches of a client.  They outlive its connections.
 
 Suppose that a connection breaks while an `insert` waits for its answer.  The client cannot know
-whether the node has taken the rows.  So it connects again, and both sides compare notes:
+whether the node has taken the rows.  So it connects again, and both sides say how far they got:
 
 1. The client says how many answers it has.  The node has kept the later ones, and sends them.
 2. The node says which request it has taken last.  The client sends the later ones again.
 
-So every request takes effect once.  A node that was restarted has no notes.  Then nobody knows the
-outcome of earlier requests, and the client says so (`OutcomeUnknown`).  Requests that change
-nothing are sent again in any case.
+So every request takes effect once.  A node that was restarted has forgotten the session.  Then
+nobody knows the outcome of earlier requests, and the client says so (`OutcomeUnknown`).  Requests
+that change nothing are sent again in any case.
 
-Another replica has no notes either.  A node of another cluster ends the session, because it lacks
-what the client has seen.  A process that is a fork begins a session of its own.
+Another replica does not know the session either.  A node of another cluster ends the session,
+because it lacks what the client has seen.  A process that is a fork begins a session of its own.
 
 The questions of one turn of the event loop are a *batch*: they are packed and sent together.
 In all other respects, each of them is a request of its own.  The engine keeps plain requests
@@ -128,7 +128,10 @@ class Session:
         self._requests: dict[int, Request] = {}
         self.plain: PlainRequests | None = None
         self._has_read_more = False
-        """Whether this read had more than plain successes.  Callers then wait for their turn."""
+        """Whether the current read had messages other than successes of plain requests.
+
+        If so, the callers are woken in the next turn of the event loop.
+        """
         self._watches: dict[int, Watch[Any]] = {}
         self._contents: dict[int, list[Row]] = {}
         """Rows that have come so far for each `contents` request."""
@@ -222,7 +225,7 @@ class Session:
         return is_foreign
 
     def _greet(self, connection: NodeConnection) -> asyncio.Future[Any]:
-        """Tell the node whose connection this is.  Return the number of the last taken request."""
+        """Name this session to the node.  The reply is the number of the last request it took."""
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         node = connection.welcome.result()["node"]
         if node in self._nodes[:-1]:  # that node lacks what other replicas have answered since
@@ -550,7 +553,7 @@ class Session:
     # -- plain requests
 
     def send_plain(self) -> None:
-        """Send the batch now if it is full or has the only caller, or else after this turn."""
+        """Send the batch now if it is full or nobody else is calling; otherwise after this turn."""
         assert self.plain is not None and self._loop is not None
         if self.plain.unsent > 1 or (self._is_alone and not self._unanswered()):
             self._send_batch()
@@ -575,7 +578,7 @@ class Session:
             self.plain.wake(at_once=not has_read_more)
 
     def _take_over(self, numbers: Sequence[int] | None = None) -> None:
-        """Let the engine release the sent requests with these numbers, or all."""
+        """Take the sent requests with these numbers, or all, over from the engine."""
         if self.plain is not None and self.plain.unanswered:
             self._requests |= {one.number: one for one in self.plain.requests(numbers)}
 

@@ -70,8 +70,9 @@ class Watch(Generic[Item]):
         self._again: set[Row] | None = None
         """The rows of the view that have come since the connection came back."""
         self._queued: set[Row] | None = None
-        """If too many items of a view are waiting: the rows of the view after the last of these
-        items."""
+        """Set only while too many items of a view are waiting: the rows that the reader will know
+        once it has taken all those items.
+        """
         self._tick = 0
 
     @property
@@ -91,7 +92,7 @@ class Watch(Generic[Item]):
     # -- what the node sends
 
     def begins(self, is_view: bool) -> None:
-        """Handle that all rows have come which a view held when the watch began."""
+        """Note that the node has sent all initial rows of the view, so the watch has begun."""
         again, self._again = self._again, None
         if not is_view:
             self._known = None
@@ -111,7 +112,7 @@ class Watch(Generic[Item]):
             self.begun.set_result(None)
 
     def begins_again(self) -> None:
-        """Handle that the connection was lost, and the node is asked again."""
+        """Note that the connection was lost, and that the watch is being requested again."""
         if self.begun.done():
             self._again = set()
 
@@ -130,7 +131,7 @@ class Watch(Generic[Item]):
             self._add(tick, added, removed, first)
 
     def _catch_up(self) -> None:
-        """Add the items that lead from the last one to the current rows of a view."""
+        """Queue the changes that lead from the last queued state of a view to its current rows."""
         if self._queued is not None and self._known is not None:
             queued, self._queued = self._queued, None
             self._add(self._tick, self._known - queued, queued - self._known, False)

@@ -47,14 +47,15 @@ class Quoted(str):
 
 
 class Ambiguous(ValueError):
-    """A cell can be two numbers."""
+    """A cell is a different number depending on the decimal mark, such as `1,234`."""
 
 
 class Numbers:
     """Reads the numbers of one table, which all have the same decimal mark.
 
-    `1,234` can be two numbers.  It is read only if another number of the table shows which.
-    Without a separator, the numbers are arguments of a command, where a point is a decimal point.
+    `1,234` may mean 1234 or 1.234.  It is read only if another number of the table shows which mark
+    is the decimal mark. Without a separator, the numbers are arguments of a command, where a point
+    is a decimal point.
     """
 
     def __init__(self, separator: str = "") -> None:
@@ -79,7 +80,7 @@ class Numbers:
 
     @property
     def _is_guess(self) -> bool:
-        """Whether the mark comes only from a float such as `1.234`, which shows none."""
+        """Whether the decimal mark was only guessed, from an ambiguous float such as `1.234`."""
         return bool(self._separator) and "." in self._example and is_ambiguous(self._example)
 
     def integer(self, cell: str) -> int:
@@ -135,7 +136,7 @@ class Numbers:
         return readings[self._mark]
 
     def _has_point(self, cell: str, kind: str) -> bool:
-        """Return whether an ambiguous cell is what programs write with a decimal point."""
+        """Return whether to read an ambiguous cell with `.` as its decimal mark."""
         if kind == "an int":
             return "," in cell and self._separator in (",", "")
         if kind == "a Decimal":
@@ -160,7 +161,7 @@ def _readings(cell: str) -> dict[str, Decimal]:
 
 
 def _unless_null(column: ir.Column) -> ir.Type | None:
-    """Return the type of the other values of a column whose cells may be empty."""
+    """Return the type of the values other than None, for a column whose cells may be empty."""
     kind, parts = shape(column.type)
     return parts[0] if kind == "optional" else column.nullable
 
@@ -190,7 +191,7 @@ def may_be_empty(column: ir.Column) -> bool:
 
 @lru_cache(16)
 def is_ambiguous(cell: str) -> bool:
-    """Return whether a cell is another number with each decimal mark."""
+    """Return whether the value of a cell depends on the decimal mark, as that of `1,234` does."""
     return len({*_readings(cell).values()}) > 1
 
 

@@ -71,7 +71,7 @@ def end_inputs(program: ir.Program) -> tuple[EndInput, ...]:
 
 
 def beyond(time: Any) -> Any:
-    """Return a time behind every window that this one can lie in, and far from any overflow."""
+    """Return a time after the end of every window that `time` can lie in, without overflowing."""
     if isinstance(time, date | timedelta):
         with suppress(OverflowError):
             return time + CENTURY

@@ -18,7 +18,7 @@ ABSENT = -1
 """The place of an optional column that is missing."""
 
 Fits = Callable[[Sequence[str], Dialect], bool]
-"""Returns whether cells are a row without a header."""
+"""Returns whether some cells are a valid row of a table that has no header."""
 
 
 class Unclear(ValueError):
@@ -38,7 +38,8 @@ def folded(name: str) -> str:
 class Names:
     """The names of a collection's columns, as a header or a JSON object may spell them.
 
-    The `optional` ones may be missing, unless an unknown name may be a misspelling of theirs.
+    The `optional` columns may be missing.  They may not if an unknown name looks like a misspelling
+    of one of them.
     """
 
     def __init__(self, names: Sequence[str], optional: Container[str] = ()) -> None:
@@ -96,7 +97,7 @@ class Layout:
     start: int
     header: bool = False
     titles: int = 0
-    """The first line above the header that is not empty; 0 if there is none."""
+    """The number of the first non-empty line above the header; 0 if there is none."""
 
 
 def find_layout(head: Sequence[Line], form: str, names: Names, fits: Fits) -> Layout:
@@ -141,7 +142,7 @@ def find_layout(head: Sequence[Line], form: str, names: Names, fits: Fits) -> La
 def _is_data(
     line: Record, records: Sequence[Record], dialect: Dialect, names: Names, fits: Fits
 ) -> bool:
-    """Return whether a line that names only some columns is a row, and no header."""
+    """Return whether a line that names only some columns is a row of data, and not a header."""
     cells: Sequence[str] = next((one.value for one in records if one.line == line.line), [])
     if not fits(cells, dialect):
         return False

@@ -30,7 +30,10 @@ _TOO_LONG = f"the row is longer than the limit of {limits.ROW:,} characters"
 
 
 class Record(NamedTuple):
-    """The cells of a row or a JSON value, with its first line.  Or why that cannot be read."""
+    """The cells of a row, or a JSON value, with the number of its first line.
+
+    If the text cannot be read, `fault` says why.
+    """
 
     line: int
     value: Any = None
@@ -75,7 +78,10 @@ class Dialect:
         return Grid(numbers, columns) if is_full else None
 
     def records(self, lines: Iterable[Line], later: Iterable[Line] = ()) -> Iterator[Record]:
-        """Yield the cells of each row that is not empty.  A quoted cell may end in `later`."""
+        """Yield the cells of each row that is not empty.
+
+        A quoted cell that is still open at the end of `lines` continues in the lines `later`.
+        """
         rest, paddings = iter(lines), repeat(_PADDING)
         for number, line in rest:
             if len(line) > limits.ROW:

@@ -57,13 +57,18 @@ SUFFIXES: dict[str, Format] = {
 HEAD_LINES, HEAD_CHARACTERS = 200, 2**20
 """How much of a table is searched for its separator, its header and its decimal mark."""
 BATCH = 1000
-"""So many rows for a table are read column by column.  Other rows must not wait for later ones."""
+"""Rows `for_table` are read in batches of this size, column by column.
+
+Other rows are read one by one, so that none waits for later lines.
+"""
 _BUILTIN: dict[ir.Type, Callable[[str], object]] = {ir.Plain("int"): int, ir.Plain("str"): str}
-"""Python reads most cells of these types as their parsers do, and faster."""
+"""For these types, Python's own constructors give the same result as our parsers for most cells,
+and are faster.
+"""
 _IF_A_DUMP = "; if the file is from PostgreSQL's COPY, add `--postgresql`"
 _ESCAPED = re.compile(r"\\[\\bfnrtv]")
 _STEMS = ("total", "sum", "gesamt")
-"""Each word for a total has one of these."""
+"""Every word that `_TOTAL` matches contains one of these stems."""
 _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum(me)?:?|gesamt(summe|ergebnis)?:?", re.IGNORECASE)
 _LONGEST_TOTAL = len("gesamtergebnis:")
 
@@ -316,7 +321,10 @@ class _Table:
             yield number, line
 
     def _by_columns(self, cells: Sequence[Sequence[str]]) -> list[Row]:
-        """Return the rows of a grid.  Return none if one may need more than its parsers."""
+        """Parse a grid column by column, and return its rows.
+
+        Return no rows if a line may need special handling, such as a repeated header or a total.
+        """
         if len(cells) != self._least:
             return []
         firsts = folded("\0".join(cells[self._order[0]])).split("\0")
@@ -332,7 +340,9 @@ class _Table:
             columns = [self._column(at, cells) for at in range(len(self._order))]
         except ValueError:
             columns = []
-        if not columns or self._numbers.known != before:  # the order of the cells decides the mark
+        # The first cell that shows a decimal mark decides it, so such a grid must be read row by
+        # row.
+        if not columns or self._numbers.known != before:
             self._numbers.known = before
             return []
         for at in self._sums:
@@ -415,7 +425,7 @@ class _Table:
         return True
 
     def _checked(self, record: Record, headed: bool) -> Row:
-        """Return a row, unless it is the total of those above it."""
+        """Return a row.  Refuse it if it is the total of the rows above it."""
         cells = record.value
         row = self.row(cells)
         if not self._dialect.quoting and any(c[:1] == '"' == c[1:][-1:] for c in cells):

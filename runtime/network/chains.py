@@ -42,7 +42,10 @@ def proved_names(chain: Sequence[bytes], roots: Sequence[bytes], is_client: bool
 
 
 def _signers(own: x509.Certificate, known: list[x509.Certificate]) -> list[x509.Certificate]:
-    """Return all that may be on a path to a root, as rustls does not say which path it took."""
+    """Return all certificates that may lie between `own` and a root.
+
+    rustls does not say which path it took, so all paths count.
+    """
     found = [own]
     for signed in found:
         found += {one for one in known if one.subject == signed.issuer} - {*found}

@@ -104,7 +104,7 @@ class ClientCallbacks(Protocol):
         """Answer a request of a client, now or after a tick."""
 
     def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
-        """Take the questions with which some frames begin.  Return how many bytes they have."""
+        """Take the leading frames in `span` that hold questions.  Return their size in bytes."""
 
     def disconnected(self, client: ClientConnection) -> None:
         """Forget a client."""
@@ -134,7 +134,7 @@ class Context:
     """Nodes that have left the log.  Nobody keeps trying to reach them."""
     loop: LoopCallbacks = field(init=False)
     clients: ClientCallbacks = field(init=False)
-    """The node sets this field and the one before it when it is created."""
+    """The node sets `loop` and `clients` when it is created."""
 
     def __post_init__(self) -> None:
         self.log = logging.getLogger(f"bloomish.node.{self.address}")

@@ -55,7 +55,10 @@ class Counters:
     violations: int = 0
     """Rows of invariants."""
     commands_skipped_alone: int = 0
-    """Commands that a log which cannot stall has skipped for a fault of this machine."""
+    """Commands that were skipped because they failed only on this machine.
+
+    Only a log that cannot stall skips such a command.
+    """
     trace_records_lost: int = 0
 
     def as_dict(self) -> dict[str, int]:

@@ -96,7 +96,7 @@ def packer() -> Callable[[object], bytes]:
 
 
 class _Packer(threading.local):
-    """Making a packer takes longer than packing a message."""
+    """Keeps one packer per thread, because creating a packer takes longer than using it."""
 
     def __init__(self) -> None:
         self.pack = packer()
@@ -234,7 +234,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         self.limit = HELLO_MAXIMUM
         self.open = False
         self.socket = -1
-        """The number of its file."""
+        """The file descriptor of the socket."""
         self._buffer = bytearray(BUFFER)
         self._view = memoryview(self._buffer)
         self._start = 0
@@ -248,9 +248,9 @@ class FramedConnection(asyncio.BufferedProtocol):
         self.gathers = False
         """Whether all frames of a turn of the event loop are written together."""
         self.spare = 2 * BUFFER
-        """How many bytes the buffer may have without a need."""
+        """The size in bytes that the buffer may keep when no long frame needs it."""
         self.takes_frames = False
-        """Whether `take_frames` sees each complete frame first, unless that has a checksum."""
+        """Whether `take_frames` sees each complete frame first, unless frames have checksums."""
         self.has_checksums = False
         """Whether each frame ends with a checksum, in both directions."""
         self._crc32: Callable[[bytes], int] = zlib.crc32
@@ -308,7 +308,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         self.limit = FRAME_MAXIMUM
 
     def send_checked_welcome(self, hello: bytes, fields: Mapping[str, object]) -> None:
-        """Answer a HELLO that asks for checksums.  The last field covers both messages."""
+        """Answer a HELLO that asks for checksums, with a checksum over both HELLO and WELCOME."""
         start = pack([Kind.WELCOME, {**fields, "checksum": bytes(CHECKSUM.size)}])[: -CHECKSUM.size]
         self.send(start + CHECKSUM.pack(zlib.crc32(hello + start)))
         self._use_checksums()
@@ -316,7 +316,8 @@ class FramedConnection(asyncio.BufferedProtocol):
     def check_welcome(self, hello: bytes, welcome: bytes, fields: Mapping[str, object]) -> None:
         """Check the answer to a HELLO that has asked for checksums.  Raise Malformed.
 
-        Either of two fields is enough, so one flipped bit cannot turn the checksums off.
+        Either of the fields `checksum` and `checksums` turns checksums on, so one flipped bit
+        cannot turn them off.
         """
         if "checksum" in fields or ("checksums" in fields and fields["checksums"]):
             expected = CHECKSUM.pack(zlib.crc32(hello + welcome[: -CHECKSUM.size]))
@@ -421,7 +422,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         self._socket_transport.write(data)
 
     def take_bytes(self, data: bytes) -> None:
-        """Handle bytes that were read from the socket while the connection was quiet."""
+        """Handle bytes that the native loop has read from the socket, and has left to Python."""
         if self.open:
             self._start = self._end = 0
             if len(data) > len(self._buffer) - BUFFER // 2:

@@ -42,7 +42,7 @@ LONG = 1 << 20
 LONG_FRAMES = 8
 """... and how many of them clients may send at the same time.  Others wait."""
 OPERATORS = 16
-"""Beyond its limit of clients, a node has room for so many operators, and replicas that ask it."""
+"""How many operators and replicas a node admits as clients beyond its limit of clients."""
 UNREAD = 1 << 20
 """While this many bytes wait for a client, the node handles none of its requests."""
 ACK_FRAMES = 64
@@ -119,7 +119,7 @@ class InboundConnection(FramedConnection):
         """Something has arrived since the last check for silence."""
         self._timer: asyncio.TimerHandle | None = None
         self._sent = 0
-        """Number of bytes."""
+        """How many bytes have been written to this connection."""
         self._batch: Iterator[tuple[Any, ...]] | None = None
         """The questions of the last message that the node has not taken yet."""
 
@@ -232,7 +232,7 @@ class InboundConnection(FramedConnection):
     def _long_frame_ends(self) -> None:
         self.inbound.sending.remove(self)
         waiting, self.inbound.waiting = self.inbound.waiting, []
-        for connection in waiting:  # those for which there is no room wait again
+        for connection in waiting:  # a connection that finds no room waits again
             connection.release("long frames")
 
     def _rows_received(self, body: bytes) -> None:

@@ -133,7 +133,7 @@ class NativeSession:
 
     @property
     def is_quiet(self) -> bool:
-        """Whether Python has read all that has arrived, and more may come."""
+        """Whether Python has read all bytes that have arrived, and the connection is still open."""
         return not (self._incoming.pending or self._plain.pending or self._has_ended)
 
     def _decrypt(self) -> None:

@@ -11,7 +11,8 @@ class Origin(NamedTuple):
 
     A cluster gets an identity when it is founded, and another one when it is restored.  Releases up
     to 0.5.0 have founded clusters with the identity "".  Such a cluster adopts one through its log.
-    Greetings carry the adopted one apart, because old nodes and clients must go on seeing "".
+    HELLO and WELCOME carry the adopted identity in a separate field, because old nodes and clients
+    must go on seeing "".
     """
 
     identity: str | None = None

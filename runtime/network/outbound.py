@@ -162,7 +162,9 @@ class Outbound:
         self.round_trip = 0.0
         """How many seconds the peer took to answer last."""
         self._ping: tuple[int, float] | None = None
-        """The last frame before the ping that measures the round trip, and when it was sent."""
+        """While a ping measures the round trip: the number of the last frame before the ping, and
+        the time of the ping.
+        """
 
     # -- sending
 
@@ -357,7 +359,8 @@ class Outbound:
         connection = self._connection
         if self.unreachable or self._progress() != self._last_progress:
             self._update_congestion()
-            self.context.clients.congestion_changed()  # those that still wait start the next check
+            # Inserts that still wait start the next check.
+            self.context.clients.congestion_changed()
             return
         self.unreachable = self._silent = True
         if connection is not None:

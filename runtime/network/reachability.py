@@ -15,15 +15,19 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 UNACKNOWLEDGED = 2.0
-"""A connection between nodes is given up if its data has no acknowledgement for so many seconds."""
+"""Seconds after which a connection between nodes is closed if TCP has not acknowledged its data."""
 SLOW_CONNECT, PROBE = 1.0, 0.5
-"""Seconds after which an attempt to connect is accompanied by probes, and that each probe takes."""
+"""After SLOW_CONNECT seconds, a pending attempt to connect also probes the host with new
+connections.  Each probe waits for PROBE seconds.
+"""
 IDLE, INTERVAL, PROBES = 4, 2, 3
 """The keepalives of the kernel: seconds until the first, seconds between two, and their number."""
 LONG_PAUSE = 0.8
-"""A client connects anew if TCP has repeated its data in vain, and now waits so many seconds."""
+"""A client reconnects once TCP's pause between two retransmissions reaches this many seconds."""
 TCP_INFO = struct.Struct("2xB5xI")
-"""Of Linux's `tcp_info`: how often the oldest data was repeated, and the pause in microseconds."""
+"""Two fields of Linux's `tcp_info`: the number of retransmissions, and the pause before the next
+one in microseconds.
+"""
 
 Result = TypeVar("Result")
 
@@ -41,7 +45,11 @@ async def accepts(host: str, port: int, seconds: float) -> bool:
 
 
 async def unless_back(connecting: Awaitable[Result], host: str, port: int) -> Result:
-    """Wait for an attempt to connect.  Raise ConnectionError when a new one would be faster."""
+    """Wait for an attempt to connect.
+
+    If the host was unreachable and is back, raise ConnectionError: a new attempt is then faster
+    than TCP's next retransmission.
+    """
     loop = asyncio.get_running_loop()
 
     async def probe() -> None:
@@ -72,9 +80,9 @@ def give_up_early(connection: Any) -> None:
 
 
 def is_cut_off(connection: Any) -> bool:
-    """Return whether the data of a socket does not get through, where the system tells that.
+    """Return whether TCP keeps retransmitting the data of a socket.  Only Linux reports that.
 
-    Unlike with `give_up_early`, the other side may take its time to read.
+    Unlike `give_up_early`, this tolerates a peer that is only slow to read.
     """
     if connection is None or sys.platform != "linux":
         return False

@@ -12,13 +12,15 @@ RECORD = 1 << 14
 
 
 class Records:
-    """The records of one connection.  `protocol` is asyncio's, which has no public name."""
+    """The TLS records of one connection.  `protocol` is asyncio's private TLS protocol object."""
 
     def __init__(self, protocol: Any) -> None:
         self._tls: Any = protocol._sslobj
         self.engine = self._tls.engine if isinstance(self._tls, NativeSession) else None
-        """If the engine handles the connection: what the native loop uses in place of these
-        methods."""
+        """The engine's TLS session, if the engine encrypts this connection.
+
+        The native loop then uses it instead of the methods below.
+        """
         self._incoming: ssl.MemoryBIO = protocol._incoming
         self._outgoing: ssl.MemoryBIO = protocol._outgoing
 

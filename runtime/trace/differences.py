@@ -1,4 +1,4 @@
-"""Finds the moment from which replicas differ to the end of a run."""
+"""Finds the moment at which replicas begin to differ for the rest of a run."""
 
 from __future__ import annotations
 

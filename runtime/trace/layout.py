@@ -67,7 +67,11 @@ class Diagram:
     steps: list[list[Any]] = field(default_factory=list)
     """[text, node and tick, the steps below it] of all derivations"""
     explained: dict[str, int] = field(default_factory=dict)
-    """The step for "moment/node/row", and for "moment/node" that of a violated invariant."""
+    """Indexes into `steps`.
+
+    The key "moment/node/row" leads to the derivation of a row, and "moment/node" to the derivation
+    of a violated invariant.
+    """
     unexplained: str = ""
     """Why the page has no derivations."""
     file: str = ""
@@ -289,7 +293,7 @@ def cells(row: Sequence[object]) -> str:
 
 
 def _text(value: object) -> str:
-    """Return the same text for a value, and for what a file has made of it."""
+    """Return the text of a value.  The text is the same after a round trip through a trace file."""
     if isinstance(value, list | tuple):
         return f"[{', '.join(map(_text, value))}]"
     if isinstance(value, dict) and (scalar := from_tagged(value)) is not None:

@@ -68,7 +68,11 @@ class TickRecord:
     added: Rows = field(default_factory=dict)
     removed: Rows = field(default_factory=dict)
     taken: Rows = field(default_factory=dict)
-    """The rows of durable channels.  A frame may repeat one, or bring it for a later tick."""
+    """The rows of durable channels that this tick took.
+
+    They may differ from the frames that it received: a frame may repeat a row, or bring a row that
+    a later tick takes.
+    """
     clock: float = 0.0
     """What `now()` returned, if that is not `time`."""
 
@@ -107,7 +111,8 @@ class RunRecord:
 class EventRecord:
     """Anything else that happened, for example `start`, `stop`, `rejected`, `lost` or `crash`.
 
-    `violated` says that something must hold, and does not.  `ids` are the frames that were lost.
+    The event `violated` reports a property that does not hold.  `ids` are the frames that were
+    lost.
     """
 
     what: str

@@ -13,7 +13,7 @@ Other = TypeVar("Other")
 
 
 class Page(list[Row]):
-    """The rows of a full page, and what makes the cursor of the next one."""
+    """The rows of a full page, and a function that returns the cursor of the next page."""
 
     def __init__(self, rows: Iterable[Row], cursor: Callable[[], str]) -> None:
         super().__init__(rows)
@@ -29,11 +29,14 @@ class Ok(NamedTuple, Generic[Row]):
 
     @property
     def cursor(self) -> str | None:
-        """The `cursor=` for the next page of a query with `first`; None if this one is not full."""
+        """Pass it as `cursor=` to get the next page of a query with `first`.
+
+        It is None if this page is not full.
+        """
         return self.rows.cursor() if isinstance(self.rows, Page) else None
 
     def with_rows(self, rows: list[Other]) -> Ok[Other]:
-        """Return this answer with its rows in another form."""
+        """Return a copy of this answer with other `rows`, and with the same cursor."""
         if isinstance(self.rows, Page):
             rows = Page(rows, self.rows.cursor)
         return Ok(self.id, rows, self.token)

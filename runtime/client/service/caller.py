@@ -124,7 +124,8 @@ class Caller:
     ) -> Ok[Any]:
         """Retry a call, and keep the token of its answer.
 
-        `own` says that the call has begun with the token of this connection.
+        `own` says that the call uses the session token of this connection, and not a token that the
+        caller has passed.
         """
         try:
             answer = await self.retry(attempts, timeout, first)
@@ -188,7 +189,10 @@ class Caller:
             await asyncio.sleep(PAUSE)
 
     def _follow_upgrade(self, attempts: Attempts) -> bool:
-        """Give a call the signature of the present connection.  Return whether it had another."""
+        """Switch a call to the signature that the node has now.
+
+        Return whether that is a change.
+        """
         name = attempts.signature.name
         if "." in name:  # the result of a task, or a question of the protocol
             return False
@@ -243,7 +247,10 @@ class Caller:
     def _change(
         self, name: str, values: Sequence[object], named: Mapping[str, Any]
     ) -> asyncio.Future[Any] | None:
-        """Return what ends when the answer of a query may have changed; None if it must poll."""
+        """Return a future that completes when the answer of a query may have changed.
+
+        Return None if the watch must poll instead.
+        """
         if named.get("latest") or GROUPS in self._collections():
             return None  # one replica does not learn of all writes at once
         if "connection" not in self._session.welcome:
@@ -270,13 +277,18 @@ class Caller:
         return id_
 
     async def catch_up(self, timeout: float) -> None:
-        """Return when the replica has all that the log has now.  An edit without rows does that."""
-        with suppress(Refused):  # it names no version
+        """Return when the replica has applied all that the log has now.
+
+        This sends an empty edit through the log.
+        """
+        with suppress(Refused):  # the edit names no version, so it is refused
             await self.edit(Edit(TRIAL, "", Note("", "", "", ""), (), ()), timeout)
 
     async def decided(self) -> None:
         """Return when the log has all calls of this connection."""
-        if GROUPS not in self._collections():  # there, no call is answered before that
+        # A partitioned service answers a call only when the log has it, so there is nothing to wait
+        # for.
+        if GROUPS not in self._collections():
             signature = Signature(DECIDE, self._collections())
             await self.retry(Attempts(signature, (), self.token), LONGEST)
 

@@ -45,7 +45,7 @@ class Client(Protocol):
 
 
 class _Place(NamedTuple):
-    """The next change of one group's feed.  A cursor has one for each group."""
+    """The position of the next change in one group's feed.  A cursor has one for each group."""
 
     cluster: str
     origin: int
@@ -53,7 +53,7 @@ class _Place(NamedTuple):
 
 
 class _Span(NamedTuple):
-    """The row of FEED."""
+    """The only row of the table `FEED`, which says what range of changes the feed holds."""
 
     cluster: str
     origin: int
@@ -95,12 +95,15 @@ class _Group:
     def __init__(self, node: Client) -> None:
         self._node = node
         self._connection: object = None
-        """The collections of the node, of which each connection has its own."""
+        """The node's `collections`.
+
+        Each connection has its own object, so this identifies the connection.
+        """
         self.rows: Mapping[str, Callable[[Any], Any]] = {}
         """For each table of the feed: the function that makes a named tuple of a row."""
         self._keys: Mapping[str, int] = {}
         self._most = BLOCK
-        """For how many changes one request asks."""
+        """How many changes one request asks for."""
 
     async def _learn(self) -> None:
         """Learn the tables of the feed, unless the connection is the same as before."""
@@ -125,7 +128,7 @@ class _Group:
             raise _Moved
 
     async def _select(self, *more: Selection) -> tuple[_Span, list[list[Any]]]:
-        """Return the span of the feed, and more rows of the same moment."""
+        """Return the span of the feed, and the rows of `more` selections from the same tick."""
         await self._learn()
         while True:
             try:
@@ -134,14 +137,14 @@ class _Group:
                 self._stay(self._connection)
             if spans:
                 return _Span(*spans[0]), found  # type: ignore[arg-type]
-            await self._catch_up()  # the feed begins with a round
+            await self._catch_up()  # the feed has no row before the log's first round
 
     async def _catch_up(self) -> None:
         await self._node.calls.catch_up(USUAL)
         self._stay(self._connection)
 
     async def beginning(self) -> _Place:
-        """Return the first place of a feed that has all rows.  Or raise CursorExpired."""
+        """Return the start of the feed.  Raise CursorExpired if some rows are older than that."""
         while True:
             with suppress(_Moved):
                 span, _ = await self._select()

@@ -5,8 +5,8 @@ order: the shortest prefix that separates the last row of a page from the next r
 little of either row, and a change to their other columns does not move it.  Its digest ties it to
 the query, the order and the arguments.
 
-The node tells how long that prefix is in the rank of the last row, which older clients ignore.
-The cursors of release 0.6.0 are whole rows.  A node of that release still needs these.
+The node sends the length of that prefix as part of the last row's rank, where older clients ignore
+it. The cursors of release 0.6.0 are whole rows.  A node of that release still needs these.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class PageStart(NamedTuple):
 
 
 class Pages:
-    """Writes and reads the cursors of one query.  `plain` gives a value its one form."""
+    """Writes and reads the cursors of one query.  `plain` converts a value to canonical form."""
 
     def __init__(
         self,
@@ -54,7 +54,9 @@ class Pages:
         assert isinstance(size.type, ir.Plain) and isinstance(row.type, ir.TupleOf)
         self.size, self._row = int(size.type.choices[0]), row.type
         self._order, self._places = "", list[int]()
-        """As in `by="-at"`, and the columns as they are compared.  An older node does not say."""
+        """The order, such as "-at" for `by="-at"`, and the column positions in the order in which
+        they are compared.  Both stay empty with an older node, which does not send them.
+        """
         if bounded := collections.get(boundary_input(query)):
             assert isinstance(order := bounded.columns[-3].type, ir.Plain)
             self._order = str(order.choices[0])
@@ -96,7 +98,11 @@ class Pages:
         )
 
     def _typed(self, value: Any, type_: ir.Type) -> Any:
-        """Return a value of a boundary in its one form.  A cut text is none of a type's choices."""
+        """Convert a value of a boundary to canonical form.
+
+        Text is not checked against its type: it may be cut short, and then matches none of the
+        type's choices.
+        """
         if isinstance(type_, ir.Plain) and isinstance(value, str):
             inner = type_.of if type_.name == "Optional" else type_
             if isinstance(inner, ir.Plain) and inner.name in ("str", "Address"):
@@ -119,7 +125,11 @@ class Pages:
 
 
 def _after_all_with(value: Any, length: int) -> tuple[Any, bool]:
-    """Return the least text after all that begin as this one, and True; or else the text itself."""
+    """Return the least text above all texts that share the first `length` characters of `value`.
+
+    For example, "abcde" and 2 give `("ac", True)`.  If no such text is shorter than `value`, return
+    `(value, False)`.
+    """
     for end in range(length, len(value)):
         if isinstance(value, bytes) and value[end - 1] < 0xFF:
             return value[: end - 1] + bytes([value[end - 1] + 1]), True

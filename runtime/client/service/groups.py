@@ -49,7 +49,7 @@ class GroupSessions:
     async def _once(
         self, name: str, work: Callable[[], Coroutine[Any, Any, None]], seconds: float
     ) -> None:
-        """Begin some work unless it has begun, and wait for it while it is new."""
+        """Start `work` unless it has been started.  Wait for it during its first `FIRST_WAIT`."""
         loop = asyncio.get_running_loop()
         if name not in self._tasks and not self._main.closed:
             self._tasks[name] = loop.create_task(self._until_done(work)), loop.time() + FIRST_WAIT

@@ -41,7 +41,7 @@ CALLER = "caller()"
 REPEATED = "repeated()"
 """The option that says that an earlier attempt with the same key may still take effect."""
 SORTED = "sorted()"
-"""The option with the same arguments, but the members of each JSON object in their order."""
+"""The option that holds the same arguments with the members of each JSON object sorted."""
 
 
 @lru_cache(16)  # the replies of one tick have the same token
@@ -51,7 +51,7 @@ def token_of(parts: tuple[str, int, tuple[tuple[str, int], ...]]) -> Token:
 
 
 def new_ids(count: int) -> list[str]:
-    """Return ids for calls without a key: 120 random bits after the last byte of the second.
+    """Return ids for calls without a key: one byte of the current second, then 120 random bits.
 
     So the answers of one moment lie together in a store.  Otherwise SQLite would write a page for
     each one, when it is added and again when it is forgotten.  The ids are sorted.
@@ -67,7 +67,10 @@ class Taught(NamedTuple):
     forms: _engine.Forms
     is_query: bool
     record: tuple[object, int] | None
-    """What makes a row of so many values, if that is all that its answer needs."""
+    """The function that builds a row of the answer, and the number of its values.
+
+    None if the answer needs more work than that.
+    """
 
 
 class Signature:
@@ -115,7 +118,7 @@ class Signature:
     def arguments(
         self, values: Sequence[object], named: Mapping[str, object], caller: str = ""
     ) -> tuple[Any, ...]:
-        """Return the arguments of a call in their one form, or raise RequestFailed."""
+        """Return the arguments of a call in canonical form, or raise RequestFailed."""
         natively = self._natively
         found = None if named or natively is None else natively.formed(tuple(values))
         if found is None:
@@ -184,7 +187,7 @@ class Signature:
                 yield self._hash(key, names, call.arguments, call.caller)
 
     def _of_another_version(self, row: Sequence[Any]) -> Any:
-        """Return a row that another version may have answered, as this version has it."""
+        """Convert a row, which another version may have answered, to this version's columns."""
         row = row[: self._width]
         if len(row) < self._width:
             added = self._answer.columns[len(row) :] if self._answer else ()
@@ -298,14 +301,17 @@ class Attempts:
         """The user for whom the client acts, even if no rule reads it."""
         self._key: _Key | None = None
         self._recalls: list[str] = []
-        """The ids to ask for before the call is made."""
+        """The ids that this call may have had earlier.
+
+        The client asks for an answer under each of them before it makes the call.
+        """
         self._is_checked = False
-        """Whether these ids include those of the earlier signatures."""
+        """Whether `_recalls` includes the ids under the operation's earlier signatures."""
         self.goes_on = False
         """Whether the last reply has told how to go on, so that the next attempt need not wait."""
 
     def use_key(self, key: str, in_order: Sequence[object] | None = None) -> None:
-        """Take the id from an idempotency key.  `in_order` is what the option SORTED has."""
+        """Derive the call's id from an idempotency key.  `in_order` is the option `SORTED`."""
         self._key, self._given = _Key(key, in_order), True
         self._plan_ids()
 
@@ -368,7 +374,10 @@ class Attempts:
         self.unanswered = not self.signature.is_query
 
     def _learns(self, outcome: str, reason: str, rows: Any) -> bool:
-        """Take a reply that is about earlier ids.  Return whether it was one."""
+        """Handle a reply that concerns earlier ids of this call.
+
+        Return False for other replies.
+        """
         if self._key is not None and (outcome, reason) == (
             records.FAILED,
             records.OTHER_PARAMETERS,

@@ -1,4 +1,4 @@
-"""What the objects need of a node."""
+"""The methods of a node that locks, maps and queues use, and checks of their arguments."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Asking(Protocol):
 
     @property
     def collections(self) -> Mapping[str, object]:
-        """Those of the node's program.  Each connection has another mapping."""
+        """The collections of the node's program.  Each new connection has a new mapping."""
 
     @property
     def closed(self) -> bool:

@@ -55,9 +55,9 @@ class Entries:
     ) -> dict[Any, Any]:
         """Return the keys with their values, all read at one moment, and sorted by key.
 
-        A `prefix` selects the keys that begin with it: text, bytes, or the first items of a tuple.
-        A range goes from `start` on, and ends before `end`.  For a page, give a `limit`, and as
-        `after` the last key of the page before.
+        With a `prefix`, only the keys that begin with it are returned.  A prefix is text, bytes, or
+        the first items of a tuple.  A range includes `start` and excludes `end`.  To read in pages,
+        give a `limit`, and pass the last key of the previous page as `after`.
         """
         view = self._view("item", Keys.of(prefix=prefix, start=start, end=end, after=after))
         found: dict[Any, Any] = {}

@@ -45,7 +45,7 @@ class Keys(NamedTuple):
 
 
 def _next(key: Any) -> Any:
-    """Return a value that is above a key, and not above any greater key."""
+    """Return an exclusive lower bound: above `key`, and at most the next greater key."""
     match key:
         case int():
             return key + 1 if key < GREATEST_INT else ""

@@ -1,4 +1,4 @@
-"""Blocks that hold something for as long as they renew it.
+"""Runs a block while it holds a lease, such as a lock or a job, and keeps renewing the lease.
 
 A lease lasts `ttl` seconds from the moment *before* its last renewal was asked for.  Replicas count
 from the moment when they heard of it, which is later.  So the client stops before anybody else
@@ -65,7 +65,7 @@ async def leased(
     `ask` asks for the thing or renews the lease; it gets the seconds that this may take.  If the
     lease is lost, the block is cancelled, and `LeaseLost` is raised.
 
-    With a `timeout`, `ask_once` comes first.  It gets the thing only if that is free.
+    With a `timeout`, `ask_once` is called first.  It takes the thing only if nobody holds it.
     """
     if not (isinstance(ttl, (int, float)) and ttl >= SHORTEST):
         raise RequestFailed(

@@ -1,4 +1,4 @@
-"""Locks, and leaders, who hold a lock for as long as they can."""
+"""Locks and leader election.  A leader holds a lock for as long as it can."""
 
 from __future__ import annotations
 

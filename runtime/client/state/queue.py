@@ -83,8 +83,8 @@ class Queue:
         """Wait for a job, which is done at the end of the block.
 
         If the block fails or the worker dies, another worker gets the job after `ttl` seconds.  If
-        this happens too early, the block is cancelled, and `LeaseLost` is raised.  A job that has
-        had `max_attempts` goes to the dead letters instead.
+        the worker loses the job while the block still runs, the block is cancelled, and `LeaseLost`
+        is raised.  A job that has had `max_attempts` goes to the dead letters instead.
 
         After `timeout` seconds without a job, `TimedOut` is raised.  With 0, `take` does not wait.
         """

@@ -1,4 +1,7 @@
-"""Refuses what would come back from the replicas as something else.  Packs dicts and lists."""
+"""Refuses values that would change their type on the way to the replicas and back.
+
+Dicts and lists are packed as JSON.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,8 @@ JSON = "\0json"
 def checked_key(key: Any) -> Any:
     """Return a key or an item of a set, or raise RequestFailed.
 
-    Replicas tell 1 from True and 1.0.  A `dict` and a `set` do not, so only 1 can be a key.
+    Replicas treat 1, True and 1.0 as three values, but Python's `dict` and `set` treat them as one.
+    So bools and floats cannot be keys.
     """
     if isinstance(key, tuple):
         return tuple(map(checked_key, key))

@@ -91,13 +91,13 @@ class View:
         return row[0] == self.name and self.keys.has(row[1])
 
     def begin(self) -> Awaitable[Any]:
-        """Ask for a cursor that is before all later requests."""
+        """Ask the node for a cursor at its current state, before it handles any later request."""
         return self.node._request("range_changes", self.view, self.name, *self.keys, None, False)
 
     async def changes(self, begun: Awaitable[Any] | None = None) -> Changes:
         """Yield the current rows, unless the watch has `begun`, and then all changes.
 
-        Those that come together are yielded at once.
+        Changes that arrive together are yielded as one list.
         """
         with suppress(_EarlierRelease):
             async with aclosing(self._filtered(begun and await self._known(begun))) as found:

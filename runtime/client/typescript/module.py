@@ -225,6 +225,6 @@ def _key(name: str) -> str:
 
 
 def _comment(text: str) -> str:
-    """Return a text as a comment that it cannot leave, and that is no directive to a tool."""
+    """Return a text as a doc comment.  `*/` and `@` are escaped, so the text stays only text."""
     line = "".join(one if one.isprintable() else " " for one in " ".join(text.split()))
     return "/** {} */".format(line.replace("*/", "*\\/").replace("@", "\\@"))

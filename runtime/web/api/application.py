@@ -17,7 +17,7 @@ from bloomish.runtime.web.api.problems import Problem, json_response
 Reply = Response | Stream
 """A response, or server-sent events."""
 PASSING = ("unavailable", "session_lost")
-"""The errors after which a watch should connect again."""
+"""The temporary errors, after which a watch should connect again."""
 
 
 class Application(ABC):

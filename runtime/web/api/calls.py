@@ -59,7 +59,7 @@ class Parameter:
         try:
             return text if self.is_text else parse_json(text)
         except ValueError:
-            return text  # which fits no type but Any
+            return text  # this text fits only the type Any
 
 
 def _kinds(schema: Mapping[str, Any]) -> set[str]:
@@ -70,7 +70,10 @@ def _kinds(schema: Mapping[str, Any]) -> set[str]:
 
 
 def _by_schema(value: object, schema: Mapping[str, Any]) -> object:
-    """Follow JSON Schema where a feed does not: 2.0 is an integer, and a record is no array."""
+    """Apply two rules of JSON Schema that the reader of `--feed` files does not apply.
+
+    2.0 counts as an integer, and an array is not accepted in place of a record.
+    """
     kinds = _kinds(schema)
     if isinstance(value, float) and "integer" in kinds and abs(value) < 2**53:
         return int(value) if value.is_integer() else value

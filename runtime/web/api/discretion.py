@@ -57,6 +57,6 @@ class Discretion:
 
 
 def unavailable(fault: BloomishError) -> Problem:
-    """Return that the service is away, but not why: that names addresses and files."""
+    """Return the error `unavailable` without its cause, which would name addresses and files."""
     log.warning("%s", fault)
     return Problem("unavailable", ERRORS["unavailable"][1])

@@ -36,12 +36,15 @@ def problem_event(problem: Problem, **more: object) -> bytes:
 
 
 def as_stream(problem: Problem) -> Response:
-    """Return a problem as a stream that ends.  After any other status, an EventSource gives up."""
+    """Return a problem as an event stream with status 200 and a single event.
+
+    A browser's EventSource does not reconnect after any other status.
+    """
     return Response(problem_event(problem), headers=_HEADERS)
 
 
 async def until_one_ends(*works: Awaitable[object]) -> None:
-    """Run some things until the first one returns or raises, and then cancel the others."""
+    """Run awaitables until the first one returns or raises, and then cancel the others."""
     tasks = [asyncio.ensure_future(one) for one in works]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

@@ -110,10 +110,10 @@ class Guard:
                 raise Problem("unavailable", "the check of the caller has no result") from None
 
     def notice(self, collections: Mapping[str, CollectionInfo]) -> None:
-        """Learn what a node runs.  The guard of an API does not depend on that."""
+        """Take note of the collections of a node.  Only the console's guard needs them."""
 
     def confirm(self, request: Request) -> None:
-        """Raise Problem if an admitted request may not pass after what `notice` has learned."""
+        """Check an admitted request again, after `notice` has seen the node.  Raise Problem."""
 
 
 def checked_origins(given: Iterable[str]) -> tuple[str, ...]:

@@ -44,7 +44,7 @@ _KINDS = {
     RequestFailed: "bad_argument",
     BloomishError: "unavailable",
 }
-"""The first class that fits an exception counts."""
+"""The `error` for each class of exception.  The first class that matches decides."""
 
 
 class Problem(Exception):

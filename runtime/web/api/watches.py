@@ -18,13 +18,13 @@ from bloomish.runtime.web.api.request import StrictRequest
 WATCHES = 1_000
 """How many watches share one stream."""
 OF_A_CALLER, OF_ALL = 2_000, 30_000
-"""How many watches an API serves at once."""
+"""How many watches an API serves at once: for one caller, and in total."""
 UNSENT = 8
 """How many watches of one stream may run their query, or wait to send its answer, at once."""
 
 
 class OpenWatches:
-    """Counts the watches of an API, so that one caller cannot take the room of all."""
+    """Counts the watches of an API, so that one caller cannot use up the limit of all callers."""
 
     def __init__(self) -> None:
         self._of, self._all = Counter[str | None](), 0

@@ -65,7 +65,7 @@ _PICTURE = HEADERS | {
 class Console(Application):
     """Shows the nodes of a cluster file.
 
-    `api_of` returns the path of the API of a role.  Without `writes`, that takes only queries.
+    `api_of` returns the path of the API of a role.  Without `writes`, that API takes only queries.
     """
 
     def __init__(
@@ -104,7 +104,8 @@ class Console(Application):
         except BloomishError as fault:
             raise Problem("failed", str(fault)) from None
         finally:
-            self._guard.confirm(request)  # this request may be the first that has met callers
+            # This request may have just revealed that the service has callers.
+            self._guard.confirm(request)
         if reply is None:
             raise Problem("not_found", f"there is no {shortened(f'/{path}')}\n  help: try /")
         return reply if isinstance(reply, Response) else partial(self._guarded, request, reply)
@@ -127,7 +128,8 @@ class Console(Application):
                 return json_response(await self._checker.reasons(*await self._version()))
             case "picture":
                 picture = await self._checker.report(*await self._version(), "html")
-                if "wait" in given:  # a frame could not show an error
+                # The page first asks with `wait`, because an iframe could not show an error.
+                if "wait" in given:
                     return json_response({})
                 return Response(picture, 200, _PICTURE, "text/html")
             case "rows":

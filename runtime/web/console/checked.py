@@ -19,7 +19,9 @@ class Checker:
 
     def __init__(self) -> None:
         self._runs: dict[str, tuple[object, asyncio.Task[str]]] = {}
-        """By format: what was checked, and the report."""
+        """For each output format: the version that was checked, and the task that yields the
+        report.
+        """
 
     async def reasons(self, spec: TargetSpec, version: object) -> dict[str, dict[str, Any]]:
         """Return what `check` says about each operation, by service."""

@@ -24,10 +24,10 @@ TOKEN = "token"
 
 
 class ConsoleGuard(Guard):
-    """Admits those for whom `own` returns True.
+    """Admits a request if the function `own` returns True for it.
 
-    Without `own`, it admits those who know the secret.  As long as there are no callers, it admits
-    all whom `of_api` admits.
+    Without `own`, it admits requests that have the secret.  While neither the service nor its API
+    has callers, it admits every request that the function `of_api` admits.
     """
 
     def __init__(self, own: Authorize | None, of_api: Authorize | None, port: int) -> None:
@@ -50,7 +50,10 @@ class ConsoleGuard(Guard):
             self.when_locked()
 
     def notice(self, collections: Mapping[str, CollectionInfo]) -> None:
-        """Learn what a node runs.  An upgrade, or a node that was down, may bring callers."""
+        """Ask for the console's own credential if a node's service reads `caller()`.
+
+        This may show only later: after an upgrade, or when a node that was down comes back.
+        """
         if has_callers(collections):
             self.expect_callers()
 

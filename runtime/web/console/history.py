@@ -43,7 +43,7 @@ class Interval:
     """By operation: why its last call has failed, if its node says so."""
     channels: Counter[str] = field(default_factory=Counter)
     work: dict[tuple[str, str], tuple[int, float]] = field(default_factory=dict)
-    """By node and `tick` or `commit`: their number, and their seconds."""
+    """For each node and kind of work (`tick` or `commit`): the count, and the total seconds."""
 
     def add(self, node: str, role: str, before: Status, now: Status) -> None:
         """Add what a node has counted between two reports."""

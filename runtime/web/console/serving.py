@@ -29,7 +29,7 @@ PAUSE = 2.0
 
 
 class _Site:
-    """Consoles and APIs by path.  If they share one, the console serves `/` and `/-/...`."""
+    """Consoles and APIs by path.  At a path that has both, the console gets `/` and `/-/...`."""
 
     def __init__(self, server: WebServer, guard: ConsoleGuard) -> None:
         self._server, self._guard = server, guard
@@ -77,7 +77,8 @@ async def console_and_apis(
 ) -> AsyncIterator[None]:
     """Serve a cluster that this process has launched.
 
-    Each of several services is below the name of its role, with a console of its own nodes.
+    With several services, each is served under the name of its role, and has a console for its own
+    nodes.
     """
     guard = ConsoleGuard(server.console, server.authorize, server.port)
     site, services = _Site(server, guard), service_roles(cluster.roles)
