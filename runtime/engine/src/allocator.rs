@@ -1,12 +1,12 @@
 //! Where the engine's memory comes from.
 //!
-//! Values and rows come and go in every tick, and mimalloc needs the least time for that. Large
-//! blocks are better left to the system, which makes them longer without a copy.
+//! Every tick allocates and frees values and rows, and mimalloc is the fastest at that. Large
+//! blocks come from the system's allocator, which can grow them without a copy.
 
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
 
-/// Blocks of this many bytes are large.
+/// A block of at least this many bytes comes from the system's allocator.
 const LARGE: usize = 1 << 18;
 
 /// Ask Linux for huge pages if a block is very large. Then a lookup in it waits less for memory.
@@ -24,7 +24,7 @@ fn in_huge_pages(block: *mut u8, size: usize) -> *mut u8 {
 
 pub struct Allocator;
 
-// SAFETY: the size of a block says which of the two allocators has it.
+// SAFETY: the size of a block tells which of the two allocators owns it.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         match layout.size() < LARGE {

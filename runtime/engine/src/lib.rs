@@ -4,8 +4,8 @@
 //! from the layers before its own, and no files import each other in a circle.
 //! `tests/runtime/engine/test_layers.py` checks that.
 //!
-//! The engine also does what a running node must do for each row, and in each ordinary step.
-//! Without it, Python does the same, and writes the same bytes:
+//! The engine also takes over the work that a running node does for each row, and in each ordinary
+//! step. Without the engine, Python does the same work, and writes the same bytes:
 //!
 //! | work | here | in Python |
 //! |---|---|---|
@@ -84,7 +84,7 @@ mod maintenance {
     pub mod tick;
 }
 
-/// What `runtime/store` does for each row. It can do all of that without the engine, too.
+/// The work that `runtime/store` does for each row. The store also has Python code for all of it.
 mod store {
     pub mod cells;
     pub mod changes;

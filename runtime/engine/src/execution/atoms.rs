@@ -34,7 +34,8 @@ struct Search<'s> {
     seen: Seen,
     /// Rows from this id on are not seen.
     cap: u32,
-    /// Set if one row for each match is all that can be found, or all that is needed.
+    /// Set if the search may stop at the first row of each match: no other row exists, or no other
+    /// row is needed.
     single: bool,
 }
 
@@ -70,12 +71,12 @@ impl Search<'_> {
         self.seen == Seen::Alive && self.has_no_checks()
     }
 
-    /// Is the row found by its key among the live rows?
+    /// Can the search find the row with one lookup of the primary key among the live rows?
     fn is_by_key(&self) -> bool {
         self.atom.access == Access::Primary && !matches!(self.seen, Seen::Known | Seen::AtStart)
     }
 
-    /// Write the values that a match looks up.
+    /// Write the values that a match looks up into `room`, and return them.
     #[inline(always)]
     fn key<'k>(&self, regs: Registers, room: &'k mut [Word]) -> &'k [Word] {
         for (word, &operand) in room.iter_mut().zip(&self.atom.key[..]) {
@@ -101,7 +102,7 @@ impl Search<'_> {
         })
     }
 
-    /// Touch the rows that a batch will look up, so that their cache misses overlap.
+    /// Prefetch the rows that a batch will look up, so that their cache misses overlap.
     fn read_ahead(&self, batch: &Batch) {
         let index = if let Access::Index(slot) = self.atom.access { Some(slot) } else { None };
         if self.atom.key.is_empty() || !self.relation.is_large(index) || batch.lanes.size() < 4 {
@@ -116,7 +117,7 @@ impl Search<'_> {
 }
 
 impl Atom {
-    /// Return the lanes that match a row, and bind its values.
+    /// Return the lanes that match `row`, and bind the row's values in these lanes.
     #[inline(always)]
     pub fn take_row(&self, row: &[Word], batch: &mut Batch) -> Lanes {
         let value = |column: u16| row[usize::from(column)];
@@ -138,7 +139,7 @@ impl Atom {
 }
 
 impl<'a> Exec<'a, '_> {
-    /// Return the row of an atom's relation if it has only one, and the run sees just that.
+    /// Return the only row of an atom's relation, if this run sees that row and no other.
     #[inline(always)]
     pub fn lone_row(&self, at: usize, atom: &Atom) -> Option<&'a [Word]> {
         let (job, relation) = (self.job, &self.relations[atom.relation]);
@@ -150,7 +151,7 @@ impl<'a> Exec<'a, '_> {
         (is_seen && job.caps.get(at).is_none_or(|&cap| id < cap)).then(|| relation.row(id))
     }
 
-    /// Go on with the rows that match an atom. Return true if the run is over.
+    /// Run the next steps with the rows that match an atom. Return true if the run is over.
     #[inline(never)]
     pub fn rows(&mut self, at: usize, atom: &Atom, mut batch: Batch) -> Run<bool> {
         let job = self.job;
@@ -167,7 +168,7 @@ impl<'a> Exec<'a, '_> {
             self.env.worked(relation.live() * batch.lanes.size());
         }
         let cap = job.caps.get(at).copied().unwrap_or(ALL);
-        // If the atom binds nothing, its other rows would derive the same again.
+        // If the atom binds nothing, a second matching row would only derive the same head row.
         let single = atom.binds.is_empty() && !job.counts
             || seen == Seen::Alive && atom.access != Access::Delta && relation.live() == 1;
         let mut search = Search { atom, relation, seen, cap, single };
@@ -181,7 +182,7 @@ impl<'a> Exec<'a, '_> {
             || found.count > 0 && self.take(at, &search, &mut batch, &found)?)
     }
 
-    /// Go on with the rows of an ordered index, one match after the other.
+    /// Run the next steps with the rows of an ordered index, for one match after the other.
     #[inline(never)]
     fn in_order(
         &mut self,
@@ -243,7 +244,9 @@ impl<'a> Exec<'a, '_> {
         Ok(batch.lanes.without(found.served()))
     }
 
-    /// Gather the rows that match. Go on with them whenever they fill a batch, and leave the rest.
+    /// Gather the matching rows in `found`. Run the next steps whenever they fill a batch.
+    ///
+    /// The rows of the last, partial batch stay in `found` for the caller.
     #[inline(never)]
     fn search(
         &mut self,
@@ -347,7 +350,7 @@ impl Gathering<'_, '_, '_, '_> {
         Ok(false)
     }
 
-    /// Gather those of the rows that fit. Return true if the run is over.
+    /// Gather each row in `ids` for which `fits` holds. Return true if the run is over.
     #[inline(always)]
     fn among(
         &mut self,
@@ -371,7 +374,8 @@ impl Gathering<'_, '_, '_, '_> {
         Ok(false)
     }
 
-    /// Run the next steps for the rows so far, and forget them. Return true if the run is over.
+    /// Run the next steps with the gathered rows, and empty `found`. Return true if the run is
+    /// over.
     #[inline(always)]
     fn pass_on(&mut self) -> Run<bool> {
         let over = self.exec.take(self.at, self.search, self.batch, self.found)?;

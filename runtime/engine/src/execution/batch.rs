@@ -2,8 +2,9 @@
 //!
 //! Each match has a *lane*, and each register has a column with a value for every lane. So a step
 //! decides once what to do, and then does it in a short loop over the lanes. A lookup in a large
-//! relation first touches the places of all lanes, so that their waits for memory overlap. If a
-//! computation fails, that match goes on alone, to see whether it counts.
+//! relation first prefetches for all lanes, so that their cache misses overlap. If a computation
+//! fails, that match runs through the remaining steps alone, because the failure counts only if all
+//! other literals match.
 
 use crate::plan::steps::{Atom, Operand};
 use crate::relations::lanes::{Lanes, LANES};
@@ -67,7 +68,7 @@ impl Batch<'_> {
         }
     }
 
-    /// Give a register one value for each match.
+    /// Store one value for each match in a register.
     pub fn write(&mut self, reg: u16, values: &[Word]) {
         let column = &mut self.columns[usize::from(reg)];
         match self.lanes.has_no_gaps() {
@@ -107,7 +108,7 @@ impl Found {
         Found { lanes: [0; LANES], ids: [0; LANES], count: 0 }
     }
 
-    /// Add a result if it `fits`. There must be room. This needs no branch.
+    /// Add a result if `fits` is true, without a branch. The caller ensures that there is room.
     #[inline(always)]
     pub fn push_if(&mut self, fits: bool, lane: usize, id: u32) {
         self.lanes[self.count % LANES] = lane as u8;
@@ -137,10 +138,11 @@ impl Found {
     }
 }
 
-/// How the matches of a batch came about, from the last step back to the first.
+/// The rows from which the matches of a batch were made: a linked list from the last step back to
+/// the first.
 pub struct Trail<'t> {
     pub before: Option<&'t Trail<'t>>,
-    /// The atom whose rows were found. Elements of a set have none.
+    /// The atom whose rows were found, or `None` if the step went through the elements of a set.
     pub atom: Option<&'t Atom>,
     pub found: &'t Found,
     /// Set if each result got a new lane.

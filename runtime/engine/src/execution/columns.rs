@@ -15,7 +15,8 @@ use crate::values::word::{Word, NONE};
 impl Expr {
     /// Put the value of each match into a register, and return true.
     ///
-    /// Return false for a single match, and if some value is a bottom or needs a conversion.
+    /// Return false if the batch has only one match, or if some value is `None` or needs a
+    /// conversion. The caller then computes one match after the other.
     #[inline(always)]
     pub fn bind_all(&self, reg: u16, type_: &Type, batch: &mut Batch, env: &mut Env) -> bool {
         batch.lanes.size() > 1 && self.bind_several(reg, type_, batch, env)
@@ -101,7 +102,7 @@ impl Field {
     }
 }
 
-/// Do all values fit a type at sight? The usual types get loops of their own.
+/// Do all values pass the quick type test `fits_at_sight`? The usual types get loops of their own.
 fn all_fit(interner: &Interner, values: &[Word], type_: &Type) -> bool {
     let mut words = values.iter();
     match type_ {

@@ -12,7 +12,7 @@ use crate::values::word::{Value, Word};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
-/// A value of more bytes than this counts by its length towards the limit of a tick.
+/// If a new value has more bytes than this, its length counts towards the limit of a tick.
 const LONG: usize = 1 << 10;
 
 /// The Python functions that a program calls, by number. They report errors as exceptions.
@@ -47,24 +47,25 @@ pub struct Env<'a> {
     pub now: f64,
     pub now_word: Option<Word>,
     pub tick: i64,
-    /// Two sets and their union. One voter is often added to the same voters in many rows.
+    /// Two sets and their union, as a cache. A tick often adds the same voter to the same set of
+    /// voters in many rows.
     pub last_union: [Word; 3],
     /// The last operation on scalars that Python computed, and its result. Many matches of a tick
     /// make a `datetime` of the same `now()`.
     pub last_computed: Option<((Arith, Word, Word), Word)>,
-    /// The last value that was brought into the form of a type of the plan, and the result. Many
-    /// matches of a rule take the same argument of a call apart.
+    /// A cache of the last conversion: a value, a type of the plan, and the converted value. Many
+    /// matches of a rule read fields of the same argument of a call.
     pub last_fitted: ((Word, *const Type), Option<Word>),
     /// How many values this tick has derived, and how many it may derive on an empty node.
     pub derived: usize,
     pub allowed: usize,
-    /// How many of them count towards the budget of a service's calls.
+    /// How many of the derived values count towards the budget of a service's calls.
     pub metered: usize,
     pub memory: Memory,
     pub stopwatch: Stopwatch,
     /// Set while a rule runs that counts towards the time limit of its call.
     pub timed: bool,
-    /// The calls that an earlier attempt at this tick has found to take too long.
+    /// The calls that exceeded their time limit in an earlier attempt at this tick.
     pub overdue: &'a mut Vec<Overdue>,
 }
 
@@ -92,15 +93,17 @@ impl Callbacks for Merges<'_> {
 }
 
 impl Env<'_> {
-    /// Does the limit of a tick allow this many values? A node that holds many values may derive as
-    /// many more, so that it can always scan its tables and rebuild its views.
+    /// May a tick derive this many values?
+    ///
+    /// The limit is `allowed` plus the number of values that the node holds. So a node can always
+    /// scan its tables and rebuild its views.
     #[inline(always)]
     pub fn allows(&self, values: usize, relations: &[Relation]) -> bool {
         let held = |relation: &Relation| relation.start() as usize * relation.arity.max(2);
         values <= self.allowed || values - self.allowed <= relations.iter().map(held).sum::<usize>()
     }
 
-    /// Return whether the ordered calls of this tick may take so many more bytes.
+    /// Return whether the ordered calls of this tick may use `bytes` more bytes of memory.
     pub fn has_memory(&mut self, bytes: usize) -> bool {
         self.memory.allows(bytes, || {
             let stopwatch = self.externals.stopwatch.bind(self.gil.py());
@@ -108,7 +111,7 @@ impl Env<'_> {
         })
     }
 
-    /// Count this many matches or scanned rows.
+    /// Count `work` more matches or scanned rows.
     #[inline(always)]
     pub fn worked(&mut self, work: usize) {
         self.stopwatch.add(work);
@@ -116,7 +119,8 @@ impl Env<'_> {
         unsafe { self.gil.worked(work) };
     }
 
-    /// Count a text or a tuple of this many bytes that `+` is about to make, if it is long.
+    /// Count a string or a tuple that `+` is about to make towards the limit of the tick, if it has
+    /// more than `LONG` bytes.
     pub fn spend(&mut self, bytes: usize) -> Result<(), String> {
         if bytes > LONG {
             self.derived += bytes / size_of::<Word>();
@@ -167,7 +171,8 @@ impl Env<'_> {
         from_python(self.interner, &value)
     }
 
-    /// Charge a call with the time since the last look. Return it, if it is overdue.
+    /// Add the time since the clock was last read to a call. Return the call's record if it has now
+    /// exceeded its time limit.
     pub fn charge(&mut self, call: Word, rule: usize) -> Option<&Overdue> {
         let (gil, interner, stopwatch) = (self.gil, &*self.interner, &self.externals.stopwatch);
         let ask = |what| {
@@ -183,7 +188,7 @@ impl Env<'_> {
         self.overdue.last()
     }
 
-    /// Return a call, if it is known to be overdue.
+    /// Return the record of a call, if the call is already known to have exceeded its time limit.
     pub fn known_overdue(&self, call: Word) -> Option<&Overdue> {
         let id = self.repr(call);
         self.overdue.iter().find(|one| one.id == id)
@@ -276,7 +281,8 @@ impl Env<'_> {
         Ok(self.interner.float(value))
     }
 
-    /// Return the value in the form of a type, or `None` if it does not fit.
+    /// Convert a value to the form that a column of this type holds. Return `None` if the value
+    /// does not fit the type.
     #[inline(always)]
     pub fn fitted(&mut self, word: Word, type_: &Type) -> Option<Word> {
         if lattice::fits_at_sight(self.interner, word, type_) {
@@ -301,8 +307,8 @@ impl Env<'_> {
         self.fitted(word, type_).ok_or_else(|| self.misfit_text(misfit, word))
     }
 
-    /// Return the value in the form of a type. A value that does not fit stays as it is, and then
-    /// equals nothing in the column.
+    /// Convert a value to the form that a column of this type holds. A value that does not fit is
+    /// returned unchanged, so it equals no value in the column.
     pub fn shape(&mut self, word: Word, type_: &Type) -> Word {
         self.fitted(word, type_).unwrap_or(word)
     }

@@ -55,7 +55,7 @@ impl Field {
 pub type Eval = Result<Word, String>;
 
 impl Expr {
-    /// Return the value, unless it must be computed.
+    /// Return the value if it can be read directly. Return `None` if it must be computed.
     #[inline(always)]
     pub fn at_sight(&self, regs: Registers, env: &Env) -> Option<Word> {
         match self {
@@ -160,7 +160,7 @@ impl Expr {
             Expr::Now => Ok(env.now()),
             Expr::TickNumber => Ok(env.interner.int(env.tick)),
             Expr::Tuple(items) => {
-                // Most tuples are short, and need no memory of their own here.
+                // Most tuples are short, so their items fit into an array on the stack.
                 let mut few = [NONE; 8];
                 let Some(words) = few.get_mut(..items.len()) else {
                     let words = list(items, regs, env)?;
@@ -277,7 +277,7 @@ fn arithmetic(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
     }
 }
 
-/// Return a scalar, or an int as a decimal; and whether it was an int.
+/// Return a value as a scalar, and whether it was an int. An int becomes a decimal.
 #[inline(always)]
 fn as_scalar(interner: &Interner, word: Word) -> Option<(Scalar, bool)> {
     match interner.value(word) {
@@ -296,7 +296,7 @@ fn scalars(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
     }
 }
 
-/// Every int up to here has an exact float, so a quotient is rounded only once.
+/// A float holds every int up to this one exactly, so their quotient is rounded only once.
 const EXACT: i64 = 1 << 53;
 
 fn ints(env: &mut Env, op: Arith, x: i64, y: i64) -> Eval {
@@ -388,7 +388,8 @@ fn numbers(interner: &Interner, a: Word, b: Word) -> Option<Ordering> {
 
 #[inline(always)]
 pub fn equal(interner: &Interner, a: Word, b: Word) -> bool {
-    // Values of one kind differ if their words do. But an interned value may be of any kind.
+    // Two values with the same tag are equal only if their words are. That does not hold for
+    // interned values: an interned int may equal an interned float.
     let one_kind = a & TAG == b & TAG && a & TAG != OBJ;
     a == b || !one_kind && numbers(interner, a, b) == Some(Ordering::Equal)
 }

@@ -1,4 +1,5 @@
-//! Runs one join plan: each step takes a batch of matches, and passes on those that it extends.
+//! Runs one join plan: each step takes a batch of partial matches, extends or filters them, and
+//! passes them on.
 //!
 //! A plan runs in one of several modes (`Mode`): to find what can be derived now, to find what may
 //! have depended on removed rows, or to test whether one given row can be derived.
@@ -19,7 +20,8 @@ use crate::values::lattice::Type;
 use crate::values::word::{Value, Word, NONE};
 use pyo3::prelude::*;
 
-/// A failure leaves out rows with deeper values: their text can double with each level.
+/// The report of a failure omits rows whose values nest deeper than this, because the text of a
+/// value can double with each level.
 const SHOWN_DEPTH: u8 = 16;
 
 /// The reason why a tick failed.
@@ -46,8 +48,8 @@ pub type Run<T> = Result<T, Box<Fail>>;
 pub enum Mode {
     /// Match the rows that are there now.
     Now,
-    /// Find at least all matches that were there and are lost. Removed rows count as present, and a
-    /// negated atom sees only rows that stayed.
+    /// Find every match that this tick has lost, and possibly others. Removed rows count as
+    /// present, and a negated atom sees only rows that were there throughout the tick.
     Lost,
     /// Find each match that came or went exactly once. Literals left of the driver see the current
     /// rows, and those right of it see the rows at the start of the tick.
@@ -81,7 +83,7 @@ pub struct Job<'a> {
     pub exists: bool,
     /// Set if an aggregate must see every match.
     pub counts: bool,
-    /// Values for the registers from this one on.
+    /// The initial values of some registers: the number of the first register, and the values.
     pub preset: (usize, &'a [Word]),
     pub calls: &'a [u16],
     pub lenient: bool,
@@ -110,7 +112,7 @@ impl<'a> Job<'a> {
     /// Return how many results a step gathers before it passes them on.
     pub fn batch_size(&self) -> usize {
         if self.exists {
-            4 // one of the first will probably do
+            4 // a small batch, because one of the first rows will probably match
         } else {
             LANES
         }
@@ -130,7 +132,7 @@ pub struct Exec<'a, 'e> {
 
 /// Run a plan. Return whether a match exists, if `exists` was asked for.
 ///
-/// `columns` is memory that one run leaves to the next.
+/// `columns` is scratch memory, which later runs reuse.
 pub fn run(
     job: &Job<'_>,
     relations: &[Relation],
@@ -154,7 +156,7 @@ pub fn run(
 }
 
 impl Exec<'_, '_> {
-    /// Run the steps from this one on. Return true if the run is over.
+    /// Run the steps from the step `from` on. Return true if the run is over.
     pub fn go(&mut self, from: usize, mut batch: Batch) -> Run<bool> {
         let job = self.job;
         self.env.worked(batch.lanes.size());
@@ -216,7 +218,7 @@ impl Exec<'_, '_> {
         self.emit(batch)
     }
 
-    /// Return the lanes that pass a step. `binds` are the registers that the step gives values.
+    /// Return the lanes that pass a step. `binds` lists the registers that the step sets.
     #[inline(always)]
     fn keep(
         &mut self,
@@ -239,7 +241,7 @@ impl Exec<'_, '_> {
         Ok(kept)
     }
 
-    /// Go on with each element of a set or a tuple.
+    /// Run the next steps with each element of a set or a tuple.
     #[inline(never)]
     fn each(&mut self, at: usize, each: &Each, mut batch: Batch) -> Run<bool> {
         let width = self.job.registers;
@@ -250,7 +252,8 @@ impl Exec<'_, '_> {
             let items = match elements {
                 Ok(items) => items,
                 Err(message) => {
-                    // Only this match may use the room for later batches while the others wait.
+                    // `postpone` overwrites the columns that hold the gathered elements, so pass
+                    // those elements on first.
                     if self.take_elements(at, each, &mut batch, &mut found)? {
                         return Ok(true);
                     }
@@ -285,7 +288,7 @@ impl Exec<'_, '_> {
             _ => return Err(format!("each: {} has no elements", self.env.repr(word))),
         };
         if self.job.counts {
-            // An element that a tuple has twice is one match.
+            // An element that occurs twice in a tuple counts as one match.
             items.sort_unstable_by(|&a, &b| self.env.interner.cmp(a, b));
             items.dedup();
         }
@@ -307,7 +310,7 @@ impl Exec<'_, '_> {
         each.same.iter().all(is_same) && each.equal.iter().all(is_equal)
     }
 
-    /// Run the next steps for the elements that were gathered, and forget them.
+    /// Run the next steps with the gathered elements, and empty `found`.
     fn take_elements(
         &mut self,
         at: usize,
@@ -359,7 +362,8 @@ impl Exec<'_, '_> {
         Ok(false)
     }
 
-    /// Make room for this many values of matches, if the limit of a tick and the memory allow it.
+    /// Grow `out` so that it holds `values` words. Fail if that exceeds the limit of a tick or the
+    /// available memory.
     #[cold]
     fn make_room(&mut self, values: usize) -> Run<()> {
         let more = (values + values / 2).max(1 << 6) - self.out.len();
@@ -440,7 +444,8 @@ impl Exec<'_, '_> {
         }
     }
 
-    /// Fail at once for a call that has taken too long before. The node probes a failed tick often.
+    /// Fail at once if a call has already exceeded its time limit in an earlier attempt. The node
+    /// tries a failed tick many times, and should not wait for that call each time.
     #[cold]
     fn refuse_overdue(&self) -> Run<()> {
         for step in self.job.steps.iter() {
@@ -460,7 +465,8 @@ impl Exec<'_, '_> {
     #[cold]
     fn postpone(&mut self, at: usize, message: String, binds: &[u16], batch: Batch) -> Run<()> {
         if self.job.mode == Mode::Lost || self.job.exists {
-            // This match would have failed the tick that derived it.
+            // This run only checks old matches. A match that fails here was never derived, because
+            // it would have failed an earlier tick.
             return Ok(());
         }
         let first = self.pending.is_none();
@@ -472,7 +478,7 @@ impl Exec<'_, '_> {
         result.map(drop)
     }
 
-    /// Go on after a step, without the values that it should have given to these registers.
+    /// Run the steps after `at`, and mark the registers in `binds` as unknown.
     #[cold]
     fn skip(&mut self, at: usize, binds: &[u16], mut batch: Batch) -> Run<bool> {
         let known = self.unknown.len();
@@ -503,7 +509,8 @@ impl Exec<'_, '_> {
         }
     }
 
-    /// Run a step that lacks a value. That value matches anything.
+    /// Run a step that needs a value which could not be computed. The unknown value matches
+    /// anything.
     #[cold]
     fn without_value(&mut self, at: usize, step: &Step, batch: Batch) -> Run<bool> {
         let Step::Rows(atom) = step else {
@@ -548,7 +555,7 @@ impl Exec<'_, '_> {
         let mut rows = Vec::new();
         batch.trail.inspect(|trail| trail.follow(lane, &mut rows));
         for step in self.job.steps.iter() {
-            // The only row of a relation leaves no trail.
+            // `trail` does not record the row of a relation that has only one.
             let Step::Rows(atom) = step else { continue };
             if rows.iter().all(|(other, _)| other.literal != atom.literal) {
                 rows.extend(self.relations[atom.relation].lone().map(|id| (atom, id)));

@@ -11,7 +11,8 @@ use std::cell::Cell;
 /// After this many matches or scanned rows without Python, a tick releases the lock.
 const WORK: usize = 1 << 16;
 
-/// The lock of some ticks. While this exists, they may reach Python only through `py` and `with`.
+/// The interpreter lock during a series of ticks. While a `Gil` exists, the ticks may use Python
+/// only through `py` and `with`.
 pub struct Gil<'py> {
     py: Python<'py>,
     work: Cell<usize>,
@@ -25,7 +26,7 @@ impl<'py> Gil<'py> {
         Gil { py, work: Cell::new(0), released: Cell::new(None), was_used: Cell::new(false) }
     }
 
-    /// Count work, and release the lock if that is enough.
+    /// Count work, and release the lock once `WORK` units have passed without Python.
     ///
     /// # Safety
     ///
@@ -56,13 +57,13 @@ impl<'py> Gil<'py> {
         let result = work(self.py());
         self.was_used.set(was_used);
         if was_released {
-            // SAFETY: the token has ended with `work`, and the caller had none.
+            // SAFETY: the `Python` token ended with `work`, and the caller held no token before.
             unsafe { self.release() };
         }
         result
     }
 
-    /// Return whether `py` was called since the last call of this.
+    /// Return whether `py` has been called since the last call of `was_used`.
     pub fn was_used(&self) -> bool {
         self.was_used.take()
     }

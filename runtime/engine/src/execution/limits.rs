@@ -7,11 +7,11 @@ use crate::values::word::Word;
 use pyo3::prelude::*;
 
 pub struct Limits {
-    /// Rounds of a recursion that computes new values.
+    /// The most rounds of a recursion that computes new values.
     pub rounds: u32,
-    /// Values that a tick derives.
+    /// The most values that a tick may derive.
     pub values: usize,
-    /// Tuples and sets inside each other.
+    /// How deeply tuples and sets may be nested.
     pub depth: u8,
     pub too_many_rounds: String,
     pub too_many_rows: String,
@@ -33,23 +33,27 @@ impl Limits {
     }
 }
 
-/// Calls may always take so many bytes. Python is asked only about more.
+/// The calls of a tick may always use this many bytes. Beyond that, the engine asks Python how much
+/// memory is free.
 const FREE: usize = 16 << 20;
-/// The bytes that a word of a scratch takes: in the matches, in its relation and in the hash table.
+/// The bytes that one word of a scratch costs: in the matches, in its relation and in the hash
+/// table.
 const SCRATCH_WORD: usize = 48;
-/// Until its commit, a written word takes so many bytes in lists, and is packed so many times.
+/// Until a written word is committed, it costs `WRITTEN_WORD` bytes in lists, and `COPIES` packed
+/// copies of its value.
 const WRITTEN_WORD: usize = 80;
 const COPIES: usize = 3;
-/// A journal gives the length of a commit in 32 bits.
+/// The most bytes that calls may use, because a journal stores the length of a commit in 32 bits.
 const MOST: u64 = COPIES as u64 * u32::MAX as u64;
 
-/// What the rows of a rule are to an ordered call.
+/// How the rows of a rule count towards the memory that an ordered call needs.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub enum Role {
     #[default]
     None,
     Scratch,
-    /// Each stands for so many removed and added rows of a table of the service.
+    /// The rule writes a table of the service. Each of its rows causes this many removed and added
+    /// rows there: 2 for a replacement, and 1 otherwise.
     Write(u8),
 }
 
@@ -79,19 +83,21 @@ impl Role {
 
 /// The memory that the ordered calls of a tick need, up to the commit of their writes.
 ///
-/// A call that would end its replica fails instead: see `runtime/evaluate/machine_faults.py`.
+/// A call fails if it would make its replica run out of memory: see
+/// `runtime/evaluate/machine_faults.py`.
 #[derive(Default)]
 pub struct Memory {
     /// The role of the rule that runs.
     pub role: Role,
     /// The bytes that the calls of this tick need so far.
     pub needed: usize,
-    /// The bytes that the replica can spare, once it has been asked.
+    /// The bytes that the replica can spare; `None` until Python has been asked.
     spare: Option<u64>,
 }
 
 impl Memory {
-    /// Return whether the calls may have so many more bytes. `ask` returns what can be spared.
+    /// Return whether the calls may use `more` additional bytes. `ask` returns the bytes that the
+    /// replica can spare.
     pub fn allows(&mut self, more: usize, ask: impl FnOnce() -> Option<u64>) -> bool {
         let needed = self.needed + more;
         let spare = || ask().map_or(u64::MAX, |bytes| bytes.min(MOST));

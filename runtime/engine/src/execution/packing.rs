@@ -1,4 +1,5 @@
-//! The functions of `programs/log/packing.py`, which says what they mean, and `edited_rows`.
+//! Native versions of `edited_rows` and of the functions in `programs/log/packing.py`. The Python
+//! versions say what they mean.
 
 use crate::execution::turns::{size_of, LARGEST};
 use crate::values::interner::Interner;
@@ -51,7 +52,7 @@ pub fn end_of_vote_page(interner: &mut Interner, votes: Word) -> Word {
     slot.unwrap_or_else(|| interner.int(0))
 }
 
-/// Return the value that some bytes hold as MessagePack, if they are regular.
+/// Decode bytes as MessagePack. Return `None` if they hold anything that only Python can decode.
 pub fn unpacked(interner: &mut Interner, packed: Word) -> Option<Word> {
     let Value::Bytes(bytes) = interner.value(packed) else {
         return None;

@@ -1,8 +1,8 @@
 //! How much time each call of a service has taken in this tick: see
 //! `bloomish.runtime.evaluate.stopwatch`.
 //!
-//! The calls of a tick share their joins. So a run looks at the clock now and then, and charges the
-//! time since the last look to the call whose match it is working on.
+//! The calls of a tick share their joins. So a run reads the clock now and then, and charges the
+//! time since the last reading to the call whose match it is working on.
 
 use crate::values::word::Word;
 use std::collections::HashMap;
@@ -10,7 +10,7 @@ use std::time::Instant;
 
 /// After this many matches or scanned rows, a run looks at the clock.
 const WORK: usize = 1 << 12;
-/// The same for a run that belongs to no call. Few runs have that many.
+/// The same interval for a run that belongs to no call. Few runs do that much work.
 const LONG_WORK: usize = 1 << 22;
 /// Python is asked for the limit of a call when the call has taken this many seconds.
 const BRIEF: f64 = 0.01;
@@ -31,7 +31,8 @@ impl Stopwatch {
         self.run_work = 0;
     }
 
-    /// Return how many seconds this run has taken since its first look, if it is time to look.
+    /// After each `LONG_WORK` units of work, return the seconds since this run first read the
+    /// clock. Otherwise return `None`.
     #[inline(always)]
     pub fn long_run(&mut self) -> Option<f64> {
         (self.run_work >= LONG_WORK).then(|| {
@@ -57,7 +58,8 @@ impl Stopwatch {
         self.work >= WORK
     }
 
-    /// Charge a call with the time since the last look. Return whether it is beyond its limit.
+    /// Add the time since the clock was last read to a call. Return whether the call has exceeded
+    /// its limit.
     pub fn charge(&mut self, call: Word, limit: impl FnOnce() -> f64) -> bool {
         let now = Instant::now();
         let elapsed = now - self.last.replace(now).unwrap_or(now);

@@ -1,6 +1,7 @@
 //! Arranges the commands of a log in turns, as the function `batched` of `programs/log/rounds.py` does.
 //!
-//! That function says what the result means. This version takes no detour through Python objects.
+//! That function says what the result means. This version is faster, because it makes no Python
+//! objects.
 
 use crate::values::interner::Interner;
 use crate::values::scalar::DECIMAL;
@@ -13,7 +14,7 @@ pub const LARGEST: usize = 1 << 20;
 
 struct Command {
     word: Word,
-    /// Where its keys are, among those of all commands.
+    /// The range of this command's keys in the list of the keys of all commands.
     keys: Range<usize>,
     size: usize,
 }
@@ -98,7 +99,7 @@ fn read(interner: &Interner, queue: Word) -> Result<(Vec<Command>, Vec<Word>), S
     Ok((commands, all))
 }
 
-/// Return about how many bytes a value takes in a message, and rather too many.
+/// Estimate how many bytes a value takes in a message. The estimate errs on the high side.
 #[inline(always)]
 pub fn size_of(interner: &Interner, word: Word) -> usize {
     match interner.value(word) {
@@ -115,7 +116,7 @@ fn size_of_all(interner: &Interner, items: &[Word]) -> usize {
     items.iter().map(|&item| size_of(interner, item)).sum()
 }
 
-/// Return one word for all values that Python takes for equal, such as `1`, `1.0` and `True`.
+/// Return the same word for all values that are equal in Python, such as `1`, `1.0` and `True`.
 fn plain(interner: &mut Interner, word: Word) -> Word {
     match interner.value(word) {
         Value::Float(float) if float.fract() == 0.0 && float.abs() < 9e18 => {
@@ -134,7 +135,7 @@ fn plain(interner: &mut Interner, word: Word) -> Word {
     }
 }
 
-/// Is the value the word that stands for all its equals?
+/// Is it certain that `plain` would return this word unchanged?
 fn is_plain(interner: &Interner, word: Word) -> bool {
     match interner.value(word) {
         Value::Float(_) | Value::Bool(_) | Value::Scalar(_) => false,

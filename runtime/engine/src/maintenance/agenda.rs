@@ -1,11 +1,11 @@
 //! The agenda of a tick: the rules, tables and channels that some change affects.
 //!
-//! In a program of a thousand rules, twenty may have work in a tick. So the engine visits nothing
-//! just because it exists. A relation that changes puts its readers on the agenda, and only
-//! relations that changed are committed.
+//! In a program of a thousand rules, only twenty may have work in a tick. So the engine never loops
+//! over all rules or all relations. A relation that changes puts its readers on the agenda, and
+//! only relations that changed are committed.
 //!
-//! A node that has slept finds little in the processor's cache. So the agenda is small, and says
-//! whether a rule has work without a look at the rule or its relations.
+//! After a node has been idle, little of its data is in the processor's cache. So the agenda is
+//! compact, and tells whether a rule has work without reading the rule or its relations.
 
 use crate::execution::batch::Column;
 use crate::execution::limits::Role;
@@ -19,7 +19,8 @@ use crate::values::word::Word;
 const KEPT_ROOM: usize = 1 << 13;
 const KEPT_BUFFERS: usize = 4;
 
-/// What is known of a relation: it has changed in this tick; it has rows, or began the tick with some.
+/// The flags of a relation. `CHANGED`: it has changed in this tick. `USED`: it has rows, or had
+/// some when the tick began.
 const CHANGED: u8 = 1;
 const USED: u8 = 2;
 
@@ -28,7 +29,8 @@ const USED: u8 = 2;
 pub enum Task {
     /// Run a rule whose relation is empty at the start of each tick, and not recursive.
     Event(u32),
-    /// The same, if the selector of this number finds a value with this bit.
+    /// Like `Event`, but run the rule only if the selector with this number finds a value with this
+    /// bit.
     Selected {
         rule: u32,
         selector: u16,
@@ -47,14 +49,16 @@ pub enum Task {
 
 struct Entry {
     task: Task,
-    /// The task is void unless these relations are used. The others hold the last place of `flags`.
+    /// The task has no work unless all these relations are `USED`. Spare entries name the last
+    /// place of `flags`, which is always `USED`.
     needs: [u32; 5],
 }
 
 /// All tasks in the order in which a tick does them. It follows from the plan alone.
 pub struct Agenda {
     entries: Vec<Entry>,
-    /// The entries that a change of each relation makes due, and where those of a relation begin.
+    /// For each relation: the entries that become due when it changes. All lists are joined in
+    /// `watchers`, and `starts` says where each list begins.
     watchers: Vec<u32>,
     starts: Vec<u32>,
     /// A bit for each rule that runs at each tick although no event drives it.
@@ -64,7 +68,7 @@ pub struct Agenda {
     /// The facts that come at other ticks than the first.
     pub later_facts: Vec<usize>,
     selectors: Vec<Selector>,
-    /// The role of each rule.
+    /// For each rule: how its rows count towards the memory of ordered calls.
     pub roles: Vec<Role>,
 }
 
@@ -161,7 +165,7 @@ fn is_simple(plan: &Plan, stratum: &StratumPlan) -> bool {
     !stratum.recursive && stratum.rules.iter().all(|&rule| is_simple(&plan.rules[rule]))
 }
 
-/// Return the relations whose changes can mean work for a rule that is not run at each tick.
+/// Return the relations whose changes can give work to a rule that does not run at every tick.
 fn followed(plan: &Plan, rule: &RulePlan) -> Vec<usize> {
     let mut found: Vec<usize> = rule.deltas.iter().map(|delta| delta.relation).collect();
     // A row that a table loses comes back if the rule still derives it.
@@ -176,7 +180,8 @@ pub struct Work {
     /// A bit for each entry of the agenda.
     due: Vec<u64>,
     flags: Vec<u8>,
-    /// For each selector: a bit for each value that it has found in this tick. 0 if it has not looked.
+    /// For each selector: a bit for each value that it has found in this tick, or 0 if it has not
+    /// run yet.
     found: Vec<u64>,
     /// Set if all rules are due, whatever they read.
     in_full: bool,
@@ -191,7 +196,7 @@ pub struct Work {
     pub hi: Vec<u32>,
     /// For each rule: has it ever derived something? A snapshot does not include this.
     pub fired: Vec<bool>,
-    /// For each output, in the same way: has its view ever had rows?
+    /// For each output: has its view ever had rows? A snapshot does not include this either.
     pub shown: Vec<bool>,
 }
 
@@ -228,7 +233,7 @@ impl Work {
         }
     }
 
-    /// Note whether a relation has rows, while it has no change that a rule must follow.
+    /// Clear the `CHANGED` flag of a relation, and note whether it has rows.
     pub fn rest(&mut self, relation: usize, has_rows: bool) {
         self.flags[relation] = if has_rows { USED } else { 0 };
     }
@@ -269,7 +274,8 @@ impl Work {
         self.due[place / 64] & 1 << (place % 64) != 0 && !self.is_void(&agenda.entries[place])
     }
 
-    /// Return the next task that could have work, from the place `from` on, and move that past it.
+    /// Return the next task that could have work, from the place `from` on. Advance `from` past
+    /// that task.
     pub fn next_task(&self, agenda: &Agenda, from: &mut usize) -> Option<Task> {
         loop {
             let mut place = *from / 64;

@@ -1,8 +1,8 @@
 //! Rules with aggregates: gather the matches by group, and derive the rows of each group.
 //!
-//! Such a rule fills a relation of its own. When rows below it change, the engine recomputes only
-//! the groups that gained or lost a match. It finds their matches with queries that are bound to
-//! the group. If every match uses a new row, it computes all groups from those rows.
+//! Such a rule fills a relation of its own. When rows of its body change, the engine recomputes
+//! only the groups that gained or lost a match. It finds their matches with queries that are bound
+//! to the group. If every match uses a new row, it computes all groups from those rows.
 
 use crate::execution::env::Env;
 use crate::execution::exec::{Fail, Mode, Run};
@@ -19,7 +19,7 @@ use hashbrown::HashSet;
 use std::cell::OnceCell;
 use std::cmp::Ordering;
 
-/// Return the matches so that those with the same first `width` columns follow each other.
+/// Reorder the matches so that matches with the same first `width` columns are adjacent.
 fn grouped<'m>(matches: Vec<&'m [Word]>, width: usize, groups: &mut Relation) -> Vec<&'m [Word]> {
     if width == 0 || matches.len() < 3 {
         return matches;
@@ -65,11 +65,13 @@ impl Fixpoint<'_, '_> {
             self.relations[spec.head].remove_all();
             return self.count(rule, &delta.steps, Some(delta.literal), source);
         }
-        // Many rows can deny one match, so their changes do not tell how many matches came or went.
+        // Several rows of a negated relation can block the same match. So the changes of that
+        // relation do not tell how many matches came or went.
         let denies = |delta: &DeltaPlan| delta.negated && self.work.has_changed(delta.relation);
         if aggregate.running && !spec.deltas.iter().any(denies) {
             return self.carry_on(rule, aggregate, bound).or_else(|_| {
-                // A match between the old and the new state may fail, although neither state fails.
+                // `carry_on` joins old rows with new ones. Such a match may fail, although no match
+                // of the old state or of the new state fails.
                 self.relations[spec.head].remove_all();
                 self.recount(rule)
             });
@@ -203,7 +205,7 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Give a group these rows, and no others.
+    /// Replace the rows of a group by `rows`.
     fn replace_group(
         &mut self,
         head: usize,
@@ -222,7 +224,7 @@ impl Fixpoint<'_, '_> {
             relation.remove(id);
         }
         for row in rows.chunks_exact(arity) {
-            // An equal row may have stayed.
+            // The insert does nothing if an equal row is still there.
             let _ = relation.insert(row, self.round);
         }
     }
@@ -234,18 +236,20 @@ const INTS: Word = 0;
 struct Tallies {
     groups: Relation,
     counts: Vec<Tally>,
-    /// For each group and column: the change of a sum, and the best value gained. For a sum, `best`
-    /// tells what was added: `INTS`, or one of the scalars.
+    /// For each group and column: the change of a sum, and the best value gained for `min` or
+    /// `max`. For a sum, `best` holds the type of the added values instead: `INTS`, or one of the
+    /// added scalars.
     sums: Vec<i128>,
     best: Vec<Word>,
-    /// The values lost, each with its group and column. Few results need them as a set.
+    /// The lost values, each with its group and column. `gone_set` is built from them on demand,
+    /// because few results need it.
     gone: Vec<[Word; 3]>,
     gone_set: OnceCell<HashSet<[Word; 3], Mixer>>,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Tally {
-    /// How many matches the group gained, and how many more than it lost.
+    /// How many matches the group gained. `count` is that number minus the matches that it lost.
     gained: i64,
     count: i64,
     /// Set if the group must be computed from scratch.
@@ -426,13 +430,15 @@ fn group_rows(
             rank(env.interner, column, &groups, &mut order, give);
         }
     }
-    // Rows that come in the order of their ranks spare later rules most of their sorting.
+    // Emit the rows in the order of their ranks, so that later rules have little left to sort.
     order.iter().for_each(|&at| rows.extend_from_slice(&made[at * arity..][..arity]));
     Ok(())
 }
 
-/// Sort the places of matches. Give each the rank of its value among the distinct values that have
-/// the same other columns.
+/// Sort `order`, which holds indexes of matches, and call `give` with the rank of each match.
+///
+/// A match is ranked by its value, among the matches that agree with it in the other columns. Equal
+/// values have the same rank.
 fn rank(
     interner: &mut Interner,
     column: &AggregateColumn,

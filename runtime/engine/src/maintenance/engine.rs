@@ -25,7 +25,8 @@ use std::time::{Duration, Instant};
 
 /// Rules may copy what arrives this many times before it counts towards the limit of a tick.
 const STAGES: usize = 4;
-/// If a tick fails, events with more rows give their memory back. It may have lacked memory.
+/// After a failed tick, an event relation with more rows than this frees its memory, because the
+/// tick may have failed for lack of memory.
 const LARGE: u32 = 1 << 16;
 
 /// Everything that a node holds between ticks, and the plan that it runs.
@@ -35,7 +36,7 @@ pub struct Engine {
     pub externals: Arc<Externals>,
     converted: Converted,
     pub long: LongValues,
-    /// The calls that make the next tick fail, and the number of that tick.
+    /// The calls that have exceeded their time limit in attempts at the tick number `overdue_at`.
     overdue: Vec<Overdue>,
     overdue_at: i64,
     pub relations: Vec<Relation>,
@@ -58,7 +59,8 @@ pub struct Engine {
     tables: Vec<usize>,
     /// Ephemeral relations that hold rows of the last tick, and whether they are tracked.
     lapsing: Vec<(usize, bool)>,
-    /// The rows of those that are not, and how many words each has, until the current tick succeeds.
+    /// The last tick's rows of the untracked relations in `lapsing`, and the number of words of
+    /// each relation. They are put back if the current tick fails.
     lapsed: Vec<Word>,
     lapsed_sizes: Vec<usize>,
     agenda: Arc<Agenda>,
@@ -67,14 +69,14 @@ pub struct Engine {
     next: Next,
     /// For each table plan: the changes since the last commit, if the table is durable.
     nets: Vec<Option<Net>>,
-    /// The tables that have such changes.
+    /// The tables that have changes in `nets`.
     unsaved: Vec<usize>,
     /// For each send plan: the standing rows at the last call of `resend_stood`.
     stood: Vec<Relation>,
     /// For each send plan: may rows of several ticks share a frame? They may if the channel has no
     /// key, because the rows are then a plain set. On a durable channel, equal rows count twice.
     mixing: Vec<bool>,
-    /// For each output plan: should ticks leave out its rows?
+    /// For each output plan: whether the result of a tick omits the output's rows.
     pub hidden: Vec<bool>,
     /// The relations whose rows make a tick ask for another one: see `bloomish.checks.waking`.
     pub waking: Vec<usize>,
@@ -122,7 +124,7 @@ pub struct Series {
 }
 
 impl Series {
-    /// Add the ticks that have come after these.
+    /// Add the results of `then`, a series that ran after this one.
     pub fn follow(&mut self, then: Series) {
         self.ticks += then.ticks;
         self.again = then.again;
@@ -242,7 +244,8 @@ impl Engine {
         }
     }
 
-    /// Note the state in which a relation waits for the next tick.
+    /// Between two ticks, note whether a relation has rows, and whether the next tick must empty
+    /// it.
     fn rest(&mut self, place: usize) {
         let (spec, relation) = (&self.plan.relations[place], &self.relations[place]);
         self.work.rest(place, !relation.is_empty());
@@ -251,7 +254,7 @@ impl Engine {
         }
     }
 
-    /// Find out what the next tick must look at, after the state has been replaced.
+    /// Recompute which relations and tables the next tick must visit, after the state was replaced.
     pub fn take_stock(&mut self) {
         self.work.changed.clear();
         self.lapsing.clear();
@@ -260,7 +263,7 @@ impl Engine {
         self.tables = (0..self.pending.len()).filter(is_busy).collect();
     }
 
-    /// Is each relation committed, and are all waiting rows whole?
+    /// Is every relation committed, and does every list of waiting words hold only whole rows?
     fn is_between_ticks(&self) -> bool {
         let whole = |words: &[Word], relation: usize| {
             words.len() % self.plan.relations[relation].arity.max(1) == 0
@@ -279,8 +282,8 @@ impl Engine {
             && sends.all(|(send, rows)| whole(rows, send.channel))
     }
 
-    /// Run ticks for as long as each one asks for another, up to `limit` ticks and about
-    /// `patience`.
+    /// Run ticks for as long as each one asks for another, but at most `limit` ticks, and for about
+    /// the time `patience`.
     ///
     /// Stop after a tick that sends to this node, or whose rows must not share a frame with those
     /// of a later tick. With `until_sent`, stop after any tick that sends. Stop before a tick that would fail, unless it is the first.
@@ -429,7 +432,8 @@ impl Engine {
         for &table in self.tables.iter().filter(|&&table| !self.contested[table].is_empty()) {
             self.work.recheck(&agenda, table);
         }
-        // The first tick of a restart derives at once what earlier ticks have derived in parts.
+        // The first tick after a restart has no limit, because it must derive at once all that many
+        // earlier ticks had derived.
         let allowed = match self.loaded && number == 1 {
             true => usize::MAX,
             false => {
@@ -514,8 +518,8 @@ impl Engine {
         count
     }
 
-    /// Queue the standing sends again that were there at the last call already. Return how many
-    /// were queued, and how many stand now.
+    /// Queue the standing sends that already stood at the last call. Return how many rows were
+    /// queued, and how many stand now.
     pub fn resend_stood(&mut self) -> (usize, usize) {
         let plan = Arc::clone(&self.plan);
         let (mut count, mut standing) = (0, 0);
@@ -543,7 +547,8 @@ impl Engine {
         let outputs = self.plan.outputs.iter().zip(&self.work.shown);
         let shared =
             outputs.filter_map(|(output, &shown)| output.shares.as_deref().filter(|_| shown));
-        // The planner names a rule that only copies rows after those that derive them.
+        // Skip rules that only copy rows. The planner gives them the names of the rules that derive
+        // those rows.
         rules
             .filter(|(rule, &fired)| fired && rule.copies.is_none())
             .map(|(rule, _)| rule.name.as_str())
@@ -555,7 +560,7 @@ impl Engine {
         self.nets.iter_mut().for_each(|net| *net = None);
     }
 
-    /// Free the rows of all other relations, and the buffers of ticks. No tick may follow.
+    /// Free the rows of all relations except `kept`, and the buffers of ticks. No tick may follow.
     pub fn keep_only(&mut self, kept: &[usize]) {
         for (place, relation) in self.relations.iter_mut().enumerate() {
             if !kept.contains(&place) {
@@ -565,7 +570,10 @@ impl Engine {
         self.work.buffers.clear();
     }
 
-    /// Free some of the values that nothing refers to. The results of ticks do, until they are shown.
+    /// Free some of the values that nothing refers to.
+    ///
+    /// The result of a tick refers to values without marking them. So hand it to Python before this
+    /// call.
     pub fn sweep(&mut self, gil: &Gil<'_>) {
         let is_whole = std::mem::take(&mut self.must_sweep);
         if is_whole {
@@ -593,8 +601,8 @@ impl Engine {
         }
     }
 
-    /// Begin a sweep, and mark the values that are in use. The changes of durable tables were taken
-    /// after the last tick, so they hold nothing.
+    /// Begin a sweep, and mark the values that are in use. `nets` needs no marks: it is empty,
+    /// because `take_durable` was called after the last tick.
     fn mark(&mut self) {
         let thrift = self.interner.thrift;
         for (spec, relation) in self.plan.relations.iter().zip(&mut self.relations) {

@@ -38,7 +38,8 @@ use std::cmp::Ordering;
 
 /// How many words of derived rows are gathered before they enter their relation.
 const BATCH: usize = 1 << 13;
-/// How many rows are inserted at once. Those that must be merged are then still in the cache.
+/// How many rows are inserted at once. A row that must be merged afterwards is then still in the
+/// cache.
 const AT_ONCE: usize = 1 << 8;
 /// How many delta rows are processed at once.
 const CHUNK: u32 = 1 << 10;
@@ -67,8 +68,8 @@ pub enum Source<'s> {
 enum Caps {
     /// The rows from before the first round.
     Before,
-    /// Left of this literal: the rows from before the round. Right of it: the rows at the start of
-    /// the round.
+    /// A literal to the left of this one sees the rows from before the previous round. A literal to
+    /// its right also sees the rows that the previous round derived.
     Around(u16),
 }
 
@@ -140,7 +141,8 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Could the rule at this place of the agenda have work? In a recursion, each one could.
+    /// Could the rule at this place of the agenda have work? In a recursive stratum, every rule
+    /// could.
     fn is_due(&self, stratum: &StratumPlan, place: usize) -> bool {
         stratum.recursive || self.work.is_due(self.agenda, place)
     }
@@ -186,7 +188,8 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Return a literal whose rows are all new. Its changes alone lead to every match.
+    /// Return a literal whose rows are all new. Every match uses one of its rows, so no other delta
+    /// needs to run.
     pub fn all_new<'r>(&self, spec: &'r RulePlan) -> Option<&'r DeltaPlan> {
         spec.deltas.iter().find(|delta| {
             !(delta.same || delta.negated)
@@ -246,7 +249,7 @@ impl Fixpoint<'_, '_> {
         }
     }
 
-    /// Build the indexes that a plan reads. With `lone`, it needs none for a single row.
+    /// Build the indexes that a plan reads. If `lone` is set, skip relations with at most one row.
     fn prepare(&mut self, steps: &Steps, lone: bool) {
         for index in &steps.indexes {
             let relation = &self.relations[index.relation];
@@ -330,10 +333,11 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Add the rows of a run to the buffer, and insert them if they are many.
+    /// Run a job, and add its rows to the buffer. Insert them once the buffer is large.
     fn gather(&mut self, job: &Job<'_>, buffer: &mut Vec<Word>) -> Run<()> {
         if let Err(fail) = self.exec(job, buffer) {
-            // The rows so far may exceed the budget, and then only the call fails.
+            // The rows so far may already exceed the budget of a call. Report that instead, because
+            // then only the call fails.
             let is_metered = self.plan.relations[self.plan.rules[job.rule].head].metered;
             if is_metered && fail.message == self.env.externals.limits.too_many_rows {
                 self.meter(job.rule, buffer)?;
@@ -346,7 +350,7 @@ impl Fixpoint<'_, '_> {
         }
     }
 
-    /// Insert the rows of a rule whose head is metered.
+    /// Insert the rows of a rule, and count them towards the budget of a service's calls.
     fn meter(&mut self, rule: usize, rows: &[Word]) -> Run<()> {
         let head = self.plan.rules[rule].head;
         let arity = self.plan.relations[head].arity;
@@ -453,8 +457,8 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Is it clear at a glance that a row adds nothing to the one with its key? Most do not, in a
-    /// search for shortest paths.
+    /// Does a quick test show that merging a row into the row with its key would change nothing? In
+    /// a search for shortest paths, that holds for most rows.
     #[inline(always)]
     fn is_beaten(&self, head: usize, row: &[Word]) -> bool {
         let (spec, relation) = (&self.plan.relations[head], &self.relations[head]);
@@ -515,7 +519,7 @@ impl Fixpoint<'_, '_> {
             return Err(self.conflict(head, first, second, known.to_vec(), row.to_vec()));
         }
         if let [(place, lattice)] = &spec.merges[..] {
-            // Most rows that are derived again are below the value that is there.
+            // Most rows that are derived again do not raise the stored lattice value.
             let (old, new) = (known[*place], row[*place]);
             let value = self
                 .env
@@ -539,7 +543,7 @@ impl Fixpoint<'_, '_> {
         Ok((!same).then_some(result))
     }
 
-    /// Return who first derived a row. Skip rules that only copy rows.
+    /// Return the origin that first derived a row, looking through rules that only copy rows.
     fn source(&self, origin: u32, row: &[Word]) -> u32 {
         let rule = origin.checked_sub(RULES).map(|rule| &self.plan.rules[rule as usize]);
         let Some(relation) = rule.and_then(|rule| rule.copies) else {
@@ -591,7 +595,7 @@ impl Fixpoint<'_, '_> {
 
     // -------------------------------------------------------------- deletion
 
-    /// Could the change of this relation cost the rule some rows?
+    /// Could the change of this literal's relation make the rule lose rows?
     fn loss(&self, delta: &DeltaPlan) -> bool {
         let relation = &self.relations[delta.relation];
         if !delta.same && !self.work.has_changed(delta.relation) {
@@ -704,7 +708,8 @@ impl Fixpoint<'_, '_> {
         let rows =
             self.collect(rule, &delta.steps, driver, Source::Ids(ids), Mode::Lost, (0, &[]))?;
         let relation = &self.relations[head];
-        // Rows that leave together often have supported the same row, and one check is enough.
+        // Rows that are removed together often supported the same head row, which needs only one
+        // check.
         let mut last: &[Word] = &[];
         for row in rows.chunks_exact(spec.arity.max(1)) {
             if std::mem::replace(&mut last, row) == row {
@@ -754,7 +759,7 @@ impl Fixpoint<'_, '_> {
         Ok(false)
     }
 
-    /// Insert removed rows again that can still be derived.
+    /// Insert the removed rows again if they can still be derived.
     fn bring_back(&mut self, stratum: &StratumPlan) -> Run<()> {
         let plan = self.plan;
         self.round += 1;
@@ -765,7 +770,7 @@ impl Fixpoint<'_, '_> {
             }
             let lattice = !spec.merges.is_empty();
             if spec.kind == Kind::View && !lattice && !stratum.recursive {
-                continue; // each was asked for any derivation before it left
+                continue; // `supported` has already tried every derivation of these rows
             }
             let may_derive = |spec: &RulePlan| spec.bound.is_some() && self.has_all(spec, None);
             if !stratum.rules.iter().any(|&rule| may_derive(&plan.rules[rule])) {

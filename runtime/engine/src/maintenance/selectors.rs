@@ -1,4 +1,4 @@
-//! Finds the few rules that an event is for, among the many that read it.
+//! Skips the rules that read an event but cannot match any of its rows.
 //!
 //! A program has one rule for each kind of command: `deliver(command)` and a test of its name. The
 //! engine reads the names of a tick's commands once, and skips the rules for all other names.
@@ -12,10 +12,12 @@ use crate::values::lattice::Type;
 use crate::values::operators::Compare;
 use crate::values::word::{mix, Value, Word};
 
-/// With fewer rules, reading the names costs more than it saves.
+/// A selector is used only if this many rules share it. For fewer rules, reading the names costs
+/// more than it saves.
 const SHARED_BY: usize = 3;
 
-/// Where the rows of an event have their name: in a column, or in an item of the tuple there.
+/// Where the rows of an event hold their name: in a column, or in an item of the tuple in that
+/// column.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Selector {
     relation: usize,
@@ -28,7 +30,8 @@ pub fn bit_of(word: Word) -> u8 {
 }
 
 impl Selector {
-    /// Return a bit for each name. If an item is no string, all rules must see that for themselves.
+    /// Return a bit for each name in the event. If some item is not a string, set all bits, so that
+    /// every rule runs and tests that item itself.
     pub fn bits(&self, relations: &[Relation], interner: &Interner) -> u64 {
         relations[self.relation].rows().fold(0, |bits, row| {
             let word = row[usize::from(self.column)];
@@ -55,7 +58,7 @@ pub fn shared_selectors(plan: &Plan) -> Vec<Selector> {
     all.chunk_by(|a, b| a == b).filter(|same| same.len() >= SHARED_BY).map(|same| same[0]).collect()
 }
 
-/// Return a selector, and the name without which a rule has no match.
+/// If a rule matches only rows with one name, return the selector and that name.
 pub fn selected(plan: &Plan, rule: &RulePlan) -> Option<(Selector, Word)> {
     rule.full.iter().find_map(|step| match step {
         Step::Rows(atom) if plan.relations[atom.relation].ephemeral && !atom.same => {

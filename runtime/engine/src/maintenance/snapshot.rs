@@ -96,8 +96,9 @@ impl Engine {
 
     /// Fill a table with the rows that a relation of another engine has at its next tick.
     ///
-    /// Each column has a place in those rows, or else keeps its value of `row`. Return false if two
-    /// rows have one key.
+    /// For each column of the table, `places` gives the column of the source row that fills it.
+    /// Where it gives `None`, the value comes from `row`. Return false if two rows have the same
+    /// key.
     pub fn take_over(
         &mut self,
         table: usize,
@@ -150,7 +151,7 @@ impl Engine {
         }
     }
 
-    /// Return a hash of all state that the future depends on.
+    /// Return a hash of all state that can affect later ticks.
     pub fn fingerprint(&self) -> [u8; 16] {
         let plan = Arc::clone(&self.plan);
         let mut digest = Digest::default();
@@ -191,7 +192,7 @@ impl Engine {
         digest.bytes()
     }
 
-    /// Return the hash of rows of a relation. A repeated row is the same row.
+    /// Return the hash of some rows of a relation. A repeated row counts once.
     fn distinct_hash(&self, relation: usize, words: &[Word]) -> Sum {
         let mut rows: Vec<&[Word]> =
             words.chunks(self.plan.relations[relation].arity.max(1)).collect();
@@ -212,7 +213,7 @@ impl Engine {
     }
 }
 
-/// The hash of a set: the sum of the hashes of its elements, computed twice.
+/// The hash of a set: the sum of the hashes of its elements, under two different hash functions.
 #[derive(Clone, Copy, Default)]
 struct Sum(u64, u64);
 

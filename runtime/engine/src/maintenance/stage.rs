@@ -13,7 +13,7 @@ use crate::values::word::{same_words, Word};
 struct StagedRow {
     is_there: bool,
     row: Vec<Word>,
-    /// Who derived it first.
+    /// The rule or source that first derived the row.
     origin: u32,
     /// Another row with the same key, while it is merged.
     other: Vec<Word>,
@@ -77,7 +77,8 @@ impl Fixpoint<'_, '_> {
                 change.out.extend_from_slice(old.unwrap_or_default());
                 change.new.extend_from_slice(row.get().unwrap_or_default());
             } else if old.is_some_and(|row| self.is_deleted(table, row)) {
-                // An event may have saved the row, and the next tick deletes it without the event.
+                // A standing rule deletes this row, and an event may have inserted it again. The
+                // next tick lacks that event, so it must run to delete the row.
                 outcome.again |= has_events;
             }
             if masked {
@@ -275,7 +276,7 @@ impl Fixpoint<'_, '_> {
             for id in relation.removed() {
                 let row = relation.row(id);
                 view.out.extend_from_slice(row);
-                // An event that is over changes nothing, but a row that a view takes back does.
+                // The end of an event needs no further tick, but a row that leaves a view does.
                 outcome.again |=
                     !spec.events.is_some_and(|(source, _)| self.relations[source].contains(row));
             }
@@ -359,7 +360,8 @@ impl Fixpoint<'_, '_> {
         Ok(merged.rows().flatten().copied().collect())
     }
 
-    /// Note what the tick hands out. Of a hidden output, note only that it has changed.
+    /// Add the rows of an output to the outcome. For a hidden output, note only that it has
+    /// changed.
     pub fn output(&mut self, place: usize, hidden: bool, outcome: &mut Outcome) {
         let output = &self.plan.outputs[place];
         let show = |from: &Relation, ids: &mut dyn Iterator<Item = u32>, shown: &mut Shown| {

@@ -54,8 +54,8 @@ pub fn recycle(words: &mut Vec<Word>) {
     }
 }
 
-/// What the current tick decides: what the next tick starts with, as in the fields of
-/// [`Engine`](crate::maintenance::engine::Engine), and the rows that leave.
+/// What the current tick decides: the rows that it sends, and the state with which the next tick
+/// starts. [`Engine`](crate::maintenance::engine::Engine) explains the fields of that state.
 #[derive(Default)]
 pub struct Next {
     pub pending: Vec<Change>,

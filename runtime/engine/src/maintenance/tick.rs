@@ -8,8 +8,8 @@ use crate::plan::program::{FactsPlan, Kind, ARRIVAL, FACT, ROSTER, STAGED, TABLE
 use crate::relations::relation::Relation;
 use crate::values::word::Word;
 
-/// How far a table's relation had come when the rules began: (table plan, number of rows, number of
-/// removals).
+/// The size of a table's relation when the rules began to run: (table plan, number of rows, number
+/// of removals).
 pub type Mark = (usize, u32, usize);
 
 impl Fixpoint<'_, '_> {
@@ -55,7 +55,7 @@ impl Fixpoint<'_, '_> {
             }
         }
         for &place in &self.work.changed {
-            // Rows that lapsed with the last tick may have come again.
+            // A row that was removed at the end of the last tick may have arrived again.
             if plan.relations[place].kind != Kind::Table {
                 self.relations[place].settle();
             }

@@ -1,4 +1,5 @@
-//! Keeps the questions of one run, and sends their answers: see `runtime/node/clients/questions.py`.
+//! Keeps the questions of clients during one run of the native loop, and sends their answers: see
+//! `runtime/node/clients/questions.py`.
 
 use crate::maintenance::engine::Engine;
 use crate::maintenance::state::{Rows, Shown};
@@ -14,7 +15,8 @@ use std::collections::HashMap;
 use std::os::fd::RawFd;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// So many bytes of answers are packed at once. Python sends the others, as fast as clients read.
+/// The most bytes of answers that are packed at once. Python sends the remaining answers, as fast
+/// as the clients read them.
 const AT_ONCE: usize = 4 << 20;
 
 /// The socket of the client, the number of the request, and when it came.
@@ -51,13 +53,13 @@ impl Asked {
 
 pub struct Answers<'a> {
     pub asked: &'a Asked,
-    /// How many questions Python has from before this run.
+    /// How many open questions Python holds from before this run.
     pub older: usize,
-    /// For how many seconds questions have waited, and how many of them.
+    /// Pairs of a waiting time in seconds, and the number of questions that waited that long.
     pub waits: Vec<(f64, usize)>,
-    /// Rows whose clients only Python can tell.
+    /// Rows that Python must send to their clients.
     pub untold: Shown,
-    /// `None` unless a console looks.
+    /// The counts of calls for the console; `None` unless a console is watching.
     pub calls: Option<Calls>,
 }
 
@@ -83,7 +85,7 @@ impl Answers<'_> {
                 continue;
             }
             if let Some(calls) = &mut self.calls {
-                _ = calls.answered(bytes, now - since); // a call must not fail because of its count
+                _ = calls.answered(bytes, now - since); // a failure to count must not fail the call
             }
             match self.waits.last_mut() {
                 Some((seconds, count)) if *seconds == now - since => *count += 1,
@@ -106,7 +108,8 @@ impl Answers<'_> {
         }
     }
 
-    /// Take the questions with these names. One with a negative socket stays with Python.
+    /// Remove and return the open questions with these names. A negative socket means that Python
+    /// keeps the question, and must send its answer.
     fn take(&mut self, links: &mut Links, names: &[&str]) -> Vec<Option<Question>> {
         let mut asked = self.asked.lock();
         let mut found: Vec<_> = names.iter().map(|&name| asked.remove(name)).collect();

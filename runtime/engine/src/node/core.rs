@@ -27,14 +27,16 @@ pub struct Policy {
     /// How many ticks a series may have, and how long it may take.
     pub limit: usize,
     pub patience: Duration,
-    /// For each table plan: is it recoverable, does it hold votes, does it name the members?
+    /// For each table plan: whether peers can restore it, whether it holds votes, and whether it
+    /// lists the members of a log.
     pub recoverable: Vec<bool>,
     pub votes: Vec<bool>,
     pub configurations: Vec<bool>,
-    /// For each send plan: does its channel belong to a log, and is it durable?
+    /// For each send plan: whether its channel belongs to a log, and whether it is durable.
     pub of_logs: Vec<bool>,
     pub durable: Vec<bool>,
-    /// Relations.
+    /// The relations that have rows while a command takes effect in several ticks. In `signals`, a
+    /// row means that Python must finish the series.
     pub command_steps: Vec<usize>,
     pub signals: Vec<usize>,
 }
@@ -197,7 +199,10 @@ impl<D: Driver> Core<'_, D> {
         }
     }
 
-    /// Put durable rows into the outbox. From an uncertain receiver on, Python must do that.
+    /// Move the rows of durable channels into the outbox, and return frames with the other rows.
+    ///
+    /// From the first receiver on that may not belong to the cluster, the frames stay unchanged,
+    /// and Python must finish the series.
     fn without_durable_rows(&mut self, frames: Frames) -> Frames {
         let mut rest = Vec::new();
         for (to, frame) in frames {
@@ -216,7 +221,7 @@ impl<D: Driver> Core<'_, D> {
         self.driver.send(self.engine, take(&mut self.state.early));
     }
 
-    /// Take some ticks, and note their writes. Also return whether they have any.
+    /// Run some ticks, and record their writes. Also return whether they wrote anything.
     fn run(&mut self, limit: usize, patience: Duration, until_sent: bool) -> Run<(Series, bool)> {
         let done = self.engine.run(self.gil, self.now, limit, patience, until_sent)?;
         let (changes, has_called) = (take_changes(self.engine), self.driver.has_called());

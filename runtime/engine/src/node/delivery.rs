@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 
 /// Frames, each with the node at the other end.
 pub type Addressed = Vec<(String, Vec<u8>)>;
-/// For each stream of a sender, the newest last: which of its messages were taken.
+/// For each stream of a sender, oldest first: which of its messages a tick has taken.
 pub type Streams = Vec<(String, Taken)>;
 /// The sender, the stream and the number of a message.
 type Name = (String, String, i64);
@@ -48,11 +48,13 @@ pub struct Delivery {
     pub sent: StoredRows<String, (String, i64)>,
     pub taken: StoredRows<String, Streams>,
     pub outgoing: BTreeMap<String, Outgoing>,
-    /// The messages that wait for a tick, their order, and how many of them the last offer has.
+    /// The messages that wait for a tick, their order, and how many of them the last `offer` put
+    /// into the tick.
     waiting: HashMap<Name, Waiting>,
     order: VecDeque<Name>,
     offered: usize,
-    /// For each sender: the stream that it has used last, and its early messages by number.
+    /// For each sender: its latest stream, and by number the FIFO messages that arrived before
+    /// their predecessors were taken.
     early: HashMap<String, (String, HashMap<i64, Waiting>)>,
     owed: BTreeSet<(String, String)>,
 }
@@ -192,15 +194,15 @@ impl Delivery {
         self.early.get_mut(sender).filter(|one| one.0 == stream).map(|one| &mut one.1)
     }
 
-    /// Let an early message wait for a tick, if it has arrived.
+    /// Move the message with this number from `early` to `waiting`, if it has arrived.
     fn admit(&mut self, sender: &str, stream: &str, number: i64) {
         if let Some(message) = self.early_of(sender, stream).and_then(|all| all.remove(&number)) {
             self.wait((sender.into(), stream.into(), number), message);
         }
     }
 
-    /// Put messages into the next tick, up to the first that shares a key with one of them. They
-    /// wait on until `accept` is called.
+    /// Put waiting messages into the next tick. Stop before the first message that shares a key
+    /// with an earlier one. The messages stay in `waiting` until `accept` is called.
     ///
     /// A message with a row that does not fit the program gets a tick of its own. The engine does
     /// not read it: it is returned as a frame, with its sender.
@@ -236,7 +238,7 @@ impl Delivery {
         }
     }
 
-    /// Return what identifies the rows after a mark in a tick.
+    /// Return the keys of the rows that have arrived since `mark`, each with its arrival plan.
     fn keys(&self, engine: &Engine, mark: &Mark) -> HashSet<(usize, Vec<Word>)> {
         let keys = mark.later_rows(engine).map(|(place, row)| {
             let wire = engine.plan.arrivals[place].wire.as_ref();
@@ -270,7 +272,7 @@ impl Delivery {
         streams.find(|one| one.0 == stream).map(|one| one.1.clone()).unwrap_or_default()
     }
 
-    /// Return what to tell the senders after a commit.
+    /// Return the acknowledgements that the senders get after a commit.
     pub fn acknowledgements(&mut self) -> Addressed {
         let owed = std::mem::take(&mut self.owed).into_iter();
         let answer = |(sender, stream): (String, String)| {
@@ -311,7 +313,7 @@ fn begin_row(out: &mut Vec<u8>, columns: usize, first: &str) {
     put_str(out, first.as_bytes());
 }
 
-/// Add a number to those that were taken. All numbers under `first` were taken before.
+/// Add `number` to the taken numbers. All numbers below `first` count as taken, too.
 fn with_number((below, beyond): Taken, first: i64, number: i64) -> Taken {
     let mut below = below.max(first.saturating_sub(1));
     let later = beyond.into_iter().chain([number]).filter(|&other| other > below);

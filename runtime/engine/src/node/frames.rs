@@ -8,7 +8,7 @@ use hashbrown::HashMap;
 use pyo3::pyfunction;
 use std::sync::Arc;
 
-/// A frame has more bytes only if a single row needs them.
+/// The usual limit on the size of a frame. A frame is larger only if a single row needs more bytes.
 pub const USUAL: usize = 1 << 20;
 
 /// The name of a node, and the order in which its frames list their channels.
@@ -88,7 +88,7 @@ impl Mark {
         })
     }
 
-    /// Take these rows out of the next tick again.
+    /// Remove the rows that have arrived since this mark from the next tick.
     pub fn undo(self, engine: &mut Engine) {
         for (words, mark) in engine.arrivals.iter_mut().zip(self.0) {
             words.truncate(mark);
@@ -96,7 +96,9 @@ impl Mark {
     }
 }
 
-/// Read a frame that is regular throughout. Return the number of rows and the sender, or `None`.
+/// Put the rows of a frame into the next tick, and return their number and the sender.
+///
+/// If any part of the frame is irregular, change nothing and return `None`.
 pub fn take_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Option<(usize, &'f str)> {
     if frame.len() > wire::LARGEST {
         return None;
@@ -150,13 +152,13 @@ fn read_frame<'f>(engine: &mut Engine, frame: &'f [u8]) -> Result<(usize, &'f st
     reader.at_end().then_some((count, sender)).ok_or(Odd)
 }
 
-/// Return the body of the first frame and what follows it, if that frame is complete.
+/// Split off the first frame, if it is complete. Return its body and the bytes after it.
 pub fn first_frame(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = bytes.split_first_chunk()?;
     rest.split_at_checked(u32::from_be_bytes(*length) as usize)
 }
 
-/// Do the same with a frame that may end with a checksum. A wrong checksum gives `None`.
+/// Like `first_frame`, for a frame that may end with a checksum. A wrong checksum gives `None`.
 pub fn first_intact_frame(bytes: &[u8], has_checksum: bool) -> Option<(&[u8], &[u8])> {
     let (body, rest) = first_frame(bytes)?;
     if !has_checksum {

@@ -9,10 +9,10 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use std::os::fd::RawFd;
 
-/// One read takes at most so many bytes. Python reads frames that are longer.
+/// The most bytes that one read takes. Python reads frames that are longer.
 pub const READ: usize = 1 << 18;
 
-/// What encrypts a connection, or else whether the lender must do that.
+/// Who encrypts a connection: the engine, or the lender if its flag is set.
 #[derive(FromPyObject)]
 enum Tls {
     Engine(TlsSession),
@@ -23,19 +23,21 @@ enum Tls {
 #[derive(Default)]
 pub struct Link {
     tls: Option<Tls>,
-    /// From a peer: its name, and how its frames of rows begin.
+    /// On a connection from a peer: the peer's name, and the bytes with which its frames of rows
+    /// begin.
     pub peer: Option<(String, Vec<u8>)>,
-    /// From a client: what the names of its questions begin with.
+    /// On a connection from a client: the prefix of the names of its questions.
     pub session: Option<String>,
     pub reads_batches: bool,
-    /// To a peer: whether its acknowledgements may wait in `unread` until the run ends.
+    /// On a connection to a peer: whether its acknowledgements may wait in `unread` until the run
+    /// ends.
     pub defers_acks: bool,
-    /// From a client: how many questions one read may take.
+    /// On a connection from a client: how many questions one read may take.
     pub quota: usize,
-    /// From or to a peer: whether each frame ends with a checksum.
+    /// On a connection from or to a peer: whether each frame ends with a checksum.
     pub has_checksums: bool,
     pub is_used: bool,
-    /// A peer's frames of rows, or a client's questions.
+    /// How many frames of rows a peer has sent, or how many questions a client has sent.
     pub frames_in: usize,
     pub bytes_in: usize,
     pub bytes_out: usize,
@@ -50,11 +52,11 @@ pub struct Link {
     pub unread: Vec<u8>,
 }
 
-/// The connections of one run. An error of the lender ends the node.
+/// The connections of one run of the native loop. An exception in the lender stops the node.
 pub struct Links<'a> {
     gil: &'a Gil<'a>,
     lender: &'a Py<PyAny>,
-    /// By socket; `None` if Python keeps the connection.
+    /// The connections by socket; `None` if Python does not lend the connection.
     pub sockets: HashMap<RawFd, Option<Link>, Mixer>,
     pub peers: Vec<(String, Option<RawFd>)>,
     gathering: Vec<RawFd>,
@@ -153,7 +155,7 @@ impl<'a> Links<'a> {
         link
     }
 
-    /// Do the same with a frame that Python must keep until the other side confirms it.
+    /// Like `gather`, for a frame that Python must keep until the other side confirms it.
     pub fn gather_kept(&mut self, socket: RawFd, body: Vec<u8>) {
         self.gather(socket, &body).sent.push(body);
     }
@@ -180,12 +182,13 @@ impl<'a> Links<'a> {
         unwritten.extend_from_slice(&bytes[written..]);
         self.need_python |= written < bytes.len() || bytes.is_empty();
         bytes.clear();
-        self.get(socket)?.gathered = bytes; // its memory is still in the cache
+        self.get(socket)?.gathered = bytes; // reuse the buffer, which is still in the cache
         Some(())
     }
 }
 
-/// Return how many bytes a socket has taken. After an error, Python tries again, and reports it.
+/// Write to a socket, and return how many bytes it took. After an error, return 0: Python then
+/// tries again, and reports the error.
 fn send(socket: RawFd, bytes: &[u8]) -> usize {
     // SAFETY: the kernel reads at most `bytes.len()` bytes.
     let size =

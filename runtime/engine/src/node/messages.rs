@@ -7,7 +7,8 @@ use crate::values::wire::{start_of_frame, Odd, Reader};
 pub const KEPT: &[u8] = b"\x95\x0a";
 const COMMITTED: &[u8] = b"\x94\x0b";
 
-/// All messages up to the first number were taken, and those with the other numbers.
+/// The messages that a receiver has taken. For example, `(5, [7])` means all numbers up to 5, and
+/// 7.
 pub type Taken = (i64, Vec<i64>);
 /// The name of a channel on the wire, and its packed rows.
 pub type Channel<'b> = (&'b str, &'b [u8]);
@@ -53,7 +54,7 @@ impl<'b> Message<'b> {
     }
 }
 
-/// Write the number, and then the array of the others.
+/// Write a `Taken`: its first number, and then the array of the other numbers.
 pub fn put_taken(out: &mut Vec<u8>, (below, beyond): &Taken) {
     put_int(out, *below);
     put_array(out, beyond.len());
@@ -84,7 +85,7 @@ pub fn packed_channels(channels: &[Channel]) -> Vec<u8> {
     out
 }
 
-/// Return the frame of rows that has such a map.
+/// Return a frame of rows, given the map that `packed_channels` returns.
 pub fn frame_of_rows(sender: &str, channels: &[u8]) -> Vec<u8> {
     [&start_of_frame(sender), channels].concat()
 }

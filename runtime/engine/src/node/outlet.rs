@@ -1,4 +1,5 @@
-//! The way out of a node during a run, and the way of its rows to itself.
+//! Sends the frames of a node during a run of the native loop: to its peers, and to the node
+//! itself.
 
 use crate::execution::gil::Gil;
 use crate::maintenance::engine::Engine;
@@ -14,10 +15,11 @@ pub struct Outlet<'a> {
     pub gil: &'a Gil<'a>,
     pub links: Links<'a>,
     pub delivery: &'a mut Delivery,
-    /// Frames that may leave, and whose connections Python has.
+    /// Frames that Python must send, because it has not lent their connections.
     pub unsent: Addressed,
     pub wants_tick: bool,
-    /// `None` unless a console looks. Python counts the frames that it sends.
+    /// The counts of rows for the console; `None` unless a console is watching. The frames in
+    /// `unsent` are counted by Python.
     pub sent: Option<Sent>,
 }
 
@@ -28,7 +30,7 @@ impl Outlet<'_> {
         }
     }
 
-    /// Send the messages of durable channels for which acknowledgements have made room.
+    /// Send the messages of durable channels that fit into the window now, after acknowledgements.
     pub fn send_due(&mut self, engine: &mut Engine) {
         let due = interned(engine, self.delivery.due());
         if !due.is_empty() {

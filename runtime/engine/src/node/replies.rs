@@ -20,7 +20,8 @@ pub fn reply(number: i64, result: &[u8]) -> Vec<u8> {
     [&body[..], &[0xC0], result].concat()
 }
 
-/// Return the messages for one client: a single one if that is allowed and short.
+/// Return the messages that carry some answers to one client. If `in_one` is set and the answers
+/// are short, they share one message.
 pub fn messages(output: &str, answers: &[(i64, &[u8])], in_one: bool) -> Vec<Vec<u8>> {
     if in_one && answers.len() > 1 {
         let body = answers_message(output, answers);
@@ -49,7 +50,7 @@ pub fn answers_message(output: &str, answers: &[(i64, &[u8])]) -> Vec<u8> {
     body
 }
 
-/// The output that answers, and each number with its packed row.
+/// The name of the output, and for each answer the number of its request and its packed row.
 type Replies<'b> = (&'b str, Vec<(i64, &'b [u8])>);
 
 pub fn replies(body: &[u8]) -> Result<Replies<'_>, Odd> {

@@ -1,6 +1,7 @@
 //! Reads the questions, the inserts and the confirmations of clients.
 //!
-//! `clients.py` and `questions.py` in `runtime/node` handle any request that is not regular.
+//! `requests.py` and `questions.py` in `runtime/node/clients` handle any request that is not
+//! regular.
 
 use crate::maintenance::engine::Engine;
 use crate::node::frames::first_frame;
@@ -20,9 +21,12 @@ const CONFIRM: &[u8] = b"\xa7confirm\x91";
 
 /// Put questions into the next tick, up to the first frame that has anything irregular.
 ///
-/// `is_input` says whether an input takes questions. `taken` gets the name, the number and the
-/// arrival of each question. No frame may have more than `quota` questions, and none follows when so many are
-/// taken: see `runtime/node/clients/intake.py`. Return how many bytes the frames had, and how many questions.
+/// `is_input` says whether an input takes questions. `taken` is called with the name, the number
+/// and the arrival plan of each question.
+///
+/// A frame with more than `quota` questions is not read, and reading stops once `quota` questions
+/// are taken: see `runtime/node/clients/intake.py`. Return the number of bytes and the number of
+/// questions that were read.
 pub fn take_questions(
     engine: &mut Engine,
     frames: &[u8],
@@ -82,7 +86,7 @@ pub fn read_confirmation(body: &[u8]) -> Result<(i64, i64), Odd> {
     reader.at_end().then_some((number, answers)).ok_or(Odd)
 }
 
-/// Read a value that fits its column, and has fewer levels than the limit.
+/// Read a value. It must fit its column, and nest fewer than `limit` levels deep.
 fn value(
     reader: &mut Reader,
     interner: &mut Interner,
@@ -101,13 +105,15 @@ fn value(
 struct Questions<'b> {
     /// How many questions one request may have.
     quota: usize,
-    /// For each: its arrival, its number of `words`, and where its name ends in `names`.
+    /// For each question: its arrival plan, its length in `words`, and where its name ends in
+    /// `names`.
     found: Vec<(usize, usize, usize)>,
     words: Vec<Word>,
     names: String,
-    /// The input of the last question, and its arrival.
+    /// The input of the last question, and its arrival plan.
     input: Option<(&'b str, usize)>,
-    /// The last value in each of its columns. The token of a session seldom changes.
+    /// The last value in each column of that input, as a cache. The token of a session seldom
+    /// changes.
     last: Vec<Option<(&'b [u8], Word)>>,
 }
 
@@ -146,7 +152,7 @@ impl<'b> Questions<'b> {
         (count > 0 && reader.at_end()).then_some(numbers).ok_or(Odd)
     }
 
-    /// Return the arrival of an input, if that takes questions.
+    /// Return the arrival plan of an input, if the input takes questions.
     fn arrival(
         &mut self,
         engine: &Engine,

@@ -26,15 +26,15 @@ const ACK: &[u8] = b"\x92\x06";
 /// When a run must end, in seconds from its start, and what its rules read as the time.
 #[derive(FromPyObject)]
 pub struct Times {
-    /// The next timer of the event loop.
+    /// When the next timer of Python's event loop is due.
     timeout: f64,
-    /// After this time, the next tick is Python's.
+    /// After this time, the run starts no tick, and leaves the next one to Python.
     look: f64,
-    /// This time counts from the first read.
+    /// How long the run may last, counted from its first read.
     linger: f64,
-    /// Only the time of ticks counts.
+    /// How much time the run may spend in ticks.
     work: f64,
-    /// The changes of durable channels are committed at most so many seconds after they happen.
+    /// The changes of durable channels are committed at most this many seconds after they happen.
     commit: f64,
     now: f64,
     /// Whether the first tick is due without any read.
@@ -56,12 +56,12 @@ pub struct Done {
     pub rows_out: usize,
     /// How long each series has taken.
     pub seconds: Vec<f64>,
-    /// The sum of these.
+    /// The sum of `seconds`.
     work: f64,
     pub commits: Vec<Commit>,
-    /// How many of the core's writes these commits hold.
+    /// How many entries of `State::writes` are in `commits`.
     pub saved: usize,
-    /// The number of the error with which a commit has failed.
+    /// The `errno` of a commit that has failed.
     pub fault: Option<i32>,
     pub has_news: bool,
     /// The inserts that have no reply yet: the socket, the number and the request of each.
@@ -82,7 +82,7 @@ pub struct Steps<'a> {
     /// Whether Python must learn of each write at once, because clients watch queries.
     pub writes_are_watched: bool,
     pub state: State,
-    /// `None` without a disk, and with a slow one.
+    /// `None` if the node has no disk, or a slow disk, to which only Python commits.
     pub journal: Option<Journal>,
     /// The serial numbers of the long values that the journal has.
     pub known: &'a mut HashSet<u64, Mixer>,
@@ -92,9 +92,9 @@ pub struct Steps<'a> {
 }
 
 impl Steps<'_> {
-    /// Take steps until Python has work. `room` takes the bytes of one read.
+    /// Take steps until Python has work. `room` is the buffer for one read.
     ///
-    /// Return whether that work may be on a socket.
+    /// Return whether Python must check the sockets.
     pub fn run(&mut self, poller: RawFd, times: &Times, room: &mut [u8]) -> bool {
         let (began, mut end, mut commit) = (uptime(), times.timeout, f64::INFINITY);
         loop {
@@ -255,7 +255,8 @@ impl Steps<'_> {
         }
     }
 
-    /// Does the series show nothing that Python reads? A hidden output shows no rows.
+    /// Are all rows that the series shows either answers or updates for watchers, so that Python
+    /// need not read them? A hidden output shows no rows.
     fn is_only_for_clients(&self, series: &Series) -> bool {
         let all = series.shown.iter().flat_map(|tick| [&tick.events, &tick.added, &tick.removed]);
         all.flatten().all(|(output, rows)| {

@@ -19,7 +19,8 @@ fn seconds(clock: libc::clockid_t) -> f64 {
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
 }
 
-/// Wait on the epoll instance of the event loop, which sees the same events again afterwards.
+/// Wait on the epoll instance of Python's event loop. This consumes no event, so the event loop
+/// still sees what the engine leaves unread.
 ///
 /// Return the sockets that can be read, and whether the event loop has any other work.
 pub fn wait(poller: RawFd, seconds: f64) -> (Vec<RawFd>, bool) {
@@ -29,7 +30,7 @@ pub fn wait(poller: RawFd, seconds: f64) -> (Vec<RawFd>, bool) {
     let count = unsafe { libc::epoll_wait(poller, events.as_mut_ptr(), 256, timeout) };
     let events = &events[..usize::try_from(count).unwrap_or(0)];
     let readable = events.iter().filter(|one| one.events == libc::EPOLLIN as u32);
-    // Python sets only the first four bytes of the data, to the number of the file.
+    // Python sets only the first four bytes of the data, to the file descriptor.
     let file = |data: u64| RawFd::from_ne_bytes(*data.to_ne_bytes().first_chunk().expect("8 > 4"));
     let sockets: Vec<RawFd> = readable.map(|one| file(one.u64)).collect();
     let has_other_work = count < 0 || sockets.len() < events.len();

@@ -14,7 +14,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The most content that one record holds, and how many bytes it adds.
+/// The most plaintext that one TLS record holds, and how many bytes the record adds to it.
 const RECORD: usize = 1 << 14;
 const OVERHEAD: usize = 22;
 
@@ -71,7 +71,8 @@ fn settings(roots: Vec<Vec<u8>>, chain: &[u8], key: &[u8], offer: &str) -> Falli
         .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(clients)
         .with_single_cert(chain.clone(), key.clone_key())?;
-    server.send_tls13_tickets = 0; // each connection shows its certificates
+    // No resumption, so every connection must present its certificates.
+    server.send_tls13_tickets = 0;
 
     let servers = AnyName { roots, algorithms: provider.signature_verification_algorithms };
     let mut client = ClientConfig::builder_with_provider(provider)
@@ -84,7 +85,8 @@ fn settings(roots: Vec<Vec<u8>>, chain: &[u8], key: &[u8], offer: &str) -> Falli
     Ok(TlsSettings { client: Arc::new(client), server: Arc::new(server), chain: copy })
 }
 
-/// Checks all of a server's certificate but its name, which Python compares with a node's address.
+/// Verifies a server's certificate, except for its name. Python compares the name with the node's
+/// address.
 #[derive(Debug)]
 struct AnyName {
     roots: Arc<RootCertStore>,
@@ -142,7 +144,7 @@ impl TlsSession {
         Ok((plain, has_ended))
     }
 
-    /// Return the records that wait to be sent, and then those of some data.
+    /// Return the records that wait to be sent, followed by the records that encrypt `plain`.
     pub fn encrypt(&self, plain: &[u8]) -> Vec<u8> {
         let mut connection = self.lock();
         let mut records = Vec::with_capacity(plain.len() + (1 + plain.len() / RECORD) * OVERHEAD);
@@ -154,12 +156,12 @@ impl TlsSession {
         records
     }
 
-    /// Let the next records say that this side closes.
+    /// Queue the alert that closes this side. The next `encrypt` returns it.
     fn close(&self) {
         self.lock().send_close_notify();
     }
 
-    /// Return the certificates of the other side, once the handshake has proved the first.
+    /// Return the certificate chain of the other side, or `None` until the handshake is complete.
     fn chain(&self) -> Option<Vec<Vec<u8>>> {
         let connection = self.lock();
         let chain = connection.peer_certificates()?.iter().map(|one| one.to_vec());

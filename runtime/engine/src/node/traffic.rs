@@ -1,4 +1,4 @@
-//! Counts calls and rows while a console looks: see `runtime/node/status/traffic.py`.
+//! Counts calls and rows while a console is watching: see `runtime/node/status/traffic.py`.
 
 use crate::node::messages::KEPT;
 use crate::store::changes::next_value;
@@ -6,19 +6,21 @@ use crate::values::wire::{Odd, Reader};
 use crate::values::word::Mixer;
 use hashbrown::HashMap;
 
-/// The outcomes whose reasons nobody reads.
+/// The outcomes that are counted without their reasons.
 const USUAL: [&str; 3] = ["ok", "refused", "declined"];
-/// How many of the newest counts may take one more reply.
+/// A new reply is compared with this many of the newest entries, to find one that it can join.
 const RECENT: usize = 16;
 
-/// Replies that are alike: the input of their questions, or else the name of the one question;
-/// the outcome and the reason; the seconds that they have taken; and their number.
+/// A count of equal replies: (input, name, outcome, reason, seconds taken, count).
+///
+/// If the input of the question is unknown, `name` is the name of that question. Otherwise `name`
+/// is empty.
 pub type Replies = (Option<usize>, String, String, String, f64, usize);
 
 /// The calls of a service.
 #[derive(Default)]
 pub struct Calls {
-    /// The arrival of each question that this run has read, and not answered.
+    /// The arrival plan of each question that this run has read, and not answered.
     pub open: HashMap<String, usize, Mixer>,
     pub replies: Vec<Replies>,
 }

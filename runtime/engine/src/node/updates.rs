@@ -14,13 +14,15 @@ const NOT_FIRST: u8 = 0xC2;
 /// Python splits an update with more rows.
 const ROWS: usize = 20_000;
 
-/// The socket of each client with the number of its request; `None` if Python must tell them.
+/// For each watching client: its socket and the number of its request. `None` if Python must send
+/// the updates.
 type Watchers = Option<Vec<(RawFd, i64)>>;
 
-/// The watched outputs, each with its watchers once a tick has needed them.
+/// The watched outputs. The watchers of an output are fetched when a tick first changes it.
 pub struct Updates(Vec<(usize, Option<Watchers>)>);
 
-/// An update of the watched output at some place, from its tick on.
+/// An update: the index of its output in `Updates`, and the bytes of the message from the tick
+/// number on.
 pub struct Update(usize, Vec<u8>);
 
 impl Updates {
@@ -68,7 +70,10 @@ fn watchers_of(links: &mut Links, output: &str) -> Watchers {
     found.filter(|all| all.iter().all(|&(socket, _)| links.get(socket).is_some()))
 }
 
-/// Return the end of an update, if a tick has changed the output. Return `None` if it is long.
+/// Pack the part of an update that all watchers share: the tick number and the rows.
+///
+/// Return `Some(None)` if the tick has not changed the output, and `None` if the update is so long
+/// that Python must send it.
 fn packed(engine: &Engine, tick: &Outcome, output: usize) -> Option<Option<Vec<u8>>> {
     fn rows<'s>(all: &[&'s Shown], output: usize) -> Vec<&'s Vec<u64>> {
         let own = all.iter().copied().flatten().filter(|one| one.0 == output);

@@ -20,7 +20,8 @@ pub enum Expr {
     Merge(Option<Lattice>, Box<Expr>, Box<Expr>),
     /// A call into Python, by number: user functions, lattice methods and random numbers.
     Call(usize, Vec<Expr>),
-    /// The value that some bytes hold as MessagePack. The call with this number decides odd cases.
+    /// The value that some bytes hold as MessagePack. If the engine cannot decode them, it calls
+    /// the Python function with this number.
     Unpacked(usize, Box<Expr>),
     Size(Box<Expr>),
     /// Whether a set has an element, or a map has a key.
@@ -29,7 +30,7 @@ pub enum Expr {
     At(Box<Expr>, Box<Expr>, Box<Expr>),
     /// The commands of a log, arranged in turns.
     Batched(Box<Expr>, Box<Expr>),
-    /// A value of a log, on its way into a message or out of one.
+    /// A conversion of a log's value, before it goes into a message or after it comes out of one.
     Packed(Packing, Box<Expr>),
     Here,
     Now,
@@ -37,10 +38,10 @@ pub enum Expr {
     Tuple(Vec<Expr>),
     Set(Vec<Expr>),
     Map(Vec<(Expr, Expr)>),
-    /// One item of a tuple, in the form of a type.
+    /// One item of a tuple, converted to a type.
     Field(Box<Field>),
-    /// The value in the form of a column's type. The number identifies the message for a value that
-    /// does not fit.
+    /// The value, converted to a column's type. The number identifies the error message for a value
+    /// that does not fit.
     Conform(Type, usize, Box<Expr>),
 }
 
@@ -60,7 +61,7 @@ pub struct Field {
     pub type_: Type,
     /// The number of the message for a value that does not fit.
     pub misfit: usize,
-    /// Set if the value is a lattice's. `None` is then its bottom, which has no items yet.
+    /// Set if `of` is a lattice value. `None` is then the lattice's bottom, which has no items yet.
     pub lattice: bool,
 }
 

@@ -21,9 +21,9 @@ pub const ORIGINS: [&str; 5] =
 pub enum Kind {
     /// Filled from outside the rules.
     Base,
-    /// Rows that `<=` inserts stay.
+    /// Keeps the rows that `<=` inserts.
     Table,
-    /// Follows its rules from tick to tick.
+    /// Holds exactly the rows that its rules derive at present.
     View,
     /// Empty at the start of each tick.
     Event,
@@ -39,9 +39,10 @@ pub struct RelationPlan {
     /// Set if other rules follow the changes of this ephemeral relation from tick to tick.
     pub tracked: bool,
     pub ranked: bool,
-    /// Set if each row remembers who inserted it.
+    /// Set if each row records which rule or source inserted it.
     pub sourced: bool,
-    /// Set if its rows count towards the budget, or the matches of its aggregate do.
+    /// Set if its rows, or the matches of its aggregate, count towards the budget of a service's
+    /// calls.
     pub metered: bool,
     /// Plain columns outside the key. Two rows with the same key must agree on them, or the tick
     /// fails.
@@ -107,14 +108,15 @@ pub struct AggregatePlan {
     pub running: bool,
 }
 
-/// What each run needs comes first, so that it takes few cache lines.
+/// The plan of one rule. The fields that every run reads come first, so that they share few cache
+/// lines.
 #[repr(C, align(64))]
 pub struct RulePlan {
     pub head: usize,
     pub registers: usize,
     /// Set if the rule is evaluated at each tick, and not only when its inputs change.
     pub each_tick: bool,
-    /// Set if a match that cannot be computed is left out, and fails no tick.
+    /// Set if a match that cannot be computed is skipped, instead of failing the tick.
     pub lenient: bool,
     pub aggregate: Option<Box<AggregatePlan>>,
     /// The relations of the positive literals. If one is empty, there is no match.
@@ -191,11 +193,13 @@ pub struct OutputPlan {
     pub name: String,
     pub events: Option<usize>,
     pub view: Option<usize>,
-    /// The rule that would copy a table into the view, if the view is the table's own relation.
+    /// If the output's view is a table's own relation: the name of the rule that would otherwise
+    /// copy the table into the view.
     pub shares: Option<String>,
 }
 
-/// The metered relations may hold this many values, and as many as the tables do.
+/// The budget of a service's calls. The metered relations may hold `values` values, plus as many as
+/// `tables` hold.
 #[derive(FromPyObject)]
 pub struct BudgetPlan {
     pub values: usize,

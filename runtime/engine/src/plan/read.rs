@@ -17,7 +17,7 @@ use pyo3::types::PyTuple;
 
 type Any<'a, 'py> = &'a Bound<'py, PyAny>;
 
-/// Read an attribute. Python finds it much sooner if it knows the name already.
+/// Read an attribute. The name is interned, which makes Python's lookup much faster.
 macro_rules! field {
     ($value:expr, $name:literal) => {
         $value.getattr(pyo3::intern!($value.py(), $name))

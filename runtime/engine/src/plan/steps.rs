@@ -42,17 +42,17 @@ pub struct Atom {
     pub order: Option<Box<Order>>,
 }
 
-/// Lets an atom read its index in the order of a column, and leave out rows.
+/// Lets an atom read its index in the order of a column, and skip rows that are not needed.
 #[derive(Clone, Debug)]
 pub struct Order {
     pub column: u16,
     pub descending: bool,
     /// Stop when the rows so far have derived this many head rows. 0 means never.
     pub first: usize,
-    /// Later steps drop the rows whose column is below or above these.
+    /// Bounds on the column. Later steps would drop any row below `least` or above `most`.
     pub least: Option<Operand>,
     pub most: Option<Operand>,
-    /// Nobody needs the rows before this value. Those at it do not count for `first`.
+    /// The scan may start at this value. Rows with exactly this value do not count towards `first`.
     pub start: Option<Operand>,
 }
 
@@ -90,7 +90,7 @@ pub struct Each {
     pub same: Box<[(u16, Operand)]>,
     pub equal: Box<[(u16, Word)]>,
     pub uses: Box<[u16]>,
-    /// As for an atom.
+    /// The registers of earlier steps that later steps or the head still read.
     pub carried: Box<[u16]>,
 }
 
@@ -101,7 +101,7 @@ pub struct HeadArg {
     pub known: bool,
 }
 
-/// A column of a head that no step has a register for.
+/// A column of the head that must be computed, because no step leaves its value in a register.
 pub struct Computed {
     pub arg: HeadArg,
     /// The register that takes the value.
@@ -168,7 +168,7 @@ impl Steps {
     }
 }
 
-/// Let each atom bind only what is read later, and note what must pass it.
+/// Drop the bindings that no later step reads, and note which registers each step must pass on.
 fn keep_needed_registers(steps: &mut [Step], head: &[HeadArg]) {
     let mut needed = Vec::new();
     head.iter().for_each(|arg| arg.value.reads(&mut needed));
@@ -221,7 +221,7 @@ impl Atom {
 }
 
 impl Step {
-    /// Return the registers that the step gives values.
+    /// Return the registers that the step sets.
     pub fn binds(&self) -> Vec<u16> {
         match self {
             Step::Rows(atom) => atom.binds.iter().map(|bind| bind.1).collect(),

@@ -1,4 +1,5 @@
-//! Brings the arguments of a call into their one form, as `runtime/client/service/wire.py` does.
+//! Converts the arguments of a call to their canonical form, as `runtime/client/service/wire.py`
+//! does.
 //!
 //! Python takes over at anything unusual, such as a subclass, and says what is wrong with a value.
 
@@ -14,7 +15,7 @@ use pyo3::types::{PyDict, PyFrozenSet, PyInt, PyList, PySet, PyString, PyTuple};
 #[pyclass(frozen)]
 pub struct Forms {
     types: Vec<Type>,
-    /// The values that the types name.
+    /// The constants in the types, such as the choices of an Enum.
     constants: Interner,
     /// How deep an argument may nest.
     levels: usize,
@@ -29,7 +30,8 @@ impl Forms {
         Ok(Forms { types: types.collect::<PyResult<_>>()?, constants, levels })
     }
 
-    /// Return the arguments, with tuples for all lists, sets and maps; or `None`.
+    /// Return the arguments, with tuples for all lists, sets and maps. Return `None` if Python must
+    /// check them.
     pub fn formed<'py>(&self, values: Bound<'py, PyTuple>) -> Option<Bound<'py, PyTuple>> {
         if values.len() != self.types.len() {
             return None;
@@ -51,7 +53,7 @@ impl Forms {
     }
 }
 
-/// Is it plain to see that a value stays as it is?
+/// Does a quick test show that a value already has its canonical form?
 fn is_formed(value: &Bound<'_, PyAny>, type_: &Type) -> bool {
     match type_ {
         Type::Str => value.cast_exact::<PyString>().is_ok_and(|text| text.to_str().is_ok()),
@@ -60,7 +62,7 @@ fn is_formed(value: &Bound<'_, PyAny>, type_: &Type) -> bool {
     }
 }
 
-/// Return a value with tuples for its lists, sets and maps, and these in their order.
+/// Intern a value, with tuples for its lists, sets and maps. Sets and maps are sorted.
 fn plain(interner: &mut Interner, value: &Bound<'_, PyAny>, levels: usize) -> Option<Word> {
     let is_sequence =
         value.is_exact_instance_of::<PyTuple>() || value.is_exact_instance_of::<PyList>();

@@ -14,7 +14,8 @@ use pyo3::types::{PyBytes, PyList, PyTuple};
 
 /// A context, a callback and its future: see `runtime/client/waking.py`.
 type Waiter<'py> = (Any<'py>, Any<'py>, Any<'py>);
-/// The waiters of the requests that a message has completed, and a message with its other answers.
+/// The waiters of the requests that a message has completed, and a message with the remaining
+/// answers, which Python must handle.
 type Taken<'py> = (Vec<Waiter<'py>>, Bound<'py, PyBytes>);
 
 enum Asked {
@@ -36,7 +37,7 @@ pub struct Batches {
     questions: Vec<u8>,
     /// By number: the requests that were sent, and their deadlines.
     sent: HashMap<i64, ((Object, Request), f64), Mixer>,
-    /// Whether the last request has begun the batch, or has filled it.
+    /// Whether the last request was the first one of the batch, or has filled the batch.
     #[pyo3(get)]
     is_due: bool,
 }
@@ -108,7 +109,7 @@ impl Batches {
         PyBytes::new(py, &body).into_any()
     }
 
-    /// Complete the futures of the successes in a message.
+    /// Complete the future of each request whose answer in this message is a success.
     fn take_successes<'py>(&mut self, message: Bound<'py, PyBytes>) -> PyResult<Taken<'py>> {
         let (py, mut waiters) = (message.py(), Vec::new());
         let Ok((output, replies)) = replies(message.as_bytes()) else {
@@ -140,7 +141,8 @@ impl Batches {
         Ok((waiters, rest))
     }
 
-    /// Give up the sent requests with these numbers, or all. Return what Python needs to go on.
+    /// Hand the sent requests with these numbers over to Python, or all of them for `None`. Return
+    /// what Python needs to continue each request.
     fn release(
         &mut self,
         py: Python,
@@ -190,7 +192,8 @@ impl Batches {
     }
 }
 
-/// Give a future its result, unless it is done, and take its waiters: as `set_results` does.
+/// Set the result of a future that is not done, and move its callbacks to `waiters`, as
+/// `set_results` does in Python.
 fn set_result<'py>(
     future: &Any<'py>,
     value: Any<'py>,

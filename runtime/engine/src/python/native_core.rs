@@ -30,7 +30,7 @@ pub struct GivenPolicy {
 }
 
 impl GivenPolicy {
-    /// Return the same with the places of a node's plan instead of names.
+    /// Return this policy, with indexes into the node's plan instead of names.
     pub fn of(self, node: &Node) -> PyResult<Policy> {
         let plan = &node.engine.plan;
         let tables =
@@ -60,7 +60,8 @@ pub fn named(engine: &Engine, frames: Frames) -> Vec<(Option<String>, Vec<u8>)> 
     frames.into_iter().map(|(to, body)| (engine.interner.string(to), body)).collect()
 }
 
-/// A driver that collects the early frames, and asks Python what it cannot know.
+/// A driver that collects the early frames instead of sending them. It asks Python for `has_called`
+/// and `knows`.
 struct Collecting<'a> {
     gil: &'a Gil<'a>,
     python: &'a Py<PyAny>,

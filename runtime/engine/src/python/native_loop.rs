@@ -39,10 +39,12 @@ pub struct NativeLoop {
     /// The inputs that take questions, and all inputs.
     inputs: (Vec<String>, Vec<String>),
     answering: Vec<usize>,
-    /// The long values of the journal: as Python has them, and their serial numbers.
+    /// The long values that the journal holds: Python's dictionary of them, and their serial
+    /// numbers.
     long: Option<Py<PyDict>>,
     known: HashSet<u64, Mixer>,
-    /// The sockets and the peers of the last run. The next one borrows them while it has the lock.
+    /// The sockets and the peers that the last run used. The next run borrows them at its start,
+    /// while it still holds the interpreter lock.
     sockets: Vec<RawFd>,
     peers: Vec<String>,
     room: Vec<u8>,
@@ -167,7 +169,8 @@ impl NativeLoop {
 }
 
 impl NativeLoop {
-    /// Learn which long values Python has written. An emptied journal has another dictionary.
+    /// Add the long values that Python has written to `known`. A different dictionary means that
+    /// the journal was emptied.
     fn follow(&mut self, long: Bound<'_, PyDict>) -> PyResult<()> {
         if !self.long.as_ref().is_some_and(|same| same.is(&long)) {
             self.known.clear();
@@ -228,7 +231,7 @@ fn use_of(
     (socket, (frames_in, bytes_in), bytes_out, requests, sent, unwritten, unread)
 }
 
-/// Return what `Node::packed` has made this of.
+/// The inverse of `Node::packed`.
 fn changes_of(engine: &Engine, packed: &Bound<'_, PyDict>) -> PyResult<Vec<Changes>> {
     let mut found = Vec::new();
     for (name, rows) in packed {

@@ -32,14 +32,14 @@ use pyo3::types::{PyByteArray, PyBytes, PyDict, PyList, PyTuple};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A snapshot for Python. It keeps the node alive whose values it refers to.
+/// A snapshot for Python. It keeps its node alive, because the node's interner holds its values.
 #[pyclass(frozen)]
 pub struct State {
     snapshot: Arc<Snapshot>,
     node: Py<Node>,
 }
 
-/// A selection for Python: an iterator of lists of rows, each of which takes about `patience`.
+/// A selection for Python: an iterator of lists of rows. Making one list takes about `patience`.
 #[pyclass]
 pub struct Selected {
     selection: Selection,
@@ -61,7 +61,8 @@ impl Selected {
         let (rows, begun) = (PyList::empty(py), Instant::now());
         for count in 1.. {
             let row = self.selection.advance(interner);
-            let looks = row.is_some() || count % 256 == 0; // a single row may be very long
+            // Check the clock after each row, which may be very long.
+            let looks = row.is_some() || count % 256 == 0;
             if let Some(row) = row {
                 rows.append(row_to_python(py, interner, row)?)?;
             }
@@ -72,7 +73,7 @@ impl Selected {
         Ok(Some(rows))
     }
 
-    /// Return changes that add the next rows, of about `size` bytes; or nothing at the end.
+    /// Return the next rows as packed changes of about `size` bytes. Return empty bytes at the end.
     fn packed<'py>(&mut self, py: Python<'py>, size: usize) -> Bound<'py, PyBytes> {
         let (interner, mut long) = (&self.node.borrow(py).engine.interner, LongValues::default());
         let (mut packer, mut rows, mut count) = (Packer::new(interner, &mut long), Vec::new(), 0);
@@ -106,7 +107,8 @@ pub struct Node {
     received_class: Py<PyAny>,
     /// `failed(rule, rows, message) -> TickFailed`.
     failed: Py<PyAny>,
-    /// The relation of each collection. A node looks at some of them after every series.
+    /// The relation of each collection, by name. This is a map because a node looks up some
+    /// collections after every series.
     named: HashMap<String, usize, Mixer>,
 }
 
@@ -124,7 +126,7 @@ impl Node {
     }
 
     fn rows_out<'py>(&self, py: Python<'py>, rows: &[Vec<Word>]) -> PyResult<Rows<'py>> {
-        // Rows often have a value of the row before, such as the token in a reply.
+        // A row often repeats a value of the previous row, such as the token in a reply.
         let (list, mut last) = (PyList::empty(py), Vec::<(Word, Bound<PyAny>)>::new());
         let shared = Shared::new(py, &self.engine.interner);
         for row in rows {
@@ -177,7 +179,7 @@ impl Node {
 
     /// Return packed changes by table, as a store writes them.
     ///
-    /// `long` has the values that were copied for earlier changes, by their serial numbers.
+    /// `long` caches the long values that earlier changes have copied to Python, by serial number.
     pub fn packed<'py>(
         &self,
         py: Python<'py>,
@@ -557,7 +559,7 @@ impl Node {
         self.engine.waking = named.map(|(_, relation)| *relation).collect();
     }
 
-    /// Take the questions with which these frames of a client begin: see `Taker`.
+    /// Put the questions at the start of a client's frames into the next tick: see `Taker`.
     fn take_questions(
         &mut self,
         buffer: &Bound<'_, PyByteArray>,
@@ -599,7 +601,8 @@ impl Node {
         PyList::new(py, rows)
     }
 
-    /// Begin a selection, unless that is more than `work`. Also return the work that is left.
+    /// Begin a selection, and return it with the part of `work` that is left. Return `None` if
+    /// copying the rows would cost more than `work`.
     fn select(
         slf: Bound<'_, Node>,
         collection: &str,
@@ -674,7 +677,8 @@ impl Node {
             let converted = |interner: &mut Interner, row: Bound<'_, PyAny>| {
                 words_of(interner, &convert.call1((&name, (row.unbind(),)))?, types.len())
             };
-            // Most tables have a key and a value that no other row has.
+            // Reserve two values for each row: in most tables, a row has a unique key and one
+            // unique value.
             self.engine.interner.reserve(pages.as_ref().map_or(0, |pages| 2 * pages.rows));
             let mut words = Vec::new();
             loop {

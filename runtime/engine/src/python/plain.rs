@@ -15,7 +15,8 @@ pub type Any<'py> = Bound<'py, PyAny>;
 /// What Python needs to go on with a request: see `_released`.
 pub type Details = [Object; 4];
 
-/// Python must do this work. It will meet the same error again, if there was one.
+/// The engine cannot do this work, so Python must. If there was an error, Python will raise it
+/// again then.
 pub struct Unusual(pub Option<PyErr>);
 
 pub type Tried<T> = Result<T, Unusual>;
@@ -32,7 +33,8 @@ impl From<PyErr> for Unusual {
     }
 }
 
-/// Return `None` for unusual work. Raise only what would be lost, such as KeyboardInterrupt.
+/// Turn `Unusual` into `None`. Raise only errors that would not occur again, such as
+/// KeyboardInterrupt.
 pub fn unless_unusual<T>(py: Python, tried: Tried<T>) -> PyResult<Option<T>> {
     match tried {
         Err(Unusual(Some(error))) if !error.is_instance_of::<PyException>(py) => Err(error),
@@ -51,7 +53,8 @@ pub struct Terms {
     pub pack: Object,
 }
 
-/// Refuse a long value before any work on it, or Python would do the same work again.
+/// Refuse a long value at once. Python will take over the request, so any work on it here would be
+/// done twice.
 pub fn require_short(value: &Any, terms: &Terms) -> Result<(), Odd> {
     let is_text = value.is_instance_of::<PyString>() || value.is_instance_of::<PyBytes>();
     require(!is_text || value.len().is_ok_and(|length| length <= terms.longest))
@@ -70,7 +73,8 @@ pub fn put_items(out: &mut Vec<u8>, items: &Bound<PyTuple>, terms: &Terms) -> Tr
     Ok(())
 }
 
-/// Append the items of a tuple, and return whether all were usual.
+/// Append the items of a tuple. Return false if some item is not a string, an int or a tuple of
+/// these.
 fn put_usual(
     out: &mut Vec<u8>,
     items: &Bound<PyTuple>,
@@ -96,7 +100,7 @@ fn put_usual(
     Ok(true)
 }
 
-/// Read so many values, unless one has parts or needs Python.
+/// Read `count` values. Fail if a value is nested, or needs Python to decode it.
 pub fn flat_values<'py>(py: Python<'py>, reader: &mut Reader, count: usize) -> Tried<Any<'py>> {
     require(count <= reader.rest().len())?;
     let mut is_flat = true;

@@ -18,7 +18,8 @@ use std::sync::Arc;
 /// A reply is `[request, result, token]`. The result of a success is `["ok", "", rows]`.
 const SUCCESS: &[u8] = b"\x93\xa2ok\xa0";
 
-/// The token of the last success: that of its call, the packed one of its reply, and both as one.
+/// A cache for the last success: the token of its call, the packed token of its reply, and the
+/// merge of both.
 type LastToken<'b, 'py> = Option<(Object, &'b [u8], Any<'py>)>;
 
 /// See `Taught` in `runtime/client/service/wire.py`.
@@ -63,7 +64,7 @@ pub struct Service {
     operations: HashMap<String, Arc<Operation>, Mixer>,
     /// The token of the last call, and its packed parts.
     token: Option<(Object, Vec<u8>)>,
-    /// Ids for more calls of the batch, in ascending order. That spares the leader its sorting.
+    /// Ids for further calls of the batch. They ascend, so that the leader need not sort the calls.
     ids: std::vec::IntoIter<Py<PyString>>,
     /// How many ids the current batch has taken. The next one will probably need as many.
     taken: usize,
@@ -115,10 +116,11 @@ impl Service {
         out.extend_from_slice(parts);
         let wanted = self.taken;
         if place == 0 {
-            (self.ids, self.taken) = Default::default(); // an id says when it was made
+            // Drop old ids, because an id holds its time of creation.
+            (self.ids, self.taken) = Default::default();
         }
         let id = if operation.is_query {
-            out.push(FALSE); // latest
+            out.push(FALSE); // the flag `latest`
             intern!(py, "").clone()
         } else {
             if self.ids.len() == 0 {
@@ -129,7 +131,7 @@ impl Service {
             let id = self.ids.next().ok_or(Odd)?.into_bound(py);
             put_array(out, 3);
             put_str(out, id.to_str()?.as_bytes());
-            out.extend([FALSE, FALSE]); // given, retry
+            out.extend([FALSE, FALSE]); // the flags `given` and `retry`
             id
         };
         put_items(out, &arguments, terms)?;
@@ -172,7 +174,8 @@ impl Service {
     }
 }
 
-/// Return the rows in some pairs of a rank and a row, unless a value has parts or needs Python.
+/// Unpack a list of `[rank, row]` pairs, and return the rows. Fail if a value is nested, or needs
+/// Python to decode it.
 fn flat_rows<'py>(py: Python<'py>, ranked: &[u8], of: &Operation) -> Tried<Bound<'py, PyList>> {
     let (mut reader, rows) = (Reader::new(ranked), PyList::empty(py));
     for _ in 0..reader.array()? {

@@ -13,7 +13,7 @@ use std::collections::HashMap;
 enum Collection {
     /// How many values a question has.
     Input(usize),
-    /// Its name, and the names of the columns that an answer has.
+    /// The name of the output, and the names of the columns of an answer.
     Output(Object, Object),
 }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 pub struct ReadPlan {
     pub plan: Arc<Plan>,
     pub agenda: Arc<Agenda>,
-    /// The values that the plan names. Each node begins with a copy.
+    /// The constants of the plan. Each node begins with a copy of this interner.
     pub constants: Interner,
 }
 

@@ -10,20 +10,21 @@ use pyo3::types::{PyDict, PyList, PyTuple};
 pub struct Taker<'py>(
     /// The inputs that take questions.
     Bound<'py, PyAny>,
-    /// Gets `(session, number, time)` for the name of each question.
+    /// A dictionary that receives `(session, number, time)` under the name of each question.
     Bound<'py, PyDict>,
     /// The session, its name, and the time.
     Bound<'py, PyAny>,
     String,
     Bound<'py, PyAny>,
-    /// Its quota of questions.
+    /// The session's quota of questions.
     usize,
 );
 
 impl Taker<'_> {
     /// Put questions into the next tick, up to the first frame that has anything irregular.
     ///
-    /// Return how many bytes they had, how many they were, and the number of the last one.
+    /// Return the number of bytes read, the number of questions, and the request number of the last
+    /// question.
     pub fn take(self, engine: &mut Engine, frames: &[u8]) -> PyResult<(usize, usize, i64)> {
         let Taker(inputs, asked, session, prefix, time, quota) = self;
         let (mut last, mut noted) = (0, Ok(()));

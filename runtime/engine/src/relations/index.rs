@@ -1,9 +1,9 @@
 //! An index finds the rows of a relation by the values of some columns.
 //!
-//! The ids of rows with equal values lie together in a bucket. A reader knows all of them before it
-//! touches a row, so the cache misses overlap. A full bucket moves to one of twice the size. The
-//! last id of a bucket replaces one that is removed. Both take constant time, however many rows
-//! share a key.
+//! The ids of rows with equal values lie together in a bucket. A reader knows all of these ids
+//! before it reads a row, so the cache misses overlap. A full bucket moves to a bucket of twice the
+//! size. When an id is removed, the last id of the bucket takes its place. So adding and removing
+//! take constant time, however many rows share a key.
 
 use crate::relations::lanes::LANES;
 use crate::relations::sorted::Sorted;
@@ -194,7 +194,7 @@ impl Index {
         found.iter_mut().for_each(|one| *one = self.ids[*one as usize].into());
     }
 
-    /// Bring the order by a column up to date. The first call makes it.
+    /// Update the ordered index on `column`. The first call builds it.
     pub fn sort(&mut self, data: &[Word], arity: usize, column: u16, rank: impl Fn(Word) -> u64) {
         let at = self.orders.iter().position(|order| order.column == column).unwrap_or_else(|| {
             let mut order = Sorted::new(column);
@@ -208,7 +208,7 @@ impl Index {
         self.orders[at].catch_up(data, arity, rank);
     }
 
-    /// Return the order by a column.
+    /// Return the ordered index on `column`.
     pub fn order(&self, column: u16) -> Option<&Sorted> {
         self.orders.iter().find(|order| order.column == column)
     }

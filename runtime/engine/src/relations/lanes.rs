@@ -12,7 +12,7 @@ impl Lanes {
         Lanes(u64::MAX >> (LANES - count))
     }
 
-    /// Add a lane if it `fits`. This needs no branch.
+    /// Add a lane if `fits` is true, without a branch.
     #[inline(always)]
     pub fn add_if(&mut self, fits: bool, lane: usize) {
         self.0 |= u64::from(fits) << lane;
@@ -30,7 +30,7 @@ impl Lanes {
         self.0.count_ones() as usize
     }
 
-    /// Are these exactly the lanes from 0 up to their number?
+    /// Are the lanes exactly 0, 1, 2 and so on, without a gap?
     pub fn has_no_gaps(self) -> bool {
         self.0 & self.0.wrapping_add(1) == 0
     }

@@ -36,7 +36,8 @@ const CACHED: usize = 1 << 9;
 /// A list of about this size keeps its memory for the next tick.
 const KEPT_ROOM: usize = 1024;
 
-/// What readers need comes first, so that it takes few cache lines.
+/// The rows of one relation. The fields that readers need come first, so that they share few cache
+/// lines.
 #[derive(Clone)]
 #[repr(C, align(64))]
 pub struct Relation {
@@ -56,15 +57,16 @@ pub struct Relation {
     removed: Vec<u32>,
     backs: Vec<u32>,
     indexes: Box<[Option<Box<Index>>]>,
-    /// Two relations have the same content if they have the same name here. So snapshots can share
-    /// copies.
+    /// Two relations with the same version, other than `UNNAMED`, have the same content. So
+    /// snapshots can share copies.
     pub version: u64,
     ranked: bool,
     sourced: bool,
     rank: Vec<u64>,
-    /// Who inserted each row, for the message about a key conflict.
+    /// The rule or source that inserted each row, for the message about a key conflict.
     origin: Vec<u32>,
-    /// Empty indexes, with their memory. Most ticks need few of those that an event can have.
+    /// Cleared indexes, kept for their memory. An event builds its indexes on demand, because most
+    /// ticks need few of them.
     #[allow(clippy::vec_box)]
     idle: Vec<Box<Index>>,
 }
@@ -93,7 +95,7 @@ impl Relation {
         }
     }
 
-    /// Give the current content a version that no other has.
+    /// Give the current content a new, unique version.
     pub fn name_version(&mut self) {
         self.version = VERSIONS.fetch_add(1, Ordering::Relaxed);
     }
@@ -134,7 +136,8 @@ impl Relation {
         self.live == 0
     }
 
-    /// Return the only row, if it is found at a glance. Many relations of a protocol have one.
+    /// Return the id of the only row, if there is just one and it is quick to find. Many relations
+    /// of a protocol have one row.
     #[inline(always)]
     pub fn lone(&self) -> Option<u32> {
         match (self.live, self.len() - self.first) {
@@ -163,7 +166,7 @@ impl Relation {
         self.state[id as usize] & GONE == 0
     }
 
-    /// Are all rows alive that an index leads to?
+    /// Are all rows in the indexes alive? They are unless this tick has removed an older row.
     #[inline(always)]
     pub fn whole(&self) -> bool {
         self.removed.is_empty()
@@ -190,7 +193,7 @@ impl Relation {
         }
     }
 
-    /// Return who inserted the row.
+    /// Return the rule or source that inserted the row.
     pub fn origin(&self, id: u32) -> u32 {
         self.origin.get(id as usize).copied().unwrap_or(0)
     }
@@ -310,7 +313,7 @@ impl Relation {
         unrolled!(width = self.key, self.insert_by(&row[..width], row, rank))
     }
 
-    /// Insert the rows whose keys are new. Return the others, unless they are there already.
+    /// Insert the rows whose keys are new. Return each row whose key belongs to a different row.
     pub fn insert_all(&mut self, rows: &[Word], rank: u64, origin: u32) -> Vec<Word> {
         let (before, mut others) = (self.len(), Vec::new());
         for rows in rows.chunks(AHEAD * self.arity) {
@@ -338,7 +341,8 @@ impl Relation {
         let Relation { data, state, table, removed, .. } = self;
         let first = data.len() / arity;
         let mut next = first as u32;
-        // One copy for all rows takes less time than one for each, and mostly all are new.
+        // Copy all rows at once. That is faster than a copy for each row, and usually all rows are
+        // new.
         data.extend_from_slice(rows);
         for nth in open {
             let row = &rows[nth * arity..][..arity];
@@ -361,7 +365,8 @@ impl Relation {
         data.truncate(next as usize * arity);
     }
 
-    /// Return most of those rows that are there already. This reads ahead for the others, too.
+    /// Return the lanes of rows that the relation already has; a few may be missed. This also
+    /// prefetches for the other rows.
     #[inline(always)]
     fn there_at_sight(&self, rows: &[Word], key: usize, arity: usize) -> Lanes {
         let mut room = [0; AHEAD];
@@ -375,7 +380,7 @@ impl Relation {
             let known = &self.data[id as usize * arity..][..arity];
             let row = &rows[nth * arity..][..arity];
             let difference = (0..arity).fold(0, |all, place| all | known[place] ^ row[place]);
-            // 0 may mean that nothing was found.
+            // Ignore the id 0, which `guess` also returns if it finds nothing.
             there.add_if((id != 0) & (difference == 0), nth);
         }
         // A row that was removed in this tick is still in the table.
@@ -385,7 +390,7 @@ impl Relation {
         }
     }
 
-    /// Finish the insertion of the rows from this id on, which are in `data` already.
+    /// Finish the insertion of the rows from the id `from` on, whose words are in `data` already.
     fn register(&mut self, from: u32, rank: u64, origin: u32) {
         let rows = self.data.len() / self.arity;
         self.state.resize(rows, 0);
@@ -404,7 +409,7 @@ impl Relation {
 
     /// Is it worthwhile to read rows ahead of their use, so that their cache misses overlap?
     ///
-    /// The rows are found by their keys, or in an index.
+    /// `index` is the index in which the rows will be looked up, or `None` for a lookup by key.
     pub fn is_large(&self, index: Option<usize>) -> bool {
         match index {
             Some(slot) => self.indexes[slot].as_ref().is_some_and(|index| index.is_large()),
@@ -412,7 +417,7 @@ impl Relation {
         }
     }
 
-    /// Read ahead the rows that have the same keys as these.
+    /// Prefetch the stored rows that have the same keys as `rows`.
     pub fn read_ahead(&self, rows: &[Word]) {
         if !self.is_large(None) {
             return;
@@ -428,9 +433,10 @@ impl Relation {
         }
     }
 
-    /// Read ahead the rows with these hashes of their keys, or of the columns of an index.
+    /// Prefetch the rows with the hashes in `found`: hashes of keys, or of the columns of `index`.
     ///
-    /// Each pass follows one pointer, and replaces the hashes by what it has found.
+    /// Each pass over `found` follows one pointer for all entries. In the end, `found` holds the
+    /// probable ids of the rows.
     pub fn read_hashes_ahead(&self, index: Option<usize>, found: &mut [u64]) {
         match index.and_then(|slot| self.indexes[slot].as_ref()) {
             Some(index) => index.guess(found),
@@ -481,7 +487,8 @@ impl Relation {
         }
     }
 
-    /// Overwrite a row with one of the same key. Return false if an index has another column.
+    /// Overwrite a row with one of the same key. Do nothing and return false if an index covers a
+    /// column outside the key.
     pub fn overwrite(&mut self, id: u32, row: &[Word]) -> bool {
         let mut indexes = self.indexes.iter().flatten();
         if indexes.any(|index| index.columns.iter().any(|&column| usize::from(column) >= self.key))
@@ -573,7 +580,8 @@ impl Relation {
         debug_assert!(self.is_sound());
     }
 
-    /// Do the counts, the hash table and the indexes agree with the rows? Large relations pass.
+    /// Do the counts, the hash table and the indexes agree with the rows? For a large relation,
+    /// only the length of `data` is checked.
     fn is_sound(&self) -> bool {
         let is_found = |id: u32| {
             let row = self.row(id);
@@ -667,9 +675,10 @@ impl Relation {
         (self.arity, self.key) = (arity, arity);
     }
 
-    /// Between ticks, close the gaps if there is more than one for so many live rows.
+    /// Between ticks, compact the relation if it has more than one dropped row for every `rows`
+    /// live rows.
     ///
-    /// A gap has the words of its old row, so a sweep keeps their values.
+    /// A dropped row keeps its words until then, so a sweep cannot free their values.
     pub fn close_gaps(&mut self, rows: usize) {
         if !self.touched() && self.len() as usize - self.live > self.live / rows {
             self.version = UNNAMED;
@@ -702,7 +711,8 @@ impl Relation {
         self.first = 0;
         self.rank.truncate(rows);
         self.origin.truncate(rows);
-        // A small relation will soon have as many gaps again, and its table should not grow then.
+        // Give a small relation a hash table of twice the size. It will soon collect as many gaps
+        // again, and the table should not have to grow for them.
         self.table.restart(if rows < CACHED { 2 * rows } else { rows });
         let rows = rows as u32;
         unrolled!(width = self.key, {
@@ -740,7 +750,8 @@ impl Relation {
         }
     }
 
-    /// Return few ids among which are all rows with the given values, if the key or an index helps.
+    /// Use the key or an index to return a short list of ids that includes all rows with the
+    /// `given` values. Return `None` if neither helps.
     pub fn narrowed(&self, given: impl Fn(usize) -> Option<Word>) -> Option<Cow<'_, [u32]>> {
         if let Some(key) = (0..self.key).map(&given).collect::<Option<Vec<Word>>>() {
             return Some(self.find(&key).into_iter().collect());
@@ -752,14 +763,14 @@ impl Relation {
         buckets.min_by_key(|ids| ids.len()).map(Cow::from)
     }
 
-    /// Bring the order of an index by a column up to date.
+    /// Update the ordered index on `column` of the index in `slot`.
     pub fn sort(&mut self, slot: usize, column: u16, rank: impl Fn(Word) -> u64) {
         if let Some(index) = &mut self.indexes[slot] {
             index.sort(&self.data, self.arity, column, rank);
         }
     }
 
-    /// Return the order of an index by a column, and the bucket that has these values.
+    /// Return the ordered index on `column` of the index in `slot`, and the bucket for `key`.
     pub fn sorted(&self, slot: usize, key: &[Word], column: u16) -> Option<(&Sorted, u32)> {
         let index = self.indexes[slot].as_ref()?;
         index.order(column).zip(index.bucket(&self.data, self.arity, key))

@@ -10,15 +10,16 @@ use crate::values::word::{cmp_at_sight, Word, NONE};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// A selection with a limit sorts out its candidates when it has this many beyond twice the limit.
+/// A selection with a limit prunes its candidates when it has more than `2 * limit + SPARE` of
+/// them.
 const SPARE: usize = 256;
-/// The work of copying a word. Reading one counts 1.
+/// The cost of copying a word. Reading a word costs 1.
 const COPY: isize = 4;
 
 /// A comparison of a column with a value.
 pub struct Test {
     pub column: usize,
-    /// Does it hold if the column is less, equal, greater?
+    /// Whether the test holds if the column is less than, equal to, or greater than `value`.
     pub holds: [bool; 3],
     pub value: Word,
 }
@@ -55,14 +56,15 @@ pub struct Selection {
     limit: Option<usize>,
     /// How many rows have been tested.
     seen: usize,
-    /// With a limit: rows among which the least ones so far are.
+    /// With a limit: the candidates. They include the `limit` smallest rows so far.
     least: Vec<usize>,
-    /// With a limit: a row that is not among the least ones.
+    /// With a limit: a row that is known to be beyond the limit. No greater row can be a candidate.
     beyond: Option<usize>,
 }
 
 impl Selection {
-    /// Copy the rows, and take that from the `work` that is left. Return `None` if it runs out.
+    /// Copy the rows that may pass, and subtract the cost from `work`. Return `None` if `work` runs
+    /// out.
     pub fn new(
         relation: &Relation,
         tests: Vec<Test>,
@@ -75,7 +77,8 @@ impl Selection {
         };
         let looking = (relation.arity.min(8) + tests.len()) as isize;
         let copying = COPY * relation.arity as isize;
-        // Memory that is never written costs nothing, whereas a growing list is copied.
+        // Reserve room for the worst case: untouched memory costs nothing, but a growing list is
+        // copied.
         let room = relation.words().len().min((*work / COPY).max(0) as usize) + tests.len();
         let (mut words, mut passed, mut left) = (Vec::new(), 0, *work);
         let mut look = |id: u32| {
@@ -120,7 +123,7 @@ impl Selection {
         self.seen == self.rows && self.least.is_empty()
     }
 
-    /// Do a little of the work, and return a row of the result if that has found one.
+    /// Do one small step of the work. Return a row of the result, if the step has found one.
     pub fn advance(&mut self, interner: &Interner) -> Option<&[Word]> {
         if self.seen == self.rows {
             return self.least.pop().map(|nth| self.row(nth));

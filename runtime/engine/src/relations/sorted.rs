@@ -1,14 +1,14 @@
 //! An ordered index: the rows of each bucket of an index, in the order of one more column.
 //!
-//! Most floats and strings are in the interner, which a relation does not know. So a new row waits
-//! until a plan is about to read the index, and gets its place then.
+//! Ranking a float or a string mostly needs the interner, to which a relation has no access. So a
+//! new row waits in a list, and enters the tree only when a plan is about to read the index.
 
 use crate::values::interner::Interner;
 use crate::values::word::{Value, Word};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
-/// Return a number that never falls when a value rises. Different values may have the same one.
+/// Map a value to a number, and keep the order: `a < b` implies `rank(a) <= rank(b)`.
 pub fn rank(interner: &Interner, word: Word) -> Option<u64> {
     let of_float = |float: f64| {
         let bits = (float + 0.0).to_bits(); // -0.0 equals 0.0
@@ -63,7 +63,7 @@ impl Sorted {
         }
     }
 
-    /// Give the new rows their places.
+    /// Insert the waiting rows into the tree.
     pub fn catch_up(&mut self, data: &[Word], arity: usize, rank: impl Fn(Word) -> u64) {
         for id in std::mem::take(&mut self.waiting) {
             if let Place::Waiting(bucket) = self.places[id as usize] {

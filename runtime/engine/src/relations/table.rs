@@ -24,6 +24,8 @@ fn slot(hash: u64, id: u32) -> u64 {
     (hash & 0xFFFF_FFFF) << 32 | u64::from(id)
 }
 
+/// Return how many slots a table with `ids` entries needs.
+///
 /// A third of the slots stays empty, because lookups in a fuller table pass ten slots or more. A
 /// small table can afford to be much emptier.
 #[inline(always)]
@@ -42,7 +44,8 @@ impl Table {
         self.restart(self.len);
     }
 
-    /// Empty the table. It keeps its memory, and fills as much of that with slots as it then needs.
+    /// Empty the table, which will probably get `expected` ids. Its memory is reused, unless it is
+    /// far too large.
     pub fn restart(&mut self, expected: usize) {
         self.slots.clear();
         if self.slots.capacity() > SMALL.max(64 * expected) {
@@ -163,7 +166,7 @@ impl Table {
                 break;
             }
             let home = (entry >> 32) as usize & mask;
-            // The entry may move back to the hole unless its home lies after it.
+            // The entry may move back into the hole, unless its home slot lies after the hole.
             if at.wrapping_sub(home) & mask >= at.wrapping_sub(hole) & mask {
                 self.slots[hole] = entry;
                 hole = at;

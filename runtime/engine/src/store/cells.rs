@@ -16,7 +16,7 @@ pub enum Cell<'b> {
 }
 
 impl<'b> Cell<'b> {
-    /// Read a packed value that has no parts, and is no extension.
+    /// Read a packed value that is neither an array nor a MessagePack extension.
     pub fn read(reader: &mut Reader<'b>) -> Option<Cell<'b>> {
         let cell = match reader.peek()? {
             0xC0 => reader.expect(&[0xC0]).map(|()| Cell::Null),
@@ -40,7 +40,7 @@ impl<'b> Cell<'b> {
         }
     }
 
-    /// Write the text that a digest covers.
+    /// Write the text from which the digest of the value is computed.
     pub fn put(self, py: Python<'_>, text: &mut Vec<u8>) -> PyResult<()> {
         match self {
             Cell::Null => text.extend(b"None"),

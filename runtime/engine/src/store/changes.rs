@@ -1,6 +1,7 @@
-//! Finds what is left of the changes of many commits, without unpacking their rows.
+//! Computes the net effect of the changes of many commits, without unpacking their rows.
 //!
-//! `NetInPython` in `runtime/store/net.py` defines this, and `changes.py` the form of the changes.
+//! `NetInPython` in `runtime/store/net.py` defines the result, and `runtime/evaluate/changes.py`
+//! defines the format of the changes.
 
 use crate::values::interner::hash_bytes;
 use crate::values::references::{REFERENCE, REFERENCE_HEADER, SET};
@@ -27,7 +28,8 @@ struct Table {
     keys: Vec<u8>,
     known: HashTable<(u32, u32)>,
     rows: Vec<Keyed>,
-    /// The places in `rows` whose row has come and gone. Most rows of a log or a window do.
+    /// The places in `rows` that can be reused, because their row was added and then removed again.
+    /// That happens to most rows of a log or a window.
     free: Vec<u32>,
 }
 
@@ -58,7 +60,8 @@ impl Table {
         keys.into_iter().map(|(.., place)| place).collect()
     }
 
-    /// Take a row, whose key is at the end of `keys`, from `start` on.
+    /// Record an added or a removed row. The caller has appended its key to `keys`, from `start`
+    /// on.
     fn take(&mut self, start: usize, row: Place, is_added: bool) {
         let Table { keys, known, rows, free, .. } = self;
         let hash = hash_bytes(0, &keys[start..]) as u32;
@@ -94,7 +97,7 @@ pub struct Net {
     commits: Vec<PyBackedBytes>,
     tables: Vec<Table>,
     only_long: bool,
-    /// The table with which the next part begins, and the places of its rows that are left.
+    /// Where the next `part` continues: the table, and the places of its remaining rows.
     next: (usize, Option<IntoIter<usize>>),
 }
 
@@ -190,12 +193,12 @@ impl Net {
 
 /// The beginning of a value in MessagePack.
 enum Item<'b> {
-    /// So many values follow.
+    /// An array. This many values follow.
     Array(usize),
     Text(&'b [u8]),
-    /// An array of the elements.
+    /// A set, with the packed array of its elements.
     Set(&'b [u8]),
-    /// It stands for a value of so many bytes.
+    /// A reference to a long value of this many bytes.
     Reference(usize),
     Other,
 }
@@ -284,7 +287,8 @@ fn weight(mut row: &[u8]) -> usize {
     size
 }
 
-/// Append bytes that are the same for equal values. Python writes a set in any order.
+/// Append a canonical form of the next value, so that equal values give equal bytes. Python writes
+/// the elements of a set in any order.
 fn canonical(rest: &mut &[u8], key: &mut Vec<u8>) -> Option<()> {
     let before = *rest;
     let found = item(rest)?;

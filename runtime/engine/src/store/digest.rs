@@ -8,7 +8,8 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyInt, PyList, PyString, PyTuple};
 use std::io::Write;
 
-/// The text of this many bytes of rows is hashed together, several rows at a time.
+/// The text of rows is collected until it has this many bytes. Then several rows are hashed at a
+/// time.
 const TOGETHER: usize = 1 << 14;
 
 /// The sum of the digests of rows, modulo 2^64.
@@ -70,7 +71,8 @@ pub fn digest(salt: &[u8], rows: &Bound<'_, PyList>) -> PyResult<u64> {
     Ok(sum.total())
 }
 
-/// Return the checksum of a commit, which has the size of the last one.
+/// Return the checksum of a commit. It covers `last`, the checksum of the previous commit, and has
+/// the same length.
 #[pyfunction]
 pub fn checksum<'py>(py: Python<'py>, last: &[u8], content: &[u8]) -> Bound<'py, PyBytes> {
     PyBytes::new(py, &chained(last, content))

@@ -1,7 +1,7 @@
 //! Packs the changes of durable tables, and commits them to a journal.
 //!
-//! `changes.py`, `journal.py` and `commit_marker.py` in `runtime/store` define the bytes, and write
-//! the same ones.
+//! `runtime/evaluate/changes.py`, `runtime/store/journal.py` and `runtime/store/commit_marker.py`
+//! define the format, and write the same bytes.
 
 use crate::maintenance::engine::Engine;
 use crate::store::digest::chained;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 const DEFINES: u8 = 0xC1;
-/// A journal grows by so many bytes.
+/// A journal file grows in steps of this many bytes.
 const STEP: u64 = 1 << 16;
 const MAGIC: &[u8] = b"bloomsh1";
 const SECTOR: u64 = 512;
@@ -82,7 +82,7 @@ pub fn join<'c>(
 /// A commit that the disk has: its checksum, its content, and how many seconds the sync has taken.
 pub type Commit = (Vec<u8>, Vec<u8>, f64);
 
-/// The journal and the commit marker of a store, which keeps both files open meanwhile.
+/// The journal and the commit marker of a store. The store keeps both files open while this exists.
 #[derive(pyo3::FromPyObject)]
 pub struct Journal {
     file: RawFd,
@@ -90,13 +90,14 @@ pub struct Journal {
     end: u64,
     marker: RawFd,
     slot: u64,
-    /// The last commit.
+    /// The number and the checksum of the last commit.
     number: u64,
     checksum: Vec<u8>,
 }
 
 impl Journal {
-    /// Write a commit, sync it, and let the marker name it. After an error, nothing may follow.
+    /// Write a commit, sync it, and record it in the commit marker. After an error, no further
+    /// commit may be written.
     pub fn commit(&mut self, content: Vec<u8>) -> io::Result<Commit> {
         let checksum = chained(&self.checksum, &content);
         let length = u32::try_from(content.len()).map_err(io::Error::other)?;
@@ -111,7 +112,7 @@ impl Journal {
         if content.len() as u64 <= STEP {
             file.write_all_at(&parts.concat(), self.end)?;
         } else {
-            // More calls take less time than a copy.
+            // For a long commit, three writes are faster than a copy into one buffer.
             let write =
                 |at, part: &[u8]| file.write_all_at(part, at).map(|()| at + part.len() as u64);
             parts.into_iter().try_fold(self.end, write)?;
@@ -134,7 +135,7 @@ impl Journal {
     }
 }
 
-/// Return a file that somebody else keeps open.
+/// Wrap a file descriptor that the caller does not own. Dropping the result does not close it.
 pub fn borrowed(file: RawFd) -> ManuallyDrop<File> {
     // SAFETY: the owner waits until the work on the file is done, and this never closes it.
     ManuallyDrop::new(unsafe { File::from_raw_fd(file) })

@@ -8,7 +8,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyFloat, PyFrozenSet, PyInt, PyString, PyTuple};
 use std::io::Write;
 
-/// Python decides about values that nest deeper.
+/// Python handles values that nest deeper.
 const DEEPEST: usize = 16;
 const BYTES: &str = "{\"bytes\":\"";
 const SET: &str = "{\"set\":";
@@ -101,7 +101,7 @@ pub fn put_string(text: &mut Vec<u8>, mut rest: &[u8]) {
     }
 }
 
-/// Return the value of a text. `otherwise` decides unless it has this shape.
+/// Decode a JSON text. Call `otherwise` if the text is unusual, or its value lacks this shape.
 #[pyfunction]
 pub fn from_json<'py>(
     shape: &Any<'py>,
@@ -120,7 +120,7 @@ pub fn shaped<'py>(mut text: &str, shape: &Any<'py>) -> Option<Any<'py>> {
     (text.is_empty() && (shape.is_none() || has_shape(&value, shape))).then_some(value)
 }
 
-/// Return the string that a text stands for, if it is one without escapes.
+/// If a JSON text is a string without escapes, return that string.
 pub fn plain_string(text: &str) -> Option<&str> {
     let inside = text.strip_prefix('"')?.strip_suffix('"')?;
     (usual(inside.as_bytes(), is_special) == inside.len()).then_some(inside)

@@ -19,17 +19,17 @@ use pyo3::types::PyTuple;
 /// The first byte of the pages of such a table.
 const INNER: u8 = 2;
 const LEAF: u8 = 10;
-/// SQLite's trees are less deep. A damaged one may have a circle.
+/// No sound tree of SQLite is this deep. The limit stops the walk if a damaged tree has a cycle.
 const DEEPEST: usize = 32;
-/// SQLite's pages have at least so many bytes, and its rows at most so many.
+/// The least size of a page of SQLite, and the greatest size of a row, in bytes.
 const SMALLEST_PAGE: usize = 512;
 const LONGEST_ROW: usize = 1 << 30;
 /// How many bytes a value of each kind has, unless it is a text or a blob.
 static SIZES: [usize; 12] = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
-/// So many rows are read together, or about so many bytes.
+/// One read takes `MANY` rows, or stops earlier at about `LONG` bytes.
 const MANY: usize = 50;
 const LONG: usize = 1 << 20;
-/// After so many rows, a reader says how far it is.
+/// A reader reports its progress each time that it has read this many rows.
 const NEWS: usize = 10_000;
 
 /// Whether a column has floats, whether it has bools, what translates its values, and their shape
@@ -50,7 +50,7 @@ impl Column {
         }
     }
 
-    /// Return the string in a cell, if that is the value of a column of this type.
+    /// Return the string in a cell, if a column of this type takes it without a call into Python.
     fn string<'b>(&self, cell: Cell<'b>, type_: &Type) -> Option<&'b str> {
         match (cell, type_) {
             (Cell::Text(text), Type::Str) if self.2.is_none() => Some(text),
@@ -77,7 +77,8 @@ impl Column {
     }
 }
 
-/// Return the scalar in a cell of a column without JSON, if it has its usual text.
+/// Parse the text in a cell as a scalar, such as a date. The column holds no JSON, and the text
+/// must be exactly what `put_text` writes.
 fn scalar(cell: Cell, type_: &Type) -> Option<Scalar> {
     match (cell, type_) {
         (Cell::Text(text), Type::Scalar(code)) => Scalar::of_text(*code, text),
@@ -100,7 +101,7 @@ pub struct Pages {
     tree: Tree,
     salt: PyBackedBytes,
     columns: Vec<Column>,
-    /// How many rows were read. `progress` is told that now and then.
+    /// How many rows have been read. `progress` is called with this number now and then.
     count: usize,
     progress: Py<PyAny>,
     /// A hash of the bytes of the rows that this pass has read.
@@ -150,7 +151,8 @@ impl Pages {
 }
 
 impl Pages {
-    /// Append the words of the next few rows. `convert` takes a row that lacks the form of `types`.
+    /// Append the words of the next few rows. A row that does not fit `types` directly goes through
+    /// `convert`.
     pub fn words<'py>(
         &mut self,
         py: Python<'py>,
@@ -175,7 +177,8 @@ impl Pages {
         })
     }
 
-    /// Hand over the cells of the next rows: `most` rows, unless the table ends or they are long.
+    /// Call `take` with the cells of the next `most` rows. There are fewer rows at the end of the
+    /// table, and if the rows are long.
     fn read<T>(
         &mut self,
         py: Python<'_>,
@@ -213,7 +216,8 @@ fn tuple<'py>(py: Python<'py>, row: &[Cell], columns: &[Column]) -> PyResult<Bou
     PyTuple::new(py, values.collect::<PyResult<Vec<_>>>()?)
 }
 
-/// A walk through the pages of a table. Python names it by the reader of pages and the root.
+/// A walk through the pages of a table. Python passes it as a pair: a function that reads a page,
+/// and the number of the root page.
 struct Tree {
     reader: Py<PyAny>,
     /// The page to enter next, if the last step has led to one.
@@ -238,7 +242,7 @@ impl Tree {
 
     /// Take one step, and append the record of the row that it comes to, if any.
     ///
-    /// Inner pages have rows, too. Their steps lead to a child and to a row in turn.
+    /// Inner pages hold rows, too. On an inner page, the steps alternate between a child and a row.
     fn step(&mut self, py: Python<'_>, out: &mut Vec<u8>) -> Option<()> {
         let fetch = |number| page(self.reader.bind(py), number);
         if let Some(child) = self.child.take() {

@@ -1,7 +1,7 @@
 //! Translates packed changes for SQLite, and sums their digests.
 //!
-//! `runtime/store/tables.py` defines both. It also takes over at a set, a duration, or a long value
-//! that is only in a journal.
+//! `runtime/store/tables.py` defines both. That module also takes over if the changes have a set, a
+//! duration, or a long value that is only in a journal.
 
 use crate::store::cells::Cell;
 use crate::store::digest::{put_digits, Sum};
@@ -15,7 +15,7 @@ use pyo3::types::{PyBytes, PyTuple};
 use std::collections::HashMap;
 use std::io::Write;
 
-/// Python decides about values that nest deeper.
+/// Python handles values that nest deeper.
 const DEEPEST: usize = 16;
 
 type Rows<'py> = Vec<Bound<'py, PyTuple>>;
@@ -100,7 +100,8 @@ impl<'py> Side<'py> {
             let cell = if has_json[place] { source.json(text) } else { source.plain(text) };
             let cell = cell.ok_or_else(|| PyValueError::new_err("an unusual value"))?;
             values.extend(wanted.then(|| match cell {
-                Cell::Bool(truth) => Cell::Int(truth.into()).value(py), // it is bound much sooner
+                // `sqlite3` binds an int much faster.
+                Cell::Bool(truth) => Cell::Int(truth.into()).value(py),
                 _ => cell.value(py),
             }));
             cell.put(py, hashed)
@@ -114,7 +115,7 @@ impl<'py> Side<'py> {
 }
 
 impl<'b> Source<'b, '_> {
-    /// Read a value as a column of its own type has it.
+    /// Read a value for a column that does not hold JSON.
     fn plain<'t>(&mut self, text: &'t mut Vec<u8>) -> Option<Cell<'t>>
     where
         'b: 't,
@@ -178,7 +179,7 @@ impl<'b> Source<'b, '_> {
         Some(())
     }
 
-    /// Return whether an extension comes next that is no reference.
+    /// Return whether the next value is a scalar: a MessagePack extension that is not a reference.
     fn has_scalar(&self) -> bool {
         self.reader.is_at(&[0xC7]) && !self.reader.is_at(&REFERENCE_HEADER)
     }

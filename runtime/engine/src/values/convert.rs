@@ -13,11 +13,11 @@ use pyo3::types::{
 };
 use std::cell::RefCell;
 
-/// How deep `regular` looks. Python decides about values that nest deeper.
+/// How deep `regular` looks. Python handles values that nest deeper.
 const DEEPEST: usize = 8;
 /// A value with this many items is long.
 const LONG: usize = 64;
-/// So is a text with this many bytes.
+/// A string or bytes value with this many bytes is long.
 const LONG_TEXT: usize = 512;
 
 /// A row of the table in `bloomish.ir.scalars`.
@@ -44,7 +44,7 @@ fn scalar_types(py: Python<'_>) -> PyResult<&'static [ScalarType]> {
     TYPES.get_or_try_init(py, all).map(Vec::as_slice)
 }
 
-/// Return the row of the value's own class, and not that of a base class.
+/// Return the scalar type for the exact class of a value. An instance of a subclass has none.
 fn scalar_type_of(value: &Bound<'_, PyAny>) -> Option<&'static ScalarType> {
     let class = value.get_type_ptr().cast();
     scalar_types(value.py()).ok()?.iter().find(|row| row.class.as_ptr() == class)
@@ -72,11 +72,12 @@ fn scalar_from_python(value: &Bound<'_, PyAny>) -> Option<Scalar> {
     let number = row.to_number.bind(value.py()).call1((value,)).ok()?;
     let number = number.extract::<i64>().map(i128::from).or_else(|_| number.extract());
     let scalar = Scalar::new(row.code, number.ok()?);
-    // The engine knows the ranges of the first types only.
+    // The engine can check only the types up to `UUID`. It accepts values of later types unchecked.
     scalar.checked().or((row.code > UUID).then_some(scalar))
 }
 
-/// Return a set. Python's own would take `1`, `1.0` and `True` for one element.
+/// Return a Python set that keeps all items. A plain `frozenset` would treat `1`, `1.0` and `True`
+/// as one element.
 pub fn set_to_python<'py>(
     py: Python<'py>,
     items: &[Bound<'py, PyAny>],
@@ -135,7 +136,7 @@ impl<'py> IntoPyObject<'py> for InPython<'_> {
 
 /// Converts values that may have long parts in common, such as many answers with one large row.
 ///
-/// Python gets each long part once, as the engine has it once.
+/// Each long part is converted once, and the results share that Python object.
 pub struct Shared<'i, 'py> {
     py: Python<'py>,
     interner: &'i Interner,
@@ -171,7 +172,7 @@ impl<'i, 'py> Shared<'i, 'py> {
     }
 }
 
-/// What `InPython` is for `to_python`.
+/// Like `InPython`, but converts with a `Shared`.
 struct SharedItem<'s, 'i, 'py>(&'s Shared<'i, 'py>, Word);
 
 impl<'py> IntoPyObject<'py> for SharedItem<'_, '_, 'py> {
@@ -184,9 +185,10 @@ impl<'py> IntoPyObject<'py> for SharedItem<'_, '_, 'py> {
     }
 }
 
-/// The items of long values that functions got, as Python objects.
+/// A cache of Python objects for the items of long values that were passed to functions.
 ///
-/// A large map or set mostly changes in few items. So the next call converts only those.
+/// A large map or set usually changes in only a few items. So the next call converts only the new
+/// items.
 #[derive(Default)]
 pub struct Converted(HashMap<Word, Py<PyAny>, Mixer>);
 
@@ -215,7 +217,7 @@ impl Converted {
         }
     }
 
-    /// Forget the values that the current sweep frees, because others will get their words.
+    /// Forget the values that the current sweep frees, because other values will reuse their words.
     pub fn forget_unmarked(&mut self, interner: &Interner) {
         self.0.retain(|&word, _| interner.is_marked(word));
     }
@@ -225,7 +227,7 @@ impl Converted {
 /// `bloomish.lattices.values` decides.
 #[inline]
 pub fn quick(interner: &mut Interner, value: &Bound<'_, PyAny>, type_: &Type) -> Option<Word> {
-    // The first cases only save time.
+    // The first cases are only shortcuts for the general case below.
     match type_ {
         Type::Int if value.is_exact_instance_of::<PyInt>() => {
             value.extract::<i64>().ok().map(|int| interner.int(int))

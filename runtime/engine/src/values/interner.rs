@@ -3,13 +3,15 @@
 //! Entries have no reference counts. A sweep frees them: the engine marks the values that its rows
 //! hold ([`Interner::mark`]), and frees the rest. It sweeps when as many values have been added as
 //! the last sweep kept. A long value counts as several. So the cost per new value is constant, and
-//! rows cost nothing. An entry is freed when a new value needs one, so its memory is then in the
-//! cache. If more entries are dead than new values will need, each tick frees some of those.
+//! rows cost nothing. A dead entry is freed only when a new value needs an entry, so that its
+//! memory is in the cache when it is reused. If more entries are dead than new values will need,
+//! each tick frees some of them.
 //!
-//! The table of all values is large, so a search in it waits for memory. Most new tuples wrap a
-//! tuple that is just as new, as an entry of a log wraps a command. So each tuple has a link to the
-//! first one that *wraps* it, which means that has it as its deepest item. That one is not in the
-//! table. A tuple without a link has no wrapper yet, and that takes no search.
+//! The hash table of all values is large, so a search in it is a cache miss. Most new tuples wrap a
+//! tuple that is just as new, as an entry of a log wraps a command. A tuple *wraps* the deepest
+//! tuple among its items. Each tuple has a link to its first wrapper, and that wrapper is not in
+//! the hash table. If a tuple has no link yet, then any tuple that wraps it is new, and needs no
+//! search.
 
 use crate::values::scalar::Scalar;
 use crate::values::word::{
@@ -28,9 +30,10 @@ enum Obj {
     Float(f64),
     Str(Box<str>),
     Bytes(Box<[u8]>),
-    /// The items, and the handle that its first wrapper has got. A sweep may have freed that since.
+    /// The items, their nesting, and the handle of the tuple's first wrapper. A sweep may have
+    /// freed that wrapper since.
     Tuple(Box<[Word]>, Nesting, u32),
-    /// The same with two items. Most tuples are pairs, and these need no memory of their own.
+    /// A tuple with two items. Most tuples are pairs, and a pair needs no allocation of its own.
     Pair([Word; 2], Nesting, u32),
     /// The elements in value order, each once, and the depth.
     Set(Box<[Word]>, u8),
@@ -42,7 +45,7 @@ enum Obj {
 struct Nesting {
     /// How deeply tuples and sets are nested in it, counting itself.
     depth: u8,
-    /// Whether some item may be interned. A set always says so.
+    /// Whether some item may be interned. For a set, this is always true.
     has_handles: bool,
 }
 
@@ -93,20 +96,22 @@ struct Entry {
 const WORDS_PER_VALUE: usize = 16;
 /// Do not sweep below this many new values.
 const SWEEP_FLOOR: usize = 1 << 14;
-/// A tick that frees values looks at no less than this many. Ten million would take a second.
+/// A tick that frees values visits at least this many entries. It does not visit all of them,
+/// because ten million entries would take a second.
 const SWEEP_STEP: usize = 1 << 12;
-/// A new value that finds no free entry looks at this many.
+/// If a new value finds no free entry, the sweep advances by this many entries.
 const SWEEP_AHEAD: usize = 1 << 6;
 /// A string or bytes of this length is long. A journal holds such a value only once.
 const LONG: usize = 1 << 11;
-/// Stands for the wrapper of a tuple that has had none.
+/// The link of a tuple that has never been wrapped.
 const UNWRAPPED: u32 = u32::MAX;
 
 #[derive(Clone, Default)]
 pub struct Interner {
     entries: Vec<Entry>,
     free: Vec<u32>,
-    /// Most values are new. This kind of table finds that out with the fewest cache misses.
+    /// The handles of the values, by hash. Most values are new, and this kind of table finds that
+    /// out with the fewest cache misses.
     table: HashTable<u32>,
     /// A bit for each value that a sweep must keep. There are no marks between sweeps.
     marks: Vec<u64>,
@@ -115,13 +120,15 @@ pub struct Interner {
     pinned: Vec<Word>,
     /// The weight of the values that were added since the last sweep began.
     fresh: usize,
-    /// A sweep begins when `fresh` reaches `kept`, halved so many times.
+    /// A sweep begins when `fresh` reaches `kept >> thrift`. So a greater `thrift` saves memory.
     pub thrift: u32,
     /// The weight of the values and rows that the last sweep kept.
     kept: usize,
-    /// The weight of all values and rows when that sweep began, less what it has freed.
+    /// The weight of all values and rows when the last sweep began, minus the weight that it has
+    /// freed.
     unswept: usize,
-    /// A number for each long value. Unlike a word, it never stands for another one in this process.
+    /// A serial number for each long value. Words are reused after a sweep, but a serial number is
+    /// never reused in this process.
     serials: HashMap<Word, u64, Mixer>,
 }
 
@@ -152,7 +159,7 @@ pub fn hash_bytes(seed: u64, bytes: &[u8]) -> u64 {
     mix(hash ^ u64::from_le_bytes(word))
 }
 
-/// Hash several words side by side, because each step waits for the one before.
+/// Hash a long value in eight independent lanes, which the processor computes in parallel.
 #[inline(never)]
 fn hash_long(seed: u64, bytes: &[u8]) -> u64 {
     let (mut lanes, mut blocks) = ([seed; 8], bytes.chunks_exact(64));
@@ -188,7 +195,7 @@ impl Interner {
         handle_of(word).map_or(0, |handle| self.object(handle).nesting().depth)
     }
 
-    /// Is it a tuple whose items all fit into their words?
+    /// Is the value a tuple without interned items?
     pub fn is_flat_tuple(&self, word: Word) -> bool {
         match handle_of(word).map(|handle| self.object(handle)) {
             Some(Obj::Tuple(_, nesting, _) | Obj::Pair(_, nesting, _)) => !nesting.has_handles,
@@ -196,8 +203,8 @@ impl Interner {
         }
     }
 
-    /// Return the nesting of a value with these items. Also return the handles of the deepest tuple
-    /// among them, and of its first wrapper.
+    /// Return the nesting of a value with these items. If some items are tuples, also return the
+    /// handle of the deepest one, and the handle of that tuple's first wrapper.
     #[inline(always)]
     fn around(&self, items: &[Word]) -> (Nesting, Option<(u32, u32)>) {
         let (mut depth, mut has_handles) = (0, false);
@@ -258,14 +265,15 @@ impl Interner {
         handle
     }
 
-    /// Expect so many more values.
+    /// Make room for `more` values.
     pub fn reserve(&mut self, more: usize) {
         if self.table.len() + more > self.table.capacity() {
             self.grow(more.max(self.table.len()));
         }
     }
 
-    /// Make room in the table. It would do that itself, but wait for memory at each entry.
+    /// Grow the hash table. Its own growth would visit `entries` in random order, with a cache miss
+    /// for each entry.
     #[cold]
     fn grow(&mut self, more: usize) {
         let Interner { entries, table, .. } = self;
@@ -306,13 +314,13 @@ impl Interner {
         })
     }
 
-    /// Touch the places of strings that will be interned, so that the waits overlap.
+    /// Prefetch the buckets of strings that will be interned, so that the cache misses overlap.
     pub fn expect<'t>(&self, texts: impl Iterator<Item = &'t str>) {
         let wanted = texts.map(str::as_bytes).filter(|t| t.len() < LONG && short_str(t).is_none());
         self.touch(&wanted.map(|text| hash_bytes(3, text)).collect::<Vec<_>>());
     }
 
-    /// Touch the places of some hashes in the table. No branch waits for what is there.
+    /// Prefetch the buckets of some hashes. No branch depends on the loaded values.
     fn touch(&self, hashes: &[u64]) {
         let mask = self.table.num_buckets() - 1;
         let buckets = || hashes.iter().map(|&hash| self.table.get_bucket(hash as usize & mask));
@@ -330,7 +338,8 @@ impl Interner {
         word
     }
 
-    /// Return the serial number of a string or bytes with this length, if that is long.
+    /// Return the serial number of a string or bytes value, or `None` if `length` is less than
+    /// `LONG`.
     #[inline(always)]
     pub fn serial(&self, word: Word, length: usize) -> Option<u64> {
         (length >= LONG).then(|| self.serials[&word])
@@ -356,7 +365,7 @@ impl Interner {
         self.numbered(word, value.len())
     }
 
-    /// Return the word of a scalar that its type has.
+    /// Return the word of a scalar. The value must be in the range of its type.
     #[inline(always)]
     pub fn scalar_word(&mut self, value: Scalar) -> Word {
         value.word().unwrap_or_else(|| {
@@ -374,10 +383,11 @@ impl Interner {
         self.intern_tuple(self.hash_tuple(items), items)
     }
 
-    /// Intern many tuples. This first touches their places in the table, so that the waits overlap.
+    /// Intern many tuples. This first prefetches their buckets, so that the cache misses overlap.
     pub fn tuples<'i>(&mut self, all: impl Iterator<Item = &'i [Word]> + Clone) -> Vec<Word> {
         let mut words: Vec<u64> = all.clone().map(|items| self.hash_tuple(items)).collect();
-        // Tuples that are made together are alike. So the first one says if they need the table.
+        // Tuples that are made together are alike. So the first tuple tells whether they need a
+        // search.
         let wrapped = all.clone().next().and_then(|items| self.around(items).1);
         if !matches!(wrapped, Some((_, UNWRAPPED))) {
             self.touch(&words);
@@ -411,7 +421,7 @@ impl Interner {
         }
     }
 
-    /// Does no sweep that is under way free this entry?
+    /// Will this entry survive the current sweep? True if no sweep is under way.
     fn stays(&self, handle: u32) -> bool {
         self.marks.get(handle as usize / 64).is_none_or(|marks| marks & (1 << (handle % 64)) != 0)
     }
@@ -436,8 +446,8 @@ impl Interner {
         self.intern_set(hash, items, self.around(items).0.depth)
     }
 
-    /// Intern a set with more elements. `places` says where each new element belongs among the old
-    /// ones.
+    /// Intern the union of `set` and the new elements in `more`. `places` says where each new
+    /// element belongs among the old ones.
     pub fn grown_set(&mut self, set: Word, more: &[Word], places: &[usize]) -> Word {
         let items = self.set_items(set);
         let mut grown = Vec::with_capacity(items.len() + more.len());
@@ -473,7 +483,7 @@ impl Interner {
         self.marks.is_empty() && self.room() == 0
     }
 
-    /// Return the weight of the values that may come before the next sweep.
+    /// Return the weight of the values that may still be added before the next sweep begins.
     fn room(&self) -> usize {
         (self.kept >> self.thrift).max(SWEEP_FLOOR).saturating_sub(self.fresh)
     }
@@ -520,21 +530,21 @@ impl Interner {
         self.serials.retain(|&word, _| handle_of(word).is_some_and(|h| has_bit(marks, h as usize)));
     }
 
-    /// Free some values, unless new ones will take their places before the next sweep.
+    /// Free some dead values, unless new values will reuse their entries before the next sweep.
     pub fn sweep(&mut self) {
         if self.unswept.saturating_sub(self.kept) >= self.room() {
             self.free_unmarked(SWEEP_STEP + self.fresh / 8);
         }
     }
 
-    /// Free all values that the current sweep does not keep, if there is one.
+    /// Free all dead values of the current sweep, if a sweep is under way.
     pub fn finish_sweep(&mut self) {
         if !self.marks.is_empty() {
             self.free_unmarked(self.entries.len());
         }
     }
 
-    /// Go on with the sweep for so many entries.
+    /// Advance the sweep by `count` entries.
     #[inline(never)]
     fn free_unmarked(&mut self, count: usize) {
         let end = self.entries.len().min(self.marks.len() * 64);
@@ -682,7 +692,8 @@ mod tests {
         assert_eq!(size_of::<Entry>(), 32);
     }
 
-    /// The text of a value is the oracle. Tuples are made, lost and made again, also during sweeps.
+    /// Equal texts must have equal words. The test makes tuples, drops them and makes them again,
+    /// also during sweeps.
     #[test]
     fn a_value_has_one_word() {
         let mut interner = Interner::default();

@@ -69,7 +69,8 @@ impl Callbacks for NoCallbacks {
 #[derive(Debug)]
 pub struct Misfit;
 
-/// Is it clear without a look at its parts that a value has the form of this type?
+/// Does a value have the form of this type? This quick test never reads the items of the value, so
+/// it may return false for a value that fits.
 #[inline(always)]
 pub fn fits_at_sight(interner: &Interner, word: Word, type_: &Type) -> bool {
     match type_ {
@@ -87,7 +88,8 @@ pub fn fits_at_sight(interner: &Interner, word: Word, type_: &Type) -> bool {
     }
 }
 
-/// The same with a look at the parts of tuples. Rules take records apart again and again.
+/// Like `fits_at_sight`, but also checks the items of tuples and sets. This case is worth a
+/// shortcut, because rules read the fields of the same records again and again.
 fn fits_as_it_is(interner: &Interner, word: Word, type_: &Type) -> bool {
     let fits =
         |item, type_| fits_at_sight(interner, item, type_) || fits_as_it_is(interner, item, type_);

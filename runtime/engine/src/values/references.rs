@@ -1,7 +1,8 @@
 //! Writes rows for a journal, with a reference in the place of each long value.
 //!
-//! `runtime/evaluate/changes.py` defines the form. A log has each batch as a vote and as an entry, and
-//! removes both again. So a long value is packed or copied once, and then only referred to.
+//! `runtime/evaluate/changes.py` defines the format. A log stores each batch as a vote and as an
+//! entry, and later removes both, so the same value is written four times. With references, a long
+//! value is packed or copied only once.
 
 use crate::values::interner::{next_serial, Interner};
 use crate::values::wire::{put_array, put_length, put_word};
@@ -13,13 +14,15 @@ use std::sync::Arc;
 /// The marks of sets, and of references to long values.
 pub const SET: u8 = 1;
 pub const REFERENCE: u8 = 0;
-/// A reference begins so. Its content is a serial number of 8 bytes, and a length of 4.
+/// The first bytes of a reference. A serial number of 8 bytes and a length of 4 bytes follow.
 pub const REFERENCE_HEADER: [u8; 3] = [0xC7, 12, REFERENCE];
 
-/// A tuple is long if it has so many items, takes so many bytes, and holds no other long value.
+/// A tuple is long if it has at least `LONG_ITEMS` items, takes at least `LONG_BYTES` bytes, and
+/// holds no other long value.
 const LONG_ITEMS: usize = 8;
 const LONG_BYTES: usize = 1 << 10;
-/// So many bytes of long values are remembered. A forgotten tuple gets a new serial number.
+/// How many bytes of long values are cached. A tuple that has left the cache gets a new serial
+/// number.
 const REMEMBERED: usize = 1 << 22;
 /// The forms of long values.
 pub const BYTES: u8 = 0;
@@ -29,7 +32,7 @@ pub const TUPLE: u8 = 2;
 /// What a reference stands for: the serial number, the form and the bytes of a value.
 pub type Long = (u64, u8, Arc<[u8]>);
 
-/// The long values that were referred to last.
+/// A cache of the long values that were written most recently.
 #[derive(Default)]
 pub struct LongValues {
     known: HashMap<Word, Long, Mixer>,

@@ -22,7 +22,7 @@ const LONGEST: i128 = 1_000_000_000 * DAY;
 /// A decimal has at most this many digits, none further from the point than `PLACES`.
 const DIGITS: u32 = 38;
 const PLACES: i32 = 100;
-/// A decimal inside a word counts millionths.
+/// A decimal that fits into a word is stored as a number of millionths.
 const MILLIONTHS: i32 = -6;
 
 /// The value `number * 10^exponent`. Only decimals have an exponent other than 0.
@@ -81,7 +81,7 @@ impl Scalar {
         self.in_units(0)?.try_into().ok()
     }
 
-    /// Return the one form of the value: a decimal's number does not end in zero.
+    /// Return the canonical form of the value, in which a decimal's `number` does not end in zero.
     pub fn shortest(mut self) -> Scalar {
         if self.number == 0 {
             self.exponent = 0;
@@ -92,7 +92,8 @@ impl Scalar {
         self
     }
 
-    /// Return the value if the engine knows that its type has it.
+    /// Return the value if it is in the range of its type. Return `None` otherwise, and for a type
+    /// whose range the engine does not know.
     #[inline(always)]
     pub fn checked(self) -> Option<Scalar> {
         let range = match self.code {
@@ -178,7 +179,7 @@ impl Scalar {
         })
     }
 
-    /// Can `sum` add such values?
+    /// Can the aggregate `sum` add values of this type?
     pub fn adds_up(self) -> bool {
         matches!(self.code, DECIMAL | TIMEDELTA)
     }

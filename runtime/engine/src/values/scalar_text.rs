@@ -6,7 +6,7 @@ use crate::values::scalar::{Scalar, DATE, DATETIME, DAY, DECIMAL, UUID};
 use std::io::Write;
 
 const MICROSECONDS: i64 = DAY as i64;
-/// The days from 1 March of the year 0 to 1970, and those of 400 years.
+/// The days from 1 March of the year 0 to 1970, and the days in 400 years.
 const BEFORE_1970: i64 = 719_468;
 const ERA: i64 = 146_097;
 
@@ -38,7 +38,7 @@ impl Scalar {
         Some(())
     }
 
-    /// Return the value of which `put_text` writes exactly this text.
+    /// Parse a text. Return `None` unless `put_text` would write exactly this text for the value.
     pub fn of_text(code: u8, text: &str) -> Option<Scalar> {
         let bytes = text.as_bytes();
         let value = match code {
@@ -78,7 +78,8 @@ fn put_number(text: &mut Vec<u8>, before: &[u8], mut number: i64, width: usize) 
     }
 }
 
-/// Write a date. Its year begins in March here, so that a leap day is the last one.
+/// Write a date. The computation begins each year in March, so that a leap day is the last day of a
+/// year.
 fn put_date(text: &mut Vec<u8>, days: i64) {
     let (era, day) = ((days + BEFORE_1970) / ERA, (days + BEFORE_1970) % ERA);
     let year = (day - day / 1460 + day / 36_524 - day / (ERA - 1)) / 365;

@@ -1,8 +1,9 @@
 //! Frames on the network: MessagePack `[1, sender, {channel: [row, ...], ...}]`.
 //!
-//! The encoding is the same, byte for byte, as that of `bloomish.runtime.evaluate.reference.frames`. This
-//! decoder takes frames that are regular throughout. At anything else it stops without an effect,
-//! and the reference decoder decides what to reject, and why.
+//! The encoding is the same, byte for byte, as that of
+//! `bloomish.runtime.evaluate.reference.frames`. This decoder takes only *regular* frames: frames
+//! that are well-formed, and whose values all fit their columns. At any other frame it stops
+//! without an effect, and the reference decoder decides what to reject, and why.
 
 use crate::values::interner::Interner;
 use crate::values::lattice::{conform, NoCallbacks, Type};
@@ -128,8 +129,9 @@ pub fn put_row(out: &mut Vec<u8>, interner: &Interner, row: &[Word]) {
     }
 }
 
-/// Writes rows. Long values repeat from row to row, and from peer to peer. So it copies the bytes
-/// of such a value if it has written that for the same column before.
+/// Writes rows. Long values repeat from row to row, and from peer to peer. So if a column has the
+/// same interned value as in the previous row, the writer copies its bytes instead of packing it
+/// again.
 pub struct Writer<'w> {
     interner: &'w Interner,
     /// For each column: its last value, and where that is in `bytes`.
@@ -160,7 +162,7 @@ impl<'w> Writer<'w> {
         start..bytes.len()
     }
 
-    /// Return the bytes of each row. No row follows when so many bytes are written.
+    /// Write rows until `bytes` bytes are written, and return the bytes of each written row.
     pub fn first_rows(&mut self, rows: &[Vec<Word>], bytes: usize) -> Vec<&[u8]> {
         let mut spans = Vec::with_capacity(rows.len());
         spans
@@ -245,7 +247,7 @@ impl<'f> Frames<'f> {
     }
 }
 
-/// The frame is not regular.
+/// The error for bytes that this decoder does not take. Python then decodes them.
 pub struct Odd;
 
 type Taken<T> = Result<T, Odd>;
@@ -383,7 +385,8 @@ impl<'b> Reader<'b> {
         }
     }
 
-    /// Read a value by `read`, unless it is interned, and has the same bytes as the last one.
+    /// Read a value with `read`. If the next bytes repeat the interned value in `last`, return that
+    /// word without decoding them.
     #[inline(always)]
     pub fn unless_repeated(
         &mut self,
@@ -392,7 +395,7 @@ impl<'b> Reader<'b> {
     ) -> Taken<Word> {
         let before = self.bytes;
         if let Some((bytes, word)) = *last {
-            // Values that differ mostly do so in their last byte.
+            // Compare the last byte first, because different values usually differ there.
             if before.get(bytes.len() - 1) == bytes.last() && before.starts_with(bytes) {
                 self.bytes = &before[bytes.len()..];
                 return Ok(word);
@@ -507,7 +510,7 @@ impl<'b> Reader<'b> {
 
     #[inline(never)]
     fn items(&mut self, interner: &mut Interner, length: usize, depth: usize) -> Taken<Word> {
-        // Each item takes at least one byte, so a length beyond the end of the frame is false.
+        // Each item takes at least one byte, so a length beyond the end of the frame is invalid.
         if depth >= DEEPEST || length > self.bytes.len() {
             return Err(Odd);
         }
@@ -530,7 +533,8 @@ impl<'b> Reader<'b> {
         matches!(self.peek(), Some(0x90..=0x9F))
     }
 
-    /// Read up to `most` short arrays in a row, such as the commands of a batch, as `items`.
+    /// Read up to `most` consecutive short arrays, such as the commands of a batch, and push their
+    /// tuples onto `items`.
     fn short_arrays(&mut self, interner: &mut Interner, most: usize, depth: usize) -> Taken<()> {
         let mut starts = vec![self.items.len()];
         while starts.len() <= most.min(4 * MANY) && self.has_short_array() {

@@ -17,7 +17,8 @@ const CONST: u64 = 3;
 pub const SHORT: u64 = 4;
 pub const SCALAR: u64 = 5;
 
-/// The word of a scalar has the tag, three bits of the code, and the number.
+/// The word of a scalar holds, from the lowest bits up: the tag, three bits for the type code, and
+/// the number.
 pub const SHIFT: u32 = 6;
 pub const HEAD: u64 = (1 << SHIFT) - 1;
 
@@ -45,7 +46,7 @@ pub fn small_float(value: f64) -> Option<Word> {
     (bits & TAG == 0).then_some(bits | FLOAT)
 }
 
-/// The characters of names, such as `replica-0`. Six bits tell them apart.
+/// The 64 characters that occur in names such as `replica-0`. Each one is encoded in six bits.
 const NAMES: &[u8; 64] = b"-0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ_abcdefghijklmnopqrstuvwxyz";
 
 /// For each byte: its place in `NAMES`, or 64 if it is not there.
@@ -59,7 +60,8 @@ const PLACES: [u8; 256] = {
     places
 };
 
-/// Return a short string as a word: any seven bytes, eight characters of ASCII, or nine of a name.
+/// Return a short string as a word. A word holds any seven bytes, or eight ASCII characters, or
+/// nine characters of `NAMES`.
 ///
 /// The first character is in the highest bits, so that most words are in the order of their strings.
 #[inline(always)]
@@ -92,7 +94,7 @@ pub fn short_str(bytes: &[u8]) -> Option<Word> {
 const GAPS: [(u64, u32); 3] =
     [(0x7F00_7F00_7F00_7F00, 1), (0x3FFF_0000_3FFF_0000, 2), (0x0FFF_FFFF_0000_0000, 4)];
 
-/// Return eight bytes without their highest bits, if those are all zero.
+/// Pack eight ASCII bytes into 56 bits. Return `None` if some byte is not ASCII.
 #[inline(always)]
 fn squeezed(bytes: u64) -> Option<u64> {
     let close = |word: u64, &(moved, by): &(u64, u32)| word & !moved | (word & moved) >> by;
@@ -129,7 +131,8 @@ pub enum Value<'a> {
     Bytes(&'a [u8]),
     Tuple(&'a [Word]),
     Set(&'a [Word]),
-    /// `Interner::scalar` reads it. Its number would make all values larger.
+    /// A scalar, which `Interner::scalar` reads. Holding its 128-bit number here would make every
+    /// `Value` larger.
     Scalar(Word),
 }
 
@@ -211,7 +214,8 @@ pub fn mix(word: u64) -> u64 {
     (wide as u64) ^ ((wide >> 64) as u64)
 }
 
-/// Hash a row or a key. No multiplication waits for another one.
+/// Hash a row or a key. The multiplications are independent, so the processor runs them in
+/// parallel.
 #[inline(always)]
 pub fn hash_words(words: impl IntoIterator<Item = impl Borrow<Word>>) -> u64 {
     let add = |hash: u64, word: Word| hash.rotate_left(23).wrapping_add(mix(word));
