@@ -1,4 +1,4 @@
-"""Where bloomish keeps what it can work out again."""
+"""The folder in which bloomish caches results that it could compute again."""
 
 from __future__ import annotations
 

@@ -57,7 +57,10 @@ class Coordinated:
 
     @property
     def not_proved(self) -> tuple[Unproved, ...]:
-        """The user's collections that lack a proof.  Inserted ones count only if no others do."""
+        """The user's collections that lack a proof.
+
+        Inserted collections are listed only if none of the user's lacks a proof.
+        """
         written = self.before.modes.keys()
         own = {
             one.collection
@@ -114,7 +117,7 @@ def coordinate(
 def _best(start: Analysed, request: Request) -> Attempt:
     best = best_attempt(start, request)
     if start.report.races.status and _is_racy(best.result.report):
-        # No plan has a proof.  One that removes every known race is better than none.
+        # No plan has a proof.  A plan that removes every known race is still better than no plan.
         races = replace(start, report=start.report.races)
         second = best_attempt(races, replace(request, proved=False))
         best = best if second.unguarded else second
@@ -122,7 +125,7 @@ def _best(start: Analysed, request: Request) -> Attempt:
 
 
 def _is_racy(report: Report) -> bool:
-    """Return whether a race is left whose fix is more than a durable table."""
+    """Return whether a race is left that a durable table alone would not fix."""
     kinds = {point.kind for point in report.races.unguarded}
     return bool(kinds) and PointKind.FORGOTTEN.value not in kinds
 

@@ -1,7 +1,8 @@
 """Inputs that change only the node that got them.
 
-Three nodes run a program that sells seats, and no rule sends anything.  Then each node sells each
-seat.  No order of arrival is to blame, so no log helps, and no verdict would mention it.
+Suppose that three nodes run a program that sells seats, and no rule sends anything.  Then each node
+sells each seat.  The order of arrival is not the cause, so a log does not help and no verdict shows
+the mistake.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from bloomish.analysis.streams.splice import is_inserted
 
 
 def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
-    """Yield a warning for each role of several nodes whose inputs change only one of them."""
+    """Yield a warning for each role with several nodes whose inputs change only one node."""
     for role in system.roles:
         if replicas.get(role, 1) < 2:
             continue
@@ -38,14 +39,14 @@ def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
 
 
 def _changed_here_alone(system: System, input: str) -> list[str]:
-    """Return the tables that an input changes, or none if it changes one through a message."""
+    """Return the tables that an input changes, or [] if it changes any table through a message."""
     queue = [(id, False) for id in (input, *_delivered(system, input))]
     for id, sent in queue:
         for unit in system.readers[id]:
             if id == input and _command(unit).endswith("@"):
-                continue  # the log only brings the row back
+                continue  # the log delivers this row to the same node only
             if _in_protocol(system, unit.head) and unit.rule.head.endswith(".part"):
-                continue  # a snapshot
+                continue  # the rule only saves rows in a snapshot
             step = (unit.head, sent or unit.op == "<~")
             if step not in queue:
                 queue.append(step)
@@ -71,7 +72,7 @@ def _empties_itself(system: System, table: str) -> bool:
 def _delivered(system: System, input: str) -> Iterator[str]:
     """Yield the collections in which an inserted log delivers the rows of an input.
 
-    If it also delivers them to the other replicas, the whole log counts as their source.
+    If the log also delivers the rows to the other replicas, the whole log counts as their source.
     """
     node = system.nodes[input]
     flat = node.collection.name.replace(".", "_")

@@ -1,7 +1,7 @@
 """Does a program come to rest?  Replicas that never do cannot agree.
 
-A clock that is read in every tick makes new rows for ever. So does a rule that counts on from its
-own result, unless each step needs a message from outside.
+A clock that is read in every tick makes new rows for ever. So does a rule that keeps incrementing
+its own result, unless each step needs a message from outside.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ class Rest:
     def is_once(self, node: str) -> bool:
         """Return whether a collection only has rows in a tick if something came from outside."""
         if node not in self._once:
-            self._once[node] = False  # messages that cause each other need no outside cause
+            self._once[node] = False  # a cycle of messages can go on without any input
             self._once[node] = self._is_once(node)
         return self._once[node]
 
@@ -104,5 +104,5 @@ def _takes_the_time(unit: Unit) -> bool:
 
 
 def _is_least(type: ir.Type) -> bool:
-    """Return whether a lattice keeps the least value, below which counting up changes nothing."""
+    """Return whether a type is the lattice `Min`, which an increment never changes."""
     return isinstance(type, ir.Lattice) and type.name == "Min"

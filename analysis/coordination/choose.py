@@ -5,9 +5,9 @@ The mechanism depends on what the rule asks:
 - Does a rule send a row once that must not be lost?  The channel keeps it until it has arrived.
 - Do two messages meet in one tick?  Nothing is inserted: the author must say
   how long one waits for the other.
-- Have I seen all of it (an absence, a total)?  A seal, if all producers are known and each can say
-  that it has finished.  Otherwise a log.  If the answer comes from a cycle of messages, no log can
-  tell when it ends, so a log is only the last resort of `search.py`.
+- Does the rule need all rows, as a negation or a total does?  A seal, if all producers are known
+  and each can say that it has finished.  Otherwise a log.  If the answer comes from a cycle of
+  messages, no log can tell when it ends, so a log is only the last resort of `search.py`.
 - The same, for a read with a parameter?  A log, if a seal would wait for all clients.
 - The same, for an output declared `final=True`?  Only a seal, because the next command of a log
   could take back rows that the output has shown.
@@ -49,7 +49,7 @@ class Choice:
     refusals: list[Refusal] = field(default_factory=list)
     proposals: list[Proposal] = field(default_factory=list)
     too_fine: set[str] = field(default_factory=set)
-    """Columns that divide sealed streams into parts too small for one of the points."""
+    """The columns that split sealed streams into smaller parts than one of the points can use."""
 
 
 def choose(
@@ -128,7 +128,7 @@ def _mechanism(
 
 
 def logs_would_do(inference: Inference, points: Sequence[Point]) -> bool:
-    """Return whether logs alone keep what the program asks for: no final view, no transaction."""
+    """Return whether logs alone are enough: no point is a final view or needs a transaction."""
     transactions = Transactions(inference.system)
     return not any(_is_final_view(inference, p) or transactions.needed_by(p) for p in points)
 
@@ -140,7 +140,7 @@ def _is_final_view(inference: Inference, point: Point) -> bool:
 
 
 def _is_batch(point: Point) -> bool:
-    """Return whether a point is a total over one tick, where one over all rows may be meant."""
+    """Return whether a point totals the rows of one tick, where all rows may be meant."""
     return point.kind == PointKind.PARTIAL_TOTAL.value
 
 

@@ -1,14 +1,15 @@
 """Where to insert a log: between what arrives and the rules that depend on its order.
 
 A claim for a user name passes two rules before it is stored.  The log could order the claims at the
-client, at the registry, or between the rules.  It is best where the fewest rows pass.
+client, at the registry, or between the rules.  The best place is where the fewest rows pass.
 
 So the rules of a role become a graph.  Its sources are channels, inputs and timers, because their
 rows arrive in any order.  Its sinks are the flagged rules.  A minimum cut (Ford and Fulkerson,
 1956) separates the two at the lowest cost.
 
-- Only a channel or an input can be cut.  Behind a rule it is too late: rows of one tick have met.
-- A timer can be cut if it only prompts.
+- Only a channel or an input can be cut.  After a rule it is too late, because that rule has already
+  combined the rows of one tick.
+- A timer can be cut if rules use it only as a trigger, and ignore its number.
 - A channel whose rows depend on a clock or on chance is cut only if nothing else works.
 """
 
@@ -30,7 +31,7 @@ from bloomish.analysis.result import Point
 
 SOURCE, SINK = "source", "sink"
 UNSETTLED = 1_000.0
-"""The factor for a channel whose rows depend on a clock or on chance."""
+"""The factor on the cost of cutting a channel whose rows depend on a clock or on chance."""
 TIMER = 1_000_000.0
 """The cost of a timer, which fires even if nothing happens."""
 
@@ -44,8 +45,7 @@ class Cut:
     rows: float
     """How many rows per operation pass through the entries."""
     uncut: str = ""
-    """A collection whose unordered rows reach the rules wherever the cut is made, if there is
-    one."""
+    """A collection whose unordered rows reach the rules wherever the cut is made, or ""."""
 
 
 def placement(inference: Inference, role: str, goals: Iterable[Unit]) -> Cut:
@@ -105,7 +105,7 @@ def _mixed(inference: Inference, unit: Unit) -> str:
 def _with_rivals(system: System, goals: Iterable[Unit]) -> list[Unit]:
     """Return these rules and all others that write to, or delete from, the same tables.
 
-    A table depends on the log alone only if all its changes do.
+    A table depends on the log alone only if every rule that changes it does.
     """
     rules: dict[int, Unit] = {}
     for goal in goals:

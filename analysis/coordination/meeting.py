@@ -21,7 +21,7 @@ Prompts = frozenset[tuple[str, int]]
 
 
 def kept_apart(inference: Inference, unit: Unit) -> tuple[str, ...]:
-    """Return the messages that a rule joins, if it could never hold behind a log."""
+    """Return the messages that a rule joins, if a log would keep the rule from ever firing."""
     apart = never_together(inference.system, unit)
     return apart if apart and not inference.known.lineage.is_clocked(unit) else ()
 
@@ -76,7 +76,7 @@ def _may_need_two(system: System, unit: Unit) -> bool:
 def sources(system: System, unit: Unit, staged: bool = False) -> frozenset[str]:
     """Return the messages and timers whose rows a rule joins in their own tick.
 
-    With `staged`, also those whose rows pass it in a later tick.
+    With `staged`, also count the rows that reach the rule in a later tick, through `<+`.
     """
     return frozenset[str]().union(*(_messages(system, use.node, staged) for use in unit.positives))
 
@@ -99,7 +99,10 @@ def _is_stored(system: System, source: str, view: str) -> bool:
 
 
 def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> Prompts | None:
-    """Return the sources whose single row fills all these; None if no row is needed."""
+    """Return the sources of which one row is enough to give all `nodes` a row.
+
+    Return None if they may all have rows without any arrival.
+    """
     common: Prompts | None = None
     for node in nodes:
         prompts = _prompts(system, node, above)
@@ -109,9 +112,11 @@ def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> Pro
 
 
 def _prompts(system: System, node: str, above: tuple[str, ...]) -> Prompts | None:
-    """Return the sources whose single row fills a collection; None if it may be full already.
+    """Return the sources of which one row is enough to give a collection a row.
 
-    `above` are the collections on the way here, because views may depend on themselves.
+    Return None if it may have rows without any arrival.
+
+    `above` has the collections that the recursion has visited, because views may be recursive.
     """
     kind = system.nodes[node].kind
     if kind in SOURCES:

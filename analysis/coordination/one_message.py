@@ -31,7 +31,10 @@ def needs_two(system: System, unit: Unit, sources: frozenset[str]) -> bool:
 
 
 class _Tick:
-    """A tick in any state, with one row of `source` and no other message; or with any messages."""
+    """A tick in any state, in which only one row of `source` arrives.
+
+    If `source` is None, any messages arrive.
+    """
 
     def __init__(self, system: System, role: str, source: str | None) -> None:
         self.system, self.role, self.source = system, role, source
@@ -81,13 +84,14 @@ class _Tick:
     def _breaks_ties(self, unit: Unit) -> bool:
         """Return whether a rule picks one of the messages that compete for the state that it reads.
 
-        A rule for the losers of such a tie may well be idle behind a log: there are no ties.
+        Behind a log there are no such ties.  So it does no harm if the rule for the losers of a tie
+        never fires.
         """
         picks = any(one.name in PICKING for _, one in unit.aggregates)
         return picks and any(self.system.recursive(unit, use) for use in unit.uses)
 
     def _alone(self, unit: Unit) -> ir.Rule:
-        """Return a rule with 1 for each count of the one message."""
+        """Return a rule in which each count over the tick's only message is replaced by 1."""
         if self.source is None or {use.node for use in unit.positives} != {self.source}:
             return unit.rule
         if any(isinstance(part, ir.Each) for part in unit.body):

@@ -23,7 +23,8 @@ LogKind = OneOf["paxos", "sequencer", "contract"]
 
 - "paxos": Multi-Paxos.
 - "sequencer": one node numbers the commands, and repeats them until all have them.
-- "contract": the same without repetition.  It has few enough states to explore them all.
+- "contract": like "sequencer", but without repetition.  It has few enough states to explore them
+  all.
 """
 
 
@@ -34,7 +35,7 @@ class Price:
     messages: float
     """The number of messages per operation in this deployment."""
     formula: str
-    """The same number for any deployment, in words."""
+    """A formula in words that gives `messages` for any deployment."""
     round_trips: float
     """The time between a request and its effect."""
     stops: str

@@ -2,7 +2,7 @@
 
 A table holds the greatest value in a `Max` column, and a channel takes it to others in an `int`
 column.  Then each message seems to reveal a value that may still change.  With `Max` in the channel
-as well, nothing is revealed too early.  One word of type is cheaper than a seal or a log.
+as well, nothing is revealed too early.  This change of type is cheaper than a seal or a log.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def rewritten(
 def _keeps_meaning(system: System, fix: Fix) -> bool:
     """Return whether a fix has edits, and changes nothing that the program shows.
 
-    The columns of tables and outputs stay as they are, and those of channels that clients read.
+    The columns of tables, of outputs, and of the channels that clients read must stay as they are.
     """
     return (
         bool(fix.edits)

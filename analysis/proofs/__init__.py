@@ -4,22 +4,23 @@
 `replicas`, `obligations` and `rest`.  They read the normal form (`normal`, `forms`, `sequences`),
 the promises (`promises`), the forms of rules (`core`, `casts`, `snapshots`) and their formulas
 (`origins`, `ticks`).  `prover`, `search`, `proof`, `words` and `refutations` look for proofs, and
-are not trusted.
+are not trusted.  A *place* is a collection as one role has it; `normal` defines the other terms.
 
 The docstring of each step has its premises, and the reason why it is sound.  Several steps share
 these arguments:
 
 - Merge.  Let `T(S, M)` be a tick from the state `S` with the batch `M`, and let `N` settle the node
-  by a few empty ticks, and then each timer alone.  z3 shows that `N(T(T(S, M1), M2))` ends as
-  `N(T(S, M1 | M2))`.  `S` and `M` range over all rows that their origin allows.
+  by a few empty ticks, and then each timer alone.  z3 shows that `N(T(T(S, M1), M2))` has the same
+  result as `N(T(S, M1 | M2))`.  `S` and `M` range over all rows that their origin allows.
 - Sleep.  A real node must not sleep while an empty tick would derive more.  So if a rule negates a
-  message, a node that got one takes another tick.  Where a node may still sleep too early, merge is
-  not used.
-- Retries.  A reply implies a message if its origin is false without that message.  Such a message
-  was really sent, so merge may count it as sent.  This proves "repeat until acknowledged".
+  message, a node that got such a message takes another tick.  Where a node may still sleep too
+  early, merge is not used.
+- Retries.  A reply implies a message if no rule could derive the reply without that message.  Such
+  a message was really sent, so merge may count it as sent.  This proves "repeat until
+  acknowledged".
 - Cursors.  The rule `at(k, n + 1) <+- at(k, n) & rows(k, n, _)` passes each row up to the first gap
-  in exactly one tick, so its steps are a source.  Rules may delete the rows that it has reached,
-  because it never reads them again.
+  in exactly one tick, so its steps are a source.  Rules may delete the rows that the cursor has
+  reached, because the cursor never reads them again.
 - Queues.  A table that only arrivals fill, and from which each tick deletes the rows that an
   aggregate picks, is empty at rest.  So each of its rows was taken in some tick, and the taken rows
   are a source.
@@ -28,5 +29,5 @@ these arguments:
   the commands that it replaces.  If a rule fills `touched`, any commands may share a tick.
 - FIFO logs.  A tick takes at most one message of a sender, and takes it whole.  So the ticks of a
   channel's only sender are the slots of a log.  Nothing is promised about which rows of a slot a
-  conflict rejects, so such a log needs each KEY.
+  conflict rejects, so a proof with such a log must show that no key has a conflict.
 """

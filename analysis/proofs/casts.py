@@ -1,7 +1,8 @@
-"""What a column does to a value of another type.  The steps without the solver ask this.
+"""How a column converts a value of another type, for the steps that use no solver.
 
-A column converts: two large ints become one float, and a list of Decimals takes both (1,) and
-(Decimal(1),).  A conversion that is not listed here may do anything.
+A conversion can make different values equal.  For example, two large ints become one float, and a
+list of Decimals stores (1,) and (Decimal(1),) as the same value.  Nothing is assumed about a
+conversion that is not listed here.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ def keeps_apart(value: ir.Type, column: ir.Type) -> bool:
 
 
 def keeps_order(value: ir.Type, column: ir.Type) -> bool:
-    """Return whether a greater value is no less in a column.
+    """Return whether the conversion to a column's type never reverses the order of two values.
 
     Rounding keeps the order of numbers.  It does not keep that of tuples, whose later items decide
     once the first ones are equal.
@@ -41,7 +42,10 @@ def keeps_order(value: ir.Type, column: ir.Type) -> bool:
 
 
 def _is_itemwise(value: ir.Type, column: ir.Type, exact: bool) -> bool:
-    """Return whether both types are tuples, and each item is unchanged or else kept apart."""
+    """Return whether both types are tuples whose items convert safely.
+
+    With `exact`, each item must be unchanged.  Otherwise different items must stay different.
+    """
     if not isinstance(value, ir.TupleOf) or not isinstance(column, ir.TupleOf):
         return False
     test = is_unchanged if exact else keeps_apart

@@ -41,7 +41,7 @@ def closed(place: Place) -> Premises:
 
 
 class _Group:
-    """What cannot change any more once a table has the row of a group."""
+    """Finds the rows that no longer change once the table `closing` lists their group."""
 
     def __init__(self, closing: Place) -> None:
         self.closing = closing
@@ -64,12 +64,12 @@ class _Group:
         return rules
 
     def fixes(self, rule: ir.Rule, key: Sequence[ir.HeadArg], head: Place) -> bool:
-        """Return whether the matches of a rule in which `key` is a closed group never change."""
+        """Return whether a rule's matches for the group `key` never change once it is closed."""
         if is_volatile(rule) or not all(isinstance(arg, ir.Var) for arg in key):
             return False
         for arg in (arg for arg in rule.args if isinstance(arg, ir.Aggregate)):
             if arg.name == "index" or not {*key} <= {*rule.args}:
-                return False  # it would bring several groups together
+                return False  # the aggregate would combine several groups
         for atom, read in zip(atoms_of(rule), head.role.read(rule), strict=True):
             if not (read.constant or (read is self.closing and atom.args == tuple(key))):
                 columns = self._columns(read, atom.args, key)
@@ -80,7 +80,7 @@ class _Group:
     def _columns(
         self, place: Place, args: Sequence[ir.HeadArg], key: Sequence[ir.HeadArg]
     ) -> tuple[int, ...] | None:
-        """Return the columns of a place that have the values of the group, as they are."""
+        """Return the columns in which `args` has the group's `key`, unconverted, or None."""
         columns = []
         for value, type_ in zip(key, self.closing.types, strict=True):
             fitting = (i for i in place.plain if args[i] == value and _alike(place.types[i], type_))

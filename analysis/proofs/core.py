@@ -1,8 +1,9 @@
 """The core: rules that are monotone by their form (CALM).  It needs no solver.
 
 A *positive* rule deletes nothing, reads no clock, and negates only what cannot change any more.  It
-uses lattice values only in ways that rise with them.  It reads one passing collection, or several
-that keep their rows.  Whatever is not listed here is not positive.
+uses lattice values only in ways that rise with them.  It reads either one *passing* collection,
+whose rows last for one tick, or several collections that keep their rows.  Whatever is not listed
+here is not positive.
 """
 
 from __future__ import annotations
@@ -24,9 +25,10 @@ from bloomish.ir.walk import atoms_of, chooses, group_of, mentions, walk
 
 
 class Shape(NamedTuple):
-    """A monotone rule: its rows rise with those of `reads`, if `promises` hold.
+    """A monotone rule: it derives more rows as the places in `reads` grow, if `promises` hold.
 
-    It is positive unless it `joins` a passing row with something that may come in another tick.
+    `joins` says that the rule joins a one-tick row with a row that may come in another tick.  Such
+    a rule is monotone, but not positive.
     """
 
     reads: tuple[Place, ...]
@@ -35,13 +37,13 @@ class Shape(NamedTuple):
 
 
 class Falls(Exception):
-    """A rule does not rise with what it reads."""
+    """A rule is not monotone: it may derive less when its inputs grow."""
 
 
 def shape(role: Role, rule: ir.Rule) -> Shape | None:
     """Return the shape of a rule, or None if it is not monotone by its form."""
     if id(rule) not in role.known:
-        role.known[id(rule)] = None, rule  # a shape that needs itself is none
+        role.known[id(rule)] = None, rule  # a shape that depends on itself is None
         with suppress(Falls, UnboundVariables, ProgramError, Clash):
             role.known[id(rule)] = _shape(role, rule), rule
     return cast("Shape | None", role.known[id(rule)][0])
@@ -77,9 +79,9 @@ def _shape(role: Role, rule: ir.Rule) -> Shape:
 
 
 def _rises(role: Role, rule: ir.Rule, changing: list[ir.Atom], promises: set[Promise]) -> bool:
-    """Raise Falls unless a rule rises with the cells and the groups of the atoms that still change.
+    """Raise Falls unless a rule is monotone in the lattice values and groups of `changing`.
 
-    Return whether two passing rows give the same result apart as merged.
+    Return whether two one-tick rows give the same result in separate ticks as in the same tick.
     """
     checker, head = role.checker, role.places[rule.head].collection
     read = lattice_positions(checker.schema, rule, {atom.collection for atom in changing})
@@ -116,9 +118,9 @@ def _repeats(place: Place, promises: set[Promise]) -> bool:
 def _sealed(
     role: Role, rule: ir.Rule, atom: ir.Atom, group: list[ir.HeadArg] | None
 ) -> Shape | None:
-    """Return what an atom rests on, if its rows are complete when the rule fires.
+    """Return the places and promises that make an atom complete when the rule fires, or None.
 
-    With aggregates, they must be complete for the whole `group`.
+    If the rule has aggregates, the atom's rows must be complete for the whole `group`.
     """
     place = role.places[atom.collection]
     seen: set[tuple[Place, str]] = set()
@@ -137,7 +139,7 @@ def _sealed(
         for guard, (rows, complete, _) in waits:
             columns = complete.collection.columns if place in (rows, complete) else None
             own = columns is not None and tuple(fixed.get(names.index(c.name)) for c in columns)
-            if repr(own) == repr(guard.args):  # as nodes, 1 equals True
+            if repr(own) == repr(guard.args):  # compare texts, because `Const(1) == Const(True)`
                 return True
         found = shapes(place) if place.table and not place.arrives else None
         copies = found is not None and all(one.table for s in found for one in s.reads)
@@ -180,7 +182,10 @@ def is_ignored(rule: ir.Rule, arg: ir.Expr) -> bool:
 
 
 def to_all(role: Role, rule: ir.Rule) -> str:
-    """Return the role whose roster gives a rule an address that it uses for nothing else."""
+    """Return the role to all of whose nodes a rule sends the same rows, or "".
+
+    The address must come from that role's roster, and the rule must use it for nothing else.
+    """
     to = rule.args[0]
     alone = isinstance(to, ir.Var) and [*walk(rule)].count(to) == 2
     if not alone or chooses(rule) or mentions(rule, ir.Random):

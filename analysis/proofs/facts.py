@@ -1,4 +1,4 @@
-"""The steps to the words, to ENDS and to KEEPS that need no solver."""
+"""The steps that prove a verdict's word, ENDS or KEEPS without the solver."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Sources = frozenset[Place]
 def worded(place: Place, word: str, shared: Sources | None) -> Premises:
     """Conclude that the word of a verdict is right.
 
-    Premises: the facts that the word promises.  A final output must also keep its rows.
+    Premises: the facts that the word promises.  A `final=True` output must also keep its rows.
     Reason: this is the definition of the words.
     """
     if word == "local":
@@ -35,10 +35,12 @@ def worded(place: Place, word: str, shared: Sources | None) -> Premises:
     else:
         require(word in ("monotone", "eventual", "snapshot", "ordered"))
         require(word == "ordered" or not is_behind_a_log(place))
-        # Rows that share a tick are merged, so each such event shows only a part of the end.
+        # Lattice values that arrive in one tick are merged, so each event shows only a part of the
+        # final value.
         require(word != "monotone" or not (place.passing and place.cells))
         yield Fact.ENDS(place)
-    # Of a passing place, all rows are known, but not those of the last tick.
+    # For a passing place, ENDS covers all rows that it ever has, but does not say which of them are
+    # left in the last tick.
     lasts = word in ("eventual", "convergent") and place.passing and not vanishes(place)
     if lasts or word == "monotone" or (word == "snapshot" and shared is None):
         yield Fact.KEEPS(place)
@@ -73,7 +75,10 @@ def empty(place: Place) -> Premises:
 
 
 def ends_empty(place: Place, depth: int = 3) -> bool:
-    """Return whether a place needs a row of a table that each tick empties, as a request is."""
+    """Return whether a place is empty at rest, because each tick empties a table that it needs.
+
+    An example is a table of requests that are deleted as soon as they are answered.
+    """
     role, rules = place.role, place.rules
     if place.arrives or place.opaque or not rules or not depth:
         return False
@@ -109,7 +114,10 @@ def composed(place: Place, shared: Sources | None = None) -> Premises:
 
 
 def _functions(place: Place, places: list[Place]) -> Premises:
-    """Yield what makes a place a function of the inputs, given all places that feed it."""
+    """Yield the premises that make a place a function of the inputs.
+
+    `places` has all places that feed it.
+    """
     yield from map(Fact.FUNCTION, (*(one for one in places if one.opaque), place))
     for one in places:
         if one.arrives or one.mixes:
@@ -134,7 +142,7 @@ def cursor(place: Place) -> Premises:
     """Conclude that a cursor is a function of its steps.
 
     Premises: its rule has the exact form that `forms` describes.
-    Reason: it ends behind the last of its steps.
+    Reason: the cursor ends just past the last row that it has stepped over.
     """
     require(place.is_cursor)
     yield None
@@ -145,8 +153,9 @@ def view(place: Place) -> Premises:
     """Conclude that a place without a memory of its own is a function if all that it reads is one.
 
     Premises: it is a constant, or has no rules.  Or it is a view that no passing row feeds, and
-    each other place below it is a FUNCTION.
-    Reason: at rest it follows from its facts, its arrivals, and the ends of what it reads.
+    each other place that feeds it is a FUNCTION.
+    Reason: at rest it follows from its facts, its arrivals, and the final rows of the places that
+    it reads.
     """
     if place.rules and not place.constant:
         places = reach([place], lambda one: one.reads() if one.is_view else ())
@@ -186,7 +195,8 @@ def above(place: Place, sources: Sources) -> Premises:
 
     Premises: each source is a FUNCTION and KEEPS its rows.  The place is a FUNCTION if any rows
     arrive in the sources.
-    Reason: the growth of a source is one order of such arrivals, and their set is its end.
+    Reason: the rows that a source gains are one possible order of such arrivals, and together they
+    are the source's final rows.
     """
     require(not any(one.passing or one.role is not place.role for one in sources))
     yield Fact.FUNCTION(place.role.normal.cut(sources).own(place))
@@ -218,8 +228,8 @@ def recomputed(place: Place, tables: Sources) -> Premises:
 def stays(place: Place) -> Premises:
     """Conclude that a place keeps its rows, because no rule takes one away.
 
-    Premises: it is a constant, what is sent, or a table without `<-` and `<+-`.  Or only the rules
-    of a module fill it, and that module names it in `protocol(sealed=...)`.
+    Premises: it is a constant, the rows sent on a channel, or a table without `<-` and `<+-`.  Or
+    only the rules of a module fill it, and that module names it in `protocol(sealed=...)`.
     Reason: only these two operators remove a row or lower a cell.  A module promises that a sealed
     collection loses no row, but not which rows it gets.
     """
@@ -237,8 +247,8 @@ def grows(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
 
     Premises: each rule of the `inner` places derives events, or RISES with places that do not pass.
     These are `inner` too, or KEEP their rows.
-    Reason: an event is handed over for good.  Each other row is derived again in every tick: by
-    induction over the ticks, and over the rounds of a recursion.
+    Reason: an event that was delivered cannot be taken back.  Each other row is derived again in
+    every tick: by induction over the ticks, and over the rounds of a recursion.
     """
     require(place in inner)
     for one in inner:
@@ -248,7 +258,7 @@ def grows(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
 
 
 def _derives_events(place: Place, rule: ir.Rule) -> bool:
-    """Return whether the rows of a rule pass, and no reader takes them for a live view."""
+    """Return whether a rule derives one-tick events, which no reader treats as a live view."""
     role = place.role
     if not place.passing or not (is_volatile(rule) or any(p.passing for p in role.positives(rule))):
         return False

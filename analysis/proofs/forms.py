@@ -1,6 +1,6 @@
-"""Exact forms that the normal form rewrites.  What differs from a form stays as it is.
+"""Patterns of rules that the normal form rewrites.  Only an exact match is rewritten.
 
-Constants such as 1, 1.0 and True are equal as nodes of a rule.  So no form compares constants that
+The constants 1, 1.0 and True compare equal as syntax nodes.  So no pattern compares constants that
 stand in a column of `Any`.
 """
 
@@ -50,7 +50,7 @@ def without_own(rule: ir.Rule) -> ir.Rule:
 
 
 def _with(rule: ir.Rule, old: ir.Literal | None, *new: ir.Literal) -> ir.Rule:
-    """Return a rule with other literals in place of one."""
+    """Return a rule in which the literals `new` replace the literal `old`."""
     return replace(rule, body=tuple(x for one in rule.body for x in (new if one == old else [one])))
 
 
@@ -60,7 +60,7 @@ def _now(rule: ir.Rule) -> list[ir.Atom]:
 
 
 def _less(rule: ir.Rule) -> list[tuple[ir.Expr, ir.Expr]]:
-    """Return the pairs of which a condition says that the first is less."""
+    """Return each pair `(a, b)` for which the rule has the condition `a < b` or `b > a`."""
     tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
     strict = (one for one in tests if isinstance(one, ir.Binary) and one.op in ("<", ">"))
     return [(x.left, x.right) if x.op == "<" else (x.right, x.left) for x in strict]
@@ -73,13 +73,13 @@ def _substituted(rule: ir.Rule, values: Mapping[ir.HeadArg, ir.Expr]) -> ir.Rule
 
 
 def _scratch(reader: Place, columns: Sequence[ir.Column]) -> Place:
-    """Add a view without a key, for the rules of a place."""
+    """Add a helper view without a key, which the rules of `reader` can read."""
     name, plain = f"{reader}@{len(reader.role.places)}", (replace(c, key=False) for c in columns)
     return reader.role.add(reader.id, ir.Collection(name, "scratch", tuple(plain)))
 
 
 def _inlined(role: Role, rule: ir.Rule) -> list[ir.Rule]:
-    """Return rules that derive the same rows, with the bodies of the first view that is read."""
+    """Return equivalent rules in which the first view that can be inlined is inlined."""
 
     def copies(view: Place, maker: ir.Rule) -> bool:
         """Return whether a rule of a view only passes on columns, with their types."""
@@ -159,7 +159,10 @@ def _first_tick(reader: Place) -> None:
 
 
 def _frame(place: Place) -> None:
-    """Make a table of a collection with a rule `p(x) <+ p(x)`.  In Dedalus, a `notin` deletes."""
+    """Treat a collection with the rule `p(x) <+ p(x)` as a table.
+
+    In Dedalus, a `notin` in that rule becomes a deletion.
+    """
     deletes = place.role.written.notation == "dedalus" and not place.cells and not place.facts
     for rule in [*place.makers] if place.kind in ("scratch", "channel") else ():
         lost = frame_of(rule)
@@ -171,14 +174,14 @@ def _frame(place: Place) -> None:
 
 
 def _timed(place: Place) -> None:
-    """Say what becomes of rules and facts that name a tick."""
+    """Handle rules and facts that name a tick: make them facts or arrivals, or block proofs."""
     for rule in place.makers:
         if any(atom.at is not None for atom in atoms_of(rule)):
             place.opaque = f"{rule.name} reads a collection at a tick"
     for facts in place.timed:
         if facts.at == 1 and place.table:
             place.facts += facts.rows
-        elif place.role.written.notation == "dedalus":  # its nodes take all ticks
+        elif place.role.written.notation == "dedalus":  # a Dedalus node takes every tick
             place.arrives = True
         else:
             place.opaque = f"{place} has facts at a tick"
@@ -200,8 +203,9 @@ def _without_repeats(table: Place) -> None:
 def _maxima(table: Place) -> None:
     """Let `t(k, n) <- t(k, n) & t(k, m) & (m > n)` read the greatest `m` of each `k`.
 
-    Some `m` is greater just if the greatest is.  So the solver learns that there is a greatest.
-    The same goes for the rule of a view that says what to delete.
+    Some `m` is greater than `n` exactly if the greatest `m` is.  The rewritten rule tells the
+    solver that a greatest `m` exists.  The rule of a view that lists the rows to delete is
+    rewritten in the same way.
     """
     role = table.role
 
@@ -231,7 +235,10 @@ def _maxima(table: Place) -> None:
 
 
 def _source(picker: Place, rows: Place, joins: Callable[[ir.Atom, ir.Atom], bool]) -> Place:
-    """Return a new source.  Rules read it instead of two atoms that `joins` accepts."""
+    """Return a new source that stands for the join of `picker` with `rows`.
+
+    Rules read the source instead of each pair of atoms that `joins` accepts.
+    """
     passed = replace(rows.collection, name=f"{rows}@{picker}", kind="scratch")
     source = rows.role.add(rows.id, passed)
     source.given, source.needs = True, [rows]
@@ -252,7 +259,7 @@ def _source(picker: Place, rows: Place, joins: Callable[[ir.Atom, ir.Atom], bool
 
 
 def _needs_copy(source: Place, key: Sequence[int], rules: Sequence[ir.Rule]) -> None:
-    """Let a source rest on a copy of its table, which has this key and only these rules."""
+    """Make a source depend on a copy of its table, which has this key and only these rules."""
     (table,), name = source.needs, f"{source}@ever"
     columns = tuple(replace(c, key=i in key) for i, c in enumerate(table.collection.columns))
     collection = replace(table.collection, name=name, columns=columns)
@@ -274,7 +281,8 @@ def _cursor(at: Place) -> None:
         return
     rule, *more = _inlined(role, overwriting[0])
     others = [one for one in at.makers if one is not overwriting[0]]
-    if len(at.facts) == 1 and not others:  # a key that the rule only copies is that of the one row
+    # A key column that the rule only copies keeps the value that it has in the cursor's one fact.
+    if len(at.facts) == 1 and not others:
         key = zip(rule.args[:-1], at.facts[0], strict=False)
         copied = {x: ir.Const(value) for x, value in key if [*walk(rule)].count(x) == 2}
         rule = _substituted(rule, {x: copied[x] for x in copied if isinstance(x, ir.Var)})
@@ -354,8 +362,8 @@ def _queue(queue: Place) -> None:
         first(min_(id)) <= jobs(id, _)
         jobs(id, text) <- first(id) & jobs(id, text)
 
-    Only arrivals fill it, so it is empty at rest.  Then each row that it ever had was taken in some
-    tick.  Unlike the steps of a cursor, these rows come in any order.
+    Only arrivals fill the queue, so the queue is empty at rest.  Then each row that it ever had was
+    taken in some tick.  Unlike the steps of a cursor, these rows come in any order.
     """
     role, adding = queue.role, [rule for rule in queue.makers if rule.op in ("<=", "<+")]
     match [rule for rule in queue.makers if rule not in adding]:

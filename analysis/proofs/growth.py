@@ -1,4 +1,4 @@
-"""What several steps ask of rules that rise: the premises RISES and KEEPS."""
+"""The premises RISES and KEEPS, which several steps need for monotone rules."""
 
 from __future__ import annotations
 
@@ -8,13 +8,18 @@ from bloomish.analysis.proofs.kernel import Claim, Fact, Premises, require
 from bloomish.analysis.proofs.normal import Place
 
 Reads = Callable[[Place, int], tuple[Place, ...]]
-"""A hint: the places with which a rule rises, given its head and its number there."""
+"""A hint from the search.  Given a place and the index of one of its rules, it returns the places
+in which that rule is monotone."""
 
 
 def rising(
     inner: Collection[Place], reads: Reads, joins: bool = False
 ) -> Generator[Claim, None, list[Place]]:
-    """Yield that the rules of some places rise with what passes or grows.  Return the others."""
+    """Yield the claims that the rules of the `inner` places are monotone.
+
+    Also yield that each other place that they read keeps its rows, unless it is passing.  Return
+    these other places.
+    """
     outer: dict[Place, None] = {}
     for place in inner:
         require(not place.opaque)
@@ -28,7 +33,10 @@ def rising(
 def standing(
     place: Place, numbers: Iterable[int], reads: Reads, inner: Collection[Place] = ()
 ) -> Premises:
-    """Yield that some rules of a place never take back a row, if the `inner` places lose none."""
+    """Yield the claims that show that the rules `numbers` of a place never take back a row.
+
+    The `inner` places are assumed to lose no rows.
+    """
     for i in numbers:
         found = reads(place, i)
         require(not any(one.passing for one in found))

@@ -41,7 +41,7 @@ class Fact(StrEnum):
 
 
 class Claim(NamedTuple):
-    """That a fact holds.  Its steps get `about` as further arguments."""
+    """The claim that a fact holds of a place.  A step gets `about` as further arguments."""
 
     fact: Fact
     place: Place
@@ -49,7 +49,7 @@ class Claim(NamedTuple):
 
 
 class Goal(NamedTuple):
-    """That a formula contradicts a theory, whose axioms contain `promises`."""
+    """A goal for the solver: `failure` contradicts `theory`, whose axioms include `promises`."""
 
     theory: Theory
     failure: Term
@@ -63,7 +63,7 @@ class Theorem(NamedTuple):
     methods: frozenset[str]
     promises: frozenset[Promise]
     step: Callable[..., Premises] | None = None
-    """The step that concludes a claim.  The solver refutes a goal."""
+    """The step that concluded the claim.  None for a goal, which the solver proves."""
     premises: tuple[Theorem, ...] = ()
 
 
@@ -73,7 +73,9 @@ STEPS: dict[Callable[..., Premises], tuple[tuple[Fact, ...], str]] = {}
 
 
 def proves(*facts: Fact, method: str = "core") -> Callable[[Step], Step]:
-    """Declare a step.  If it asks the solver, its own name is that of its method.
+    """Declare a step that may conclude these `facts`.
+
+    Reports name the step by `method`, or by its own name if it asks the solver.
 
     The docstring of a step has its statement, then its `Premises:`, then the `Reason:` why it is
     sound.  `check --explain` prints the statement.

@@ -1,4 +1,7 @@
-"""The steps about key conflicts that need no solver.  Together they give ACCEPTS."""
+"""The steps about key conflicts that need no solver.
+
+Together they prove what reports call ACCEPTS: no conflict loses an arrival or stops a node.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,9 @@ def accepts(places: Iterable[Place]) -> Iterator[Claim]:
 
 
 def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
-    """Return the places in which two rows could have one key, and those that reject each place.
+    """Return the places in which two rows could have one key, and a mapping.
+
+    The mapping gives, for each place, the keyed places whose conflicts may reject its arrivals.
 
     A conflict among constants does not count: it stops the first tick of every run.
     """
@@ -85,7 +90,7 @@ def grouped(place: Place, reads: Reads) -> Premises:
 
 
 def _fills_the_gaps(place: Place, total: ir.Rule, zero: ir.Rule) -> bool:
-    """Return whether a second rule has one row for each key, and only where the first has none."""
+    """Return whether the rule `zero` derives one row for each key that `total` has no row for."""
     role, checker = place.role, place.role.checker
     if total.op != zero.op or (place.table and total.op != "<+-") or is_volatile(total):
         return False
@@ -111,9 +116,9 @@ def _fills_the_gaps(place: Place, total: ir.Rule, zero: ir.Rule) -> bool:
 def ranked(place: Place) -> Premises:
     """Conclude from the form of its only rule that a rank is a key.
 
-    Premises: the key has the rank, and what it is counted for.  These and the ranked value
-    determine all other columns, also through the keys of what the rule reads.  In a table, its rows
-    replace the old ones.
+    Premises: the key has the rank, and the columns within which ranks are counted.  These columns
+    and the ranked value determine all other columns, also through the keys of what the rule reads.
+    In a table, its rows replace the old ones.
     Reason: different values have different ranks.
     """
     adding = [rule for rule in place.rules if rule.op != "<-"]
@@ -143,7 +148,7 @@ def ranked(place: Place) -> Premises:
 
 
 def _items(value: ir.Expr | None) -> list[ir.Expr]:
-    """Return an expression, and the items of the tuples in it."""
+    """Return an expression and, if it is a tuple, all its items at any depth."""
     inner = value.items if isinstance(value, ir.TupleExpr) else ()
     return [value, *(part for item in inner for part in _items(item))] if value else []
 
@@ -220,9 +225,10 @@ def unchanged(place: Place) -> Premises:
 
 
 def can_reject(places: Iterable[Place]) -> Premises:
-    """Yield the promises by which a node can take a tick without what arrives in these places.
+    """Yield the promises that let a node reject what arrives in these places, and tick without it.
 
-    A shipped log skips a command.  A cursor, a seal and any other log derive their rows.
+    A shipped log can skip a command.  A cursor, a seal and any other log derive their rows by
+    rules, so the node cannot reject these rows.
     """
     for one in places:
         if one.needs or (one.promise and one.makers):

@@ -1,7 +1,7 @@
 """The steps about rules behind a log or a cursor that need no solver.
 
-All replicas get the same commands in the same order.  But each takes its own empty ticks between
-them, and these must make no difference.  That is the fact PACED.
+All replicas get the same commands in the same order.  But each replica takes a different number of
+empty ticks between the commands.  The fact PACED says that these ticks make no difference.
 """
 
 from __future__ import annotations
@@ -45,8 +45,8 @@ def skipped(place: Place) -> Premises:
     """Conclude that all replicas of a log skip the same commands for a conflict in a place.
 
     Premises: the place follows from the log alone, and is PACED also within the tick of a command.
-    Reason: by induction over the log, each command finds the same rows at every replica.  Whether a
-    conflict stops a node instead is the matter of GOES ON.
+    Reason: by induction over the log, each command finds the same rows at every replica.  The
+    separate fact GOES ON shows that a conflict never stops a node.
     """
     require(follows_a_log(place) and not place.is_copy)
     yield from (one.promise or one.needs[0].promise for one in slice_of(place) if one.arrives)
@@ -54,7 +54,10 @@ def skipped(place: Place) -> Premises:
 
 
 def ordered_rules(place: Place) -> list[tuple[Place, ir.Rule]]:
-    """Return the rules behind a place that follows from one log, but those for its snapshots."""
+    """Return the rules that feed a place which follows from one log.
+
+    The rules that restore a snapshot are left out.
+    """
     role = place.role
     require(is_ordered(place))
     pairs = [(one, rule) for one in slice_of(place) for rule in one.rules]
@@ -80,7 +83,9 @@ def idle(place: Place, within: bool) -> Premises:
             require(head.table or rule.op == "<=")
         elif not kept or not any(one.arrives for one in in_one_tick(role.read(rule))):
             require(rule.op == "<=")
-        else:  # an empty tick repeats the last one if nothing is staged, and the first has no match
+        else:
+            # An empty tick repeats the tick before it if no rule stages a row.  The rule must also
+            # have no match in the first tick.
             below = {*slice_of(head)}
             require(any(map(_starts_empty, role.positives(rule))))
             for other in (other for one, other in pairs if one in below):
@@ -103,7 +108,7 @@ def busy_of(log: Place) -> Place | None:
 
 
 def keeps_awake(busy: Place) -> bool:
-    """Return whether a table changes in each tick in which `busy` has a row, so no node rests."""
+    """Return whether some table changes whenever `busy` has a row, which keeps the node ticking."""
     return any(_alternates(table, busy) for table in busy.role.places.values() if table.table)
 
 
@@ -139,7 +144,7 @@ def waiting(place: Place, within: bool) -> Premises:
 
 
 class _Calm:
-    """A tick after which `busy` is empty.  It reads the rules as they are written."""
+    """Reasons about a tick after which `busy` is empty, from the rules as they are written."""
 
     def __init__(self, busy: Place, logs: Sequence[Place]) -> None:
         self.role: Role = busy.role
@@ -156,7 +161,7 @@ class _Calm:
         """The collections that have no row in this tick."""
 
     def _bodies(self, head: str, op: str) -> Iterator[Body]:
-        """Yield the bodies of which each match gives a collection a row."""
+        """Yield the bodies of the rules `head(True) op body`."""
         rules = (rule for rule in self.makers[head] if rule.op == op)
         return (rule.body for rule in rules if rule.args == (ir.Const(True),))
 
@@ -176,7 +181,7 @@ class _Calm:
         return all(log.name in self.empty for log in self.logs if busy_of(log) is self.busy)
 
     def staged_rules(self, place: Place) -> Iterator[ir.Rule]:
-        """Yield the rules behind a place that act on the next tick."""
+        """Yield the rules that feed a place and take effect in the next tick."""
         require(place.name in self.makers or place in self.logs)
         names, logs = [place.name], {log.name for log in self.logs}
         for name in names:
@@ -187,7 +192,7 @@ class _Calm:
                     yield rule
 
     def changes_nothing(self, rule: ir.Rule) -> bool:
-        """Return whether a staged rule leaves the next tick as this one is."""
+        """Return whether a staged rule makes no difference between this tick and the next."""
         head = self.role.places[rule.head]
         if head.kind != "table":
             is_gone = self._is_silent(rule) and rule.head in self.empty
@@ -227,9 +232,10 @@ class _Calm:
         return adds and constants and all(one.constant or only_grows(one) for one in negated)
 
     def _previews(self, rule: ir.Rule) -> Iterator[str]:
-        """Yield the views that have the rows of a staged rule in this tick.
+        """Yield the views that show, in this tick, the rows that a rule stages for the next tick.
 
-        For `<+`, they may merge these with the rows of its head, as the next tick does.
+        If the rule uses `<+`, a view may merge these rows with those of the rule's head, as the
+        next tick does.
         """
         head = self.role.places[rule.head]
         for name, rules in [*self.makers.items()]:
@@ -242,7 +248,11 @@ class _Calm:
                     yield name
 
     def _is_compared(self, rule: ir.Rule, preview: str) -> bool:
-        """Return whether a table has all rows that a rule adds, or none that it deletes."""
+        """Return whether the rules of `busy` show that a staged rule does not change its table.
+
+        The table must already have all rows that the rule adds, or none of the rows that it
+        deletes.
+        """
         if rule.op != "<-":
             return self._is_within(preview, rule.head)
         if self.role.places[rule.head].cells and head_of(rule) not in rule.body:
@@ -265,19 +275,22 @@ class _Calm:
         return False
 
     def _is_within(self, name: str, other: str) -> bool:
-        """Return whether a collection has no row that another one lacks."""
+        """Return whether all rows of the collection `name` are also in `other`."""
         return any(_compared(body) == {(name, False), (other, True)} for body in self.unmatched)
 
 
 def _any_row(body: Body) -> str:
-    """Return the collection of which each row matches a body, or ""."""
+    """Return the name of a collection if a body matches every row of it and nothing else; or ""."""
     if len(body) != 1 or not is_positive(atom := body[0]) or atom.at is not None:
         return ""
     return atom.collection if are_names([arg for arg in atom.args if arg != ir.Wild()]) else ""
 
 
 def _compared(body: Body) -> set[tuple[str, bool]]:
-    """Return the collections of a body, and which it negates, if it only compares whole rows."""
+    """Return `(collection, negated)` for each atom of a body that only compares whole rows.
+
+    For any other body, return the empty set.
+    """
     atoms = [one for one in body if isinstance(one, ir.Atom) and one.at is None]
     whole = all(atom.args == atoms[0].args and are_names(atom.args) for atom in atoms)
     return {(a.collection, a.negated) for a in atoms} if whole and atoms == [*body] else set()

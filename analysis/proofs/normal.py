@@ -1,11 +1,11 @@
-"""The normal form: the collections of the graph, as each role has them, and what fills each.
+"""The normal form: the collections of each role, called *places*, and what fills each.
 
-A place takes its rules and its senders from the graph.  Only `forms` puts other rules in their
-place.  What a role sends on a channel is a collection of its own, `channel~`.
+A place takes its rules and its senders from the graph.  Only `forms` replaces these rules.  What a
+role sends on a channel is a collection of its own, `channel~`.
 
-Logs, and what a module promises to seal, are sources: they are *given*.  `forms` finds more
-sources.  On request, a FIFO channel on which only one node sends is a log, too: each tick of that
-node is a slot.
+Logs, and the collections that a module promises to seal, are sources.  A source is *given*: proofs
+do not look at the rules that fill it.  `forms` finds more sources.  On request, a FIFO channel on
+which only one node sends is a log, too: each tick of that node is a slot.
 """
 
 from __future__ import annotations
@@ -42,41 +42,49 @@ class Place:
 
     role: Role
     id: str
-    """The node of the graph that it stands for.  A place that a form adds has that of its cause."""
+    """The graph node that this place stands for.  A place that `forms` adds has the node of the
+    place that it was added for."""
     collection: ir.Collection
     table: bool
     arrives: bool
-    """Whether rows come that no rule in `rules` derives."""
+    """Whether it gets rows from outside, which none of its `rules` derives."""
     cut_off: list[ir.Rule] = field(default_factory=list)
-    """The makers that it had before a proof took it for a source."""
+    """The rules that filled it before a proof chose to treat it as a source."""
     facts: list[tuple[object, ...]] = field(default_factory=list)
     timed: list[ir.Facts] = field(default_factory=list)
     """The facts that are there at one tick only."""
     given: bool = False
-    """Whether nobody asks what fills it.  It gets the same rows in all runs if its `needs` do."""
+    """Whether proofs treat it as a source, and ignore its rules.  It gets the same rows in all runs
+    if the places in `needs` do."""
     needs: list[Place] = field(default_factory=list)
     promise: ir.Guard | None = None
     """The promise that makes it a given place."""
     guard: ir.Guard | None = None
-    """The protocol that answers for it.  Each of its rules then belongs to a protocol."""
+    """The protocol whose promise covers this place.  Each of its rules then belongs to a
+    protocol."""
     sequence: str = ""
     """The log or cursor that passes its rows on one by one, in the same order in every run."""
     lanes: tuple[int, ...] = ()
-    """The columns for each value of which it has a sequence of its own.  These may share ticks."""
+    """The columns that split its rows into separate sequences, one for each value.  Rows of
+    different sequences may share a tick."""
     restores: bool = False
-    """Whether it has the snapshots of a log.  The log promises that they are settled."""
+    """Whether it holds the snapshots of a log.  The log promises that each snapshot is of a state
+    at rest."""
     opaque: str = ""
-    """Why nothing is proved about its end."""
+    """The reason why nothing can be proved about its final rows, or ""."""
     is_fifo_log: bool = False
     """Whether it is a FIFO channel that counts as a log.  A slot may have any number of rows."""
     is_result: bool = False
-    """Whether it gets the rows of closed windows: those that its `needs` would have in the end."""
+    """Whether it gets the rows of closed windows.  These are the rows that its `needs` would have
+    in the end."""
     is_cursor: bool = False
     is_copy: bool = False
-    """Whether it is made up, to have all rows that a buffer or queue ever gets."""
+    """Whether it is an invented copy of a buffer or queue, which keeps every row that the original
+    ever gets."""
     constant: bool = False
     passing: bool = False
-    """Whether it may have rows that last for one tick.  Its end is then all rows ever made."""
+    """Whether it may have rows that last for one tick.  Its final result is then the set of all
+    rows that it ever had."""
     sudden: bool = False
     """Whether it has rows only in ticks in which something arrives."""
 
@@ -120,18 +128,22 @@ class Place:
 
     @cached_property
     def mixes(self) -> bool:
-        """Whether it has a map with keys of `Any`: a lattice, unless it gets both 1 and 1.0."""
+        """Whether it has a map with keys of `Any`.
+
+        Such a map is a lattice only if it never gets equal keys of different types, such as 1 and
+        1.0.
+        """
         return any(map(_mixes, self.types))
 
     @cached_property
     def flattens(self) -> bool:
-        """Whether a message may have a set in a column of `Any`.  That arrives as a tuple."""
+        """Whether a message may have a set in a column of `Any`.  The set arrives as a tuple."""
         sources = (one for sent in self.senders for one in slice_of(sent))
         return any(map(has_any, self.types)) and any(one.hides_a_set for one in sources)
 
     @cached_property
     def hides_a_set(self) -> bool:
-        """Whether a client, fact or rule may give a column with `Any` more sets than its type."""
+        """Whether a client, fact or rule may put a set where a column's type only says `Any`."""
         checker, loose = self.role.checker, [i for i, t in enumerate(self.types) if has_any(t)]
         if loose and self.kind in ("input", "channel") and not self.senders:
             return True
@@ -183,7 +195,7 @@ class Role:
         self.places: dict[str, Place] = {}
         self.seals: list[tuple[Place, Place, ir.Guard]] = []
         self.known: dict[object, Any] = {}
-        """What other files have worked out about the role."""
+        """A cache for the results that other files compute about the role."""
         for collection in program.collections:
             id = normal.system.id(name, collection.name)
             self.add(id, replace(collection, kind="scratch") if id in normal.views else collection)
@@ -241,23 +253,26 @@ class Role:
 
     @cached_property
     def sleepless(self) -> set[str]:
-        """The rules that need an empty tick which their node does not take for them."""
+        """The rules that need an empty tick, although the node may sleep instead of taking one."""
         return {name for name, events in waiting_rules(self.written).items() if events is None}
 
     def _add_sent(self, channel: Place) -> None:
-        """Add the place for what is sent on a channel.  Only lattices give sent rows a key."""
+        """Add the place for what is sent on a channel.
+
+        It has a key only if the channel has lattice columns.
+        """
         name, old = f"{channel.name}~", channel.collection
         columns = tuple(replace(c, key=c.key and bool(channel.cells)) for c in old.columns)
         sent = replace(old, name=name, kind="scratch", columns=columns, wire=old.wire or old.name)
         self.add(channel.id, sent)
 
     def is_inner(self, rule: ir.Rule, guard: ir.Guard) -> bool:
-        """Return whether a rule belongs to a protocol, or to another one within its path."""
+        """Return whether a rule belongs to a protocol, or to a protocol that is embedded in it."""
         return any(covers(one, rule) for one in self._guards_within[guard.scope])
 
     @cached_property
     def _guards_within(self) -> dict[str, list[ir.Guard]]:
-        """The protocols of the role that are within each path at which any role has one."""
+        """For each path at which any role has a protocol, this role's protocols under that path."""
         programs = self.normal.programs.values()
         paths = {guard.scope: guard for program in programs for guard in program.guards}
         return {
@@ -280,9 +295,10 @@ class Role:
                 log.restores = is_shipped(guard) and log.name == under(guard, promises.INSTALLED)
 
     def _answer(self, guard: ir.Guard) -> None:
-        """Let a protocol answer for the places that only its rules fill.
+        """Set `guard` on the places that only the rules of this protocol fill.
 
-        A whole program that names logs or seals promises nothing about its other collections.
+        If the protocol is a whole program that names logs or seals, it covers only these and the
+        places that feed them.
         """
         places = [place for place in self.places.values() if is_within(place.name, guard)]
         named = [self.places[name] for names in (guard.ordered, *guard.sealed) for name in names]
@@ -299,7 +315,8 @@ class Role:
         for place in places:
             for atom in (atom for rule in place.rules for atom in atoms_of(rule)):
                 readers[self.places[atom.collection]].append((place, atom.negated))
-        # An output hands over events even if a frame rule keeps the rows that it reads.
+        # An output delivers events even if a rule `p(x) <+ p(x)` keeps the rows that the output
+        # reads.
         shown = self.events if self.written.notation != "dedalus" else ()
         starts = (
             p
@@ -369,7 +386,7 @@ class Normal(ABC):
         return [*dict.fromkeys(self.roles[u.role].places[head_name(u.rule)] for u in sends)]
 
     def own(self, place: Place) -> Place:
-        """Return the place here that has the role and the name of any other one."""
+        """Return the place of this normal form that has the same role and name as `place`."""
         return self.roles[place.role.name].places[place.name]
 
     def cut(self, sources: frozenset[Place]) -> Normal:
@@ -396,7 +413,10 @@ def head_name(rule: ir.Rule) -> str:
 
 
 def only_fifo_sender(channel: Place) -> str:
-    """Return the node that fills a FIFO channel, if it is the only one and no rule does; or ""."""
+    """Return the name of the only node that sends on a FIFO channel, or "".
+
+    No local rule or fact may fill the channel.
+    """
     if len(channel.senders) != 1 or channel.given or channel.makers or channel.facts:
         return ""
     (sent,) = channel.senders
@@ -433,7 +453,9 @@ def entry_of(log: Place, name: str) -> Place | None:
 
 
 def interference(promised: Place, entry: str = "") -> str:
-    """Return how the program changes what a protocol keeps behind a log or a sealed place, or "".
+    """Describe how the program changes a protocol's own state, or return "" if it does not.
+
+    The state in question is all that feeds `promised`, which is a log or a sealed place.
 
     A program may fill only the collections that no rule of the protocol fills, those that it calls
     `extensible`, and the `entry`.  A shipped protocol spans roles, so this also goes for its
@@ -444,10 +466,11 @@ def interference(promised: Place, entry: str = "") -> str:
     shipped = is_shipped(guard)
 
     def is_inside(place: Place) -> bool:
-        """Return whether the protocol answers for a place that feeds it."""
+        """Return whether a place that feeds `promised` is internal to the protocol."""
         is_its_own = is_within(place.name, guard) and in_library(place.collection.span.file)
         declaring = (one for one in place.role.written.guards if place.name in one.extensible)
-        if any(is_shipped(one) or not shipped for one in declaring):  # no user speaks for ours
+        # Only a shipped protocol can declare the collection of a shipped protocol extensible.
+        if any(is_shipped(one) or not shipped for one in declaring):
             return False
         return not shipped or (is_its_own and place.name != under(guard, entry))
 
@@ -458,7 +481,8 @@ def interference(promised: Place, entry: str = "") -> str:
         is_far = role is not promised.role
         if not shipped:
             return [role.is_inner(rule, guard) for rule in rules]
-        # A class can extend a promise to its own rules, but these were never model-checked.
+        # A subclass can extend a promise to its own rules, but those rules were never
+        # model-checked.
         return [
             (is_far or role.is_inner(rule, guard))
             if in_library(rule.span.file)
@@ -484,7 +508,7 @@ def interference(promised: Place, entry: str = "") -> str:
 
 
 def _entries(sealed: Place) -> Iterator[Place]:
-    """Yield the collections through which a program hands rows to the seals behind a place."""
+    """Yield the collections through which a program hands rows to the seals that feed a place."""
     allowed = (*promises.GIVEN, promises.ENDS, *promises.AWAITED, promises.TOLD)
 
     def is_entry(place: Place) -> bool:
@@ -500,14 +524,17 @@ def _entries(sealed: Place) -> Iterator[Place]:
 
 
 def _behind(place: Place) -> list[Place]:
-    """Return what the rules of a place read, also if it is given, and what is sent on it."""
+    """Return the places that a place's rules read, even if it is given.
+
+    For a channel, add the place that has the rows sent on it.
+    """
     sent = place.role.places.get(f"{place.name}~")
     read = [other for rule in place.makers + place.cut_off for other in place.role.read(rule)]
     return [*read, sent] if sent else read
 
 
 def slice_of(place: Place) -> list[Place]:
-    """Return a place and everything in its role that feeds it."""
+    """Return the *slice* of a place: the place, and everything in its role that feeds it."""
     return reach([place], Place.reads)
 
 

@@ -37,7 +37,7 @@ def merge(place: Place, pause: int) -> Premises:
     """Conclude that a place is a function, because two ticks end as one with both their arrivals.
 
     Premises: the solver shows that for any state and any two batches.  The node settles in `pause`
-    empty ticks, and as many after each timer.  It does not sleep before that.
+    empty ticks, and in as many after each timer.  It does not sleep before that.
     Reason: take a run at rest, and merge its last two ticks, again and again.  One tick with all
     arrivals is left.
     """
@@ -49,7 +49,8 @@ def merge(place: Place, pause: int) -> Premises:
     if not pause or (timers and not place.passing):
         settle.append(nothing)
     first, second = node.batch(timers=False), node.batch(timers=False)
-    # A message that a reply implies was really sent, so counting it changes no fixed point.
+    # If a reply implies a message, that message was really sent.  So counting it as sent does not
+    # change the final rows.
     sent = [
         question.implied(place, reply, node.here, replies)
         for reply in (places if place.is_sent and not place.cells else ())
@@ -58,7 +59,7 @@ def merge(place: Place, pause: int) -> Premises:
     ]
 
     def end(*batches: Batch) -> Relation:
-        """Return the end of the place, if these batches arrive and the node settles."""
+        """Return the final rows of the place, after these batches arrive and the node settles."""
         state, rows = node.state, [*sent]
         for batch in (*batches, *settle):
             tick = Tick(node, state, batch)
@@ -78,8 +79,8 @@ def merge(place: Place, pause: int) -> Premises:
 def merge_states(place: Place, totals: bool) -> Premises:
     """Conclude that a place is a function, because two ticks leave the same state as one.
 
-    Premises: the solver shows that for each state below it, and no rule reads a clock.  With
-    `totals`, it is told that the totals of two disjoint sets add up.
+    Premises: the solver shows that for each state that feeds the place, and no rule reads a clock.
+    With `totals`, the solver is told that the totals of two disjoint sets add up.
     Reason: without clocks, equal states end alike.  The rest is as for `merge`.
     """
     node, places = Node(place.role), _awake(place)
@@ -95,7 +96,7 @@ def merge_states(place: Place, totals: bool) -> Premises:
 
 
 def _together(*batches: Batch) -> Batch:
-    """Return the batch that has the arrivals of all these."""
+    """Return one batch with the arrivals of all `batches`."""
     return lambda place: [rows for batch in batches for rows in batch(place)]
 
 
@@ -106,12 +107,16 @@ def _equal(question: Question, place: Place, one: Relation, other: Relation) -> 
 
 
 def _awake(place: Place) -> list[Place]:
-    """Return the slice of a place, if a node sleeps only when an empty tick does nothing there."""
+    """Return the slice of a place.
+
+    Raise Unsupported if the node may sleep although an empty tick would still change the slice.
+    """
     role, places = place.role, slice_of(place)
     for one in places:
         waits = any(rule.name in role.sleepless for rule in one.rules)
         require(not waits, "a rule waits for a tick without a message")
-        # An event may leave a cell as it was, which a rule resets in the next tick without one.
+        # An event may keep a lattice value as it was, while a rule would reset that value in the
+        # next tick without an event.
         staged = [rule for rule in one.rules if one.cells and rule.op in ("<+", "<+-")]
         resets = any(rule.op == "<+-" and not role.is_prompted(rule) for rule in staged)
         raised = any(read.passing for rule in staged for read in role.positives(rule))
@@ -213,8 +218,8 @@ def refresh(place: Place) -> Premises:
 
     Premises: all that they read is a FUNCTION, and KEEPS its rows or its keys.  The solver shows
     that the rules never stop deriving a key.
-    Reason: at rest the table has the rows that the rules derive from the ends, and the facts of
-    other keys.
+    Reason: at rest the table has the rows that the rules derive from the final rows of what they
+    read.  For all other keys it has its facts.
     """
     require(place.table and not (place.arrives or place.volatile))
     require(all(rule.op == "<+-" for rule in place.rules))
@@ -234,7 +239,7 @@ def refresh(place: Place) -> Premises:
     key = [x for i, x in zip(place.plain, question.row(place), strict=True) if i in place.key]
 
     def derives(moment: State) -> Term:
-        """Return that some rule derives the key from these relations."""
+        """Return the formula that some rule derives the key in the state `moment`."""
         clauses = [node.clause(rule, moment) for rule in place.rules]
         return or_(*(clause.some(clause.terms(place.key), key) for clause in clauses))
 
@@ -242,20 +247,21 @@ def refresh(place: Place) -> Premises:
 
 
 def _assume_below(question: Question, place: Place, low: Relation, high: Relation) -> None:
-    """State that one relation has all rows of another one, with cells that are no less."""
+    """Assume that `high` has all rows of `low`, with lattice values that are no less."""
     theory, values, xs = question.theory, question.values, question.variables(place)
     theory.assume(forall(xs, implies(low.has(*xs), high.has(*xs))))
     for i in place.cells:
         type_ = place.types[i]
         atom = free = theory.variables(values.atom_sorts(type_))
-        if is_chain(type_) and atom:  # its own value is the one atom that matters
+        # In a totally ordered lattice, it is enough to compare with the value in `low` itself.
+        if is_chain(type_) and atom:
             atom, free = [low.cells[i](*xs).term], []
         mine, theirs = (values.has_atom(r.cells[i](*xs), type_, atom) for r in (low, high))
         theory.assume(forall(xs + free, implies(and_(low.has(*xs), mine), theirs)))
 
 
 def _conflict(question: Question, place: Place, has: Function, bound: bool = False) -> Term:
-    """Return that two different rows have one key."""
+    """Return the formula that two different rows have the same key."""
     make = question.theory.variable if bound else question.theory.constant
     one = [make(sort) for sort in question.sorts(place.collection)]
     other = [x if i in place.key else make(x.sort) for i, x in zip(place.plain, one, strict=True)]
@@ -264,7 +270,7 @@ def _conflict(question: Question, place: Place, has: Function, bound: bool = Fal
 
 
 def conflicts_in(place: Place, tick: Tick, bound: bool = False) -> list[Term]:
-    """Return that a tick has a conflict in a place, and that its next state has one."""
+    """Return formulas for a key conflict in a place: one for this tick, one for the next state."""
     moments = [tick.content(place), *([tick.after(place)] if is_state(place) else [])]
     return [_conflict(tick.node.question, place, rows.has, bound) for rows in moments]
 
@@ -328,8 +334,8 @@ def key_by_rules(place: Place, reads: Reads) -> Premises:
 def key_by_tick(place: Place) -> Premises:
     """Conclude that no tick has a conflict in a place.
 
-    Premises: the solver shows that for any state without one, and any batch.  A cursor that is
-    alone passes one row at a time, and so does each of its lanes if no rule joins two of them.
+    Premises: the solver shows that for any state without a conflict, and any batch.  A cursor that
+    is alone passes one row at a time, and so does each of its lanes if no rule joins two of them.
     Reason: by induction over the ticks.
     """
     node, places = Node(place.role), slice_of(place)
@@ -346,8 +352,8 @@ def key_by_tick(place: Place) -> Premises:
 def key_by_sender(place: Place) -> Premises:
     """Conclude that no tick has a conflict in a place, from what one tick of a sender can send.
 
-    Premises: the solver shows that for any state without one, and any batch.  Its rows of FIFO logs
-    are among those that their sender derives in one tick, from any state.
+    Premises: the solver shows that for any state without a conflict, and any batch.  The batch's
+    rows of FIFO logs are among those that their sender derives in one tick, from any state.
     Reason: by induction over the ticks.  A tick takes at most one message of each sender.
     """
     logs = [one for one in slice_of(place) if one.is_fifo_log]
@@ -371,7 +377,8 @@ def goes_on(place: Place, depth: int) -> Premises:
     sequences = dict.fromkeys(one.sequence for one in logs) if is_ordered(place) else {}
     keyed = [one for one in conflicts(place.role)[0] if one in places] if sequences else [place]
     yield from (one.promise for one in logs if sequences)
-    for sequence in sequences or [""]:  # to the rows of one shard, the others deliver nothing
+    # For the rows of one shard, the logs of the other shards deliver nothing.
+    for sequence in sequences or [""]:
         node, own = Node(place.role), [one for one in logs if one.sequence == sequence]
         for length in range(depth + 1):
             state, fine = node.state if length == depth else cache(node.start), list[Term]()

@@ -1,7 +1,8 @@
-"""The formulas of one obligation, and the *origins* of rows: some rule could derive them.
+"""The formulas of one proof obligation, and the *origins* of rows.
 
-This holds in every run, so it needs no induction.  The state of a node, and a batch of arrivals,
-are any rows that their origin allows.
+The origin of a row is the formula that some fact, rule or sender could produce the row.  It holds
+in every run, so it needs no induction.  A proof lets the state of a node, and each batch of
+arrivals, be any rows that their origin allows.
 """
 
 from __future__ import annotations
@@ -67,7 +68,7 @@ class Question(Encoder):
         return [self.fact(place.collection, row) for row in place.facts]
 
     def below(self, place: Place, low: Relation, high: Relation) -> Iterator[Goal]:
-        """Yield the goals that show that a relation has nothing that another one lacks."""
+        """Yield the goals that show that `high` has all rows and lattice values of `low`."""
         row = self.row(place)
         yield self.never(low.has(*row), not_(high.has(*row)))
         for i in place.cells:
@@ -80,9 +81,12 @@ class Question(Encoder):
     # ------------------------------------------------------------------- rules
 
     def derived(self, role: Role, rule: ir.Rule, read: State, here: Term, tick: int = -1) -> Clause:
-        """Return the rows of a rule.  One with aggregates has a row for each group, by name.
+        """Return the rows of a rule.
 
-        The name hides the other variables of the body, over which the solver would go in circles.
+        If the rule has aggregates, a new predicate says which groups have a row.
+
+        The predicate hides the other variables of the body, which the solver would otherwise
+        instantiate without end.
         """
         moment = Moment(role.checker, lambda atom: read(role.places[atom.collection]), here, tick)
         rows = self.clause(rule, moment)
@@ -98,7 +102,10 @@ class Question(Encoder):
         return Clause(group, has, rows.row)
 
     def received(self, channel: Place, sent: Clause) -> Clause:
-        """Return messages as they arrive.  A set in a column of `Any` becomes something else."""
+        """Return messages as they arrive.
+
+        A set in a column of `Any` arrives as an unknown value.
+        """
         row = [
             self.values.unknown("received", [value], type_, value.bottom != f.FALSE)
             if has_any(type_) and channel.flattens
@@ -136,7 +143,10 @@ class Question(Encoder):
     def bound_count(
         self, rule: ir.Rule, place: int, counted: Clause, size: Term, limits: Sequence[Clause]
     ) -> None:
-        """State that a set within n constants, or within a range of n ints, has at most n."""
+        """Add axioms that bound the `size` of a counted set.
+
+        A set has at most n elements if all of them are among n constants, or in a range of n ints.
+        """
         ranges, goals, lists = search.bounds(self.normal, rule, place)
         (w, type_, *_), zero = counted.row[0], f.number(0)
 
@@ -180,16 +190,21 @@ class Question(Encoder):
         focus: Callable[[Sequence[Value]], Term] = lambda row: TRUE,
         copies: tuple[Place, ...] = (),
     ) -> Term:
-        """Return that a fact, rule or sender could make a row.  Past a limit, any row may be.
+        """Return the formula that a fact, rule or sender could produce a row.
 
-        The places `copies` get their first copy of the row from here, so it cannot come from them.
+        Beyond the limits of the search, the formula allows any row.
+
+        The places in `copies` only copy the row from this place, so the row cannot originate in
+        them.
         """
         if place in copies:
             return f.FALSE
         known = [*self._promised(place, node, row)]
         known += [equal(row[0], node)] if is_addressed(place) else []
         if _is_received(place) and (place.collection.wire or place.name) == barred[0]:
-            first = bool(_receivers(place.senders))  # who got one copy shows that all were sent
+            # If a rule sends to a whole roster, the address does not matter: one copy that arrives
+            # shows that all copies were sent.
+            first = bool(_receivers(place.senders))
             known.append(not_(f.all_equal(row[first:], barred[1][first:])))
         unknown = place.arrives and not place.senders and not (place.promise and place.needs)
         self._left = (self._left if path else search.UNFOLDED) - 1
@@ -228,9 +243,12 @@ class Question(Encoder):
         """Return all rows that a rule can ever derive at a node, and perhaps more."""
 
         def read(atom: ir.Atom) -> Relation:
-            """Return the rows that an atom may match; for a negated one, those that it must."""
+            """Return the rows that an atom may match.
+
+            For a negated atom, return the rows that are certainly there.
+            """
             below = role.places[atom.collection]
-            if atom.negated:  # only what is there in every tick is known to exclude a row
+            if atom.negated:  # only a constant row is certain to block a match
                 plain = below.constant and not below.rules and not below.cells
                 return self.union(below.collection, self.facts(below)) if plain else EMPTY
             own = [node] if is_addressed(below) and atom.args[0] == ir.Wild() else []
@@ -265,7 +283,10 @@ class Question(Encoder):
                 yield equal(at[i], self.theory.unknown(name, args, at[i].sort))
 
     def _fixed(self, place: Place, i: int, at: dict[int, Term], depth: int) -> Value | None:
-        """Return the cell that an `assume` fixes for some plain columns, also in a copy of it."""
+        """Return the lattice value that an `assume` determines from the columns `at`, or None.
+
+        This also works for a place that only copies the collection which the `assume` names.
+        """
         for one, key, value in assumed(place):
             if i in value and at.keys() >= {*key}:
                 self.promises.add(one)
@@ -295,7 +316,7 @@ class Question(Encoder):
         return message.where(f.exists(row, and_(replies.has(*row), needed)))
 
     def free(self, place: Place, here: Term, keyed: bool = True) -> Relation:
-        """Return any rows that the origin allows.  If they are `keyed`, no two have one key."""
+        """Return any rows that the origin allows.  If `keyed`, no two of them have the same key."""
         theory, values, plain = self.theory, self.values, place.plain
         # Column 0 of an addressed collection is `here`. Not making it a variable saves the solver
         # many steps.
@@ -337,7 +358,10 @@ class Question(Encoder):
 
 
 def assumed(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:
-    """Yield each assumption by which some columns of a place determine others, and both."""
+    """Yield `(assumption, key, value)` for each assumption that `key` determines `value`.
+
+    Both are lists of columns of the place.
+    """
     for one in place.role.written.assumptions:
         if one.collection == place.name and one.kind in ("fd", "injective"):
             names = [column.name for column in place.collection.columns]
@@ -356,13 +380,16 @@ def is_addressed(place: Place) -> bool:
 
 
 def _receivers(senders: Sequence[Place]) -> str:
-    """Return the role to all of whose nodes each message on a channel goes, or ""."""
+    """Return a role if each message on a channel goes to all nodes of that role; otherwise ""."""
     roles = {to_all(sent.role, rule) for sent in senders for rule in sent.rules}
     return roles.pop() if len(roles) == 1 else ""
 
 
 def _may_be_none(place: Place, column: int) -> bool:
-    """Return whether a cell may be None.  It is not if it comes from plain columns alone."""
+    """Return whether a lattice column may hold None.
+
+    It cannot if its values come from plain columns alone.
+    """
     cells = [(place, column)]
     for one, i in cells:
         unknown = (one.arrives and not one.senders) or one.opaque or one.timed

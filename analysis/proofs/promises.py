@@ -14,7 +14,8 @@ from bloomish.analysis.library import in_library, tested_together
 from bloomish.notation.layout import INSERTED
 
 Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.LatticeDecl | ir.Collection
-"""What a program states, and a proof may rest on.  For a collection, see `Place.mixes`."""
+"""A statement of the program that a proof may rely on.  For the case of a collection, see
+`Place.mixes`."""
 
 ONE_SLOT = "one slot per tick"
 """With this in `by`, a module promises that each of its logs passes on one slot per tick."""
@@ -23,11 +24,13 @@ ONE_SLOT = "one slot per tick"
 SUBMITTED = ("submit", "keep")
 """The log delivers no other commands than the rows of these collections, at any role."""
 SUBMISSION = "submission"
-"""The channel that brings these to the log.  Whoever sends on it, the replicas agree."""
+"""The channel that brings submitted commands to the log.  The replicas agree no matter who sends on
+it."""
 BUSY = "busy"
 """The log delivers nothing in a tick in which this collection has a row."""
 STEERING = ("inserted_command", "abandoned_rank")
-"""Add commands to a round, or leave them out, at one replica.  The others are not told."""
+"""The collections by which one replica adds commands to a round or leaves them out, without telling
+the other replicas."""
 TOUCHED = "touched"
 """Has the keys of commands.  If a rule fills it, several commands may share a tick."""
 INSTALLED = "installed"
@@ -39,13 +42,16 @@ SAVED = "part"
 
 # --- a shipped seal
 GIVEN = ("give", "send")
-"""Have the rows to seal.  The seal accepts a row up to the tick in which `ENDS` has its part."""
+"""The collections with the rows to seal.  The seal accepts a row until the tick in which `ENDS`
+lists the row's part, that tick included."""
 ENDS = "ends"
 """Has the parts for which this node has no more rows."""
 PEERS = "peers"
-"""A seal with this collection also accepts the rows that its own rows bring about."""
+"""A seal that has this collection detects termination: it also accepts rows that are derived from
+its own rows."""
 AWAITED = ("producers", PEERS)
-"""Have the nodes that must end a part.  The seal does not wait for the rows of other nodes."""
+"""The collections that list the nodes which must end a part.  The seal does not wait for the rows
+of other nodes."""
 TOLD = "consumers"
 """Has the nodes that learn of each end."""
 ITEM = "item"
@@ -73,11 +79,11 @@ def is_within(name: str, guard: ir.Guard) -> bool:
 
 
 def covers(guard: ir.Guard, rule: ir.Rule) -> bool:
-    """Return whether a protocol answers for a rule: its class states the rule, or embeds it.
+    """Return whether a protocol's promise covers a rule, because its class states or embeds it.
 
-    A shipped protocol also answers for the shipped rules that it is tested with, and for those that
-    `coordinate` inserts under its path.  A program that was not written as classes has only its
-    paths.
+    A shipped protocol also covers the shipped rules that it is tested with, and the rules that
+    `coordinate` inserts under its path.  If a program was not written as classes, the path alone
+    decides.
     """
     if not is_within(rule.head, guard):
         return False

@@ -12,7 +12,7 @@ from bloomish.analysis.proofs.promises import Promise
 
 
 class Gap(NamedTuple):
-    """The fact that is not proved, the collection about which, and why not."""
+    """A fact that could not be proved, the collection that it is about, and the reason."""
 
     fact: str
     place: Place
@@ -26,7 +26,10 @@ class Gap(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Proof:
-    """The methods and promises that a proof uses.  With a `gap`, it is no proof, and false."""
+    """The methods and promises that a proof uses.
+
+    If `gap` is set, the proof has failed, and the object is falsy.
+    """
 
     methods: frozenset[str] = frozenset()
     promises: frozenset[Promise] = frozenset()
@@ -66,7 +69,11 @@ def every(proofs: Iterable[Proof]) -> Proof:
 
 
 def first(attempts: Iterable[Proof], fact: str, place: Place) -> Proof:
-    """Return the first proof.  Else return the gap that lies deepest, or that has a reason."""
+    """Return the first attempt that is a proof.
+
+    If all fail, return the most telling gap.  A gap in another place is preferred, and then a gap
+    with a specific reason.
+    """
     gaps = [Gap(fact, place)]
     for proof in attempts:
         if proof.gap is None:

@@ -32,7 +32,7 @@ from bloomish.analysis.proofs.sequences import follows_a_log, is_ordered
 from bloomish.analysis.proofs.ticks import bases
 
 NESTING = 50
-"""The most proofs that wait for each other."""
+"""The deepest nesting of proofs, each of which is a premise of the one before."""
 REASONS = {
     "sat": "no proof",
     "unknown": "limit reached",
@@ -74,7 +74,8 @@ class Prover:
         self._is_refuted = cache(is_refuted)
         self._nesting = 0
         self._too_long: set[tuple[Step, Place]] = set()
-        """The obligations that were too long to be asked.  Those of what they feed are longer."""
+        """The obligations that were too long for the solver.  The same step is not tried for the
+        places that they feed, whose obligations are longer still."""
 
     def place(self, role: str, collection: str) -> Place:
         return self.normal.roles[role].places[collection]
@@ -169,7 +170,7 @@ class Prover:
         *hints: object,
         steps: Callable[[Place], int] = lambda place: search.SOME,
     ) -> Proof:
-        """Return what the kernel makes of a step.  `steps` limits the solver."""
+        """Try to prove a claim by one step, which the kernel checks.  `steps` limits the solver."""
 
         def find(premise: Claim | Goal) -> Theorem:
             if isinstance(premise, Claim):
@@ -203,21 +204,24 @@ class Prover:
     def _by_ticks(
         self, claim: Claim, step: Step, *hints: object, steps: int = search.USUAL
     ) -> Proof:
-        """Try an obligation about whole ticks of the slice."""
+        """Try a step whose obligation encodes whole ticks of the place's slice."""
         too_long = any((step, one) in self._too_long for one in slice_of(claim.place))
         if too_long or search.is_large(claim.place):
             return _missing(claim, "limit reached")
         return self._by(claim, step, *hints, steps=lambda place: steps)
 
     def _reads(self, place: Place, number: int) -> tuple[Place, ...]:
-        """Return what a rule reads.  Look through the views if they may lose rows."""
+        """Return the places that a rule reads.
+
+        If one of them may lose rows, replace each view by the places that it reads.
+        """
         found = shape(place.role, place.rules[number])
         if found and all(self.keeps(one) for one in found.reads if not one.passing):
             return found.reads
         return _bases(place, number)
 
     def _rising(self, place: Place, joins: bool = False) -> list[Place] | None:
-        """Return the places with which all rules of a place rise, or None."""
+        """Return the places in which all rules of a place are monotone, or None."""
         found: list[Place] = []
         for i in range(len(place.rules)):
             found += (reads := self._reads(place, i))
@@ -283,7 +287,7 @@ class Prover:
         return self._by(claim, facts.calm, inner, self._reads)
 
     def _sources(self, place: Place) -> Sources:
-        """Return the nearest places below that are functions, and that plainly only grow."""
+        """Return the nearest places that feed `place`, are functions, and plainly only grow."""
 
         def is_source(one: Place) -> bool:
             if one is place or one.constant or one.arrives or one.passing:
@@ -404,7 +408,7 @@ class Prover:
         return self._by(claim, rest.reaches_all)
 
     def _below(self, claim: Claim) -> Proof:
-        """Follow rules that rise back from a passing place, across nodes."""
+        """Try to prove BELOW: follow monotone rules back from a passing place, across nodes."""
         (shared,), places = claim.about, [claim.place]
         inner: dict[Place, None] = {}
         following = set()
@@ -435,7 +439,7 @@ def _formed(place: Place, number: int) -> tuple[Place, ...]:
 
 
 def _views(place: Place) -> tuple[dict[Place, None], list[Place]]:
-    """Return the views behind a place that are monotone by their form, and what else they read."""
+    """Return the views that feed a place and are monotone by form, and the others they read."""
 
     def formed(one: Place) -> list[Place] | None:
         found = None if one.table else shapes(one)

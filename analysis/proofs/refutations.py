@@ -1,4 +1,4 @@
-"""Questions that can only take a verdict away.  Nothing here is trusted."""
+"""Searches for counterexamples, which can only withdraw a verdict.  Nothing here is trusted."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ LATE_CONFLICT = "a key conflict can come a tick after its command, too late for 
 def is_refuted(place: Place, assumption: ir.Assume) -> bool:
     """Return whether the rules break an assumption at the start, or for every row of some input.
 
-    A proof from it would hold only for runs that never get such a row.
+    A proof that relies on this assumption would hold only for runs that never get such a row.
     """
     for maker in place.senders or [place]:
         if search.is_large(maker) or assumption.kind not in ("fd", "injective"):
@@ -54,7 +54,7 @@ def _first_rows(node: Node, place: Place, arriving: list[Place]) -> Iterator[Cla
 
 
 def _obeyed(node: Node, place: Place, assumption: ir.Assume, rows: list[Clause]) -> Iterator[Term]:
-    """Yield that some function gives each row the values that its key determines."""
+    """Yield formulas that say that `rows` obey an assumption: the key determines the values."""
     for one, key, value in assumed(place):
         columns = (i for i in value if one == assumption and {i, *key} <= {*place.plain})
         for i, row in ((i, row) for i in columns for row in rows):
@@ -65,7 +65,7 @@ def _obeyed(node: Node, place: Place, assumption: ir.Assume, rows: list[Clause])
 
 
 def stops_a_log(place: Place) -> bool:
-    """Return whether two commands from the start can bring about a conflict in an empty tick."""
+    """Return whether the first two commands of a log can cause a conflict in an empty tick."""
     if search.is_large(place) or not follows_a_log(place):
         return False
     places, node = slice_of(place), Node(place.role)

@@ -1,4 +1,7 @@
-"""The steps that compare the nodes of a role, or a run with one that keeps every message."""
+"""The steps that compare the nodes of a role.
+
+One step also compares a run with a run in which every message is kept.
+"""
 
 from __future__ import annotations
 
@@ -67,7 +70,8 @@ def same(place: Place, shared: Sources) -> Premises:
 def _is_agreed(log: Place) -> bool:
     """Return whether a protocol promises that all replicas get the same rows in a place.
 
-    Of the shipped modules, only the logs do.  Atomic commit gives each node parts of its own.
+    Of the shipped modules, only the logs do.  Atomic commit delivers different parts of a
+    transaction to different nodes.
     """
     guard = log.promise
     if guard is None or not log.is_log:
@@ -109,10 +113,11 @@ def _follows_one_sender(queued: Place) -> bool:
 
 
 def _stalls_alike(log: Place) -> Premises:
-    """Yield that no replica waits for good before a command that another one applies.
+    """Yield the premises that show that no replica waits forever for a command that others apply.
 
-    A node wakes for its log only if a table changes.  So `busy` must keep it awake, or be a view of
-    tables.  That view ends empty, or each command finds the same rows in it at every replica.
+    A node wakes up for its log only if a table changes.  So `busy` must keep the node awake, or be
+    a view of tables.  Such a view must end empty, or have the same rows at every replica when a
+    command is applied.
     """
     busy = busy_of(log)
     if busy is None or keeps_awake(busy):
@@ -136,9 +141,10 @@ def _may_skip(log: Place) -> bool:
 
 
 def _snapshots_fit(log: Place, places: Sequence[Place]) -> bool:
-    """Return whether snapshots replace each table that a log feeds, and only these read them.
+    """Return whether snapshots replace each table that a log feeds, and no other place reads them.
 
-    A replica that is far behind gets a snapshot instead of the commands.  Not every node gets one.
+    A replica that is far behind gets a snapshot instead of the commands.  The other replicas get no
+    snapshot.
     """
     guard, named = log.promise, log.role.places
     if guard is None or not is_shipped(guard) or under(guard, INSTALLED) not in named:
@@ -152,10 +158,10 @@ def _snapshots_fit(log: Place, places: Sequence[Place]) -> bool:
 def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
     """Return the columns that hold the node's address, or None if the address decides anything.
 
-    A message has the address of its node, and so may any other column, in all of its rows.  Rules
-    may only copy such a column into another one.  The other columns are then the same at two nodes
-    that get the same rows, and so are the key conflicts.  But `choose` picks by all values of its
-    group, and so by the address.
+    The first column of a channel holds the node's address.  Any other column may hold it too, if it
+    does so in all rows.  Rules may only copy such a column into another one.  The other columns are
+    then the same at two nodes that get the same rows, and so are the key conflicts.  But `choose`
+    picks by all values of its group, and so by the address.
     """
     own = {(one, 0) for one in places if one.kind == "channel"}
     rules = [(one, rule) for one in places for rule in one.rules]
@@ -185,7 +191,8 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
         for x in (x for x in read if x != ir.Here() and not is_ignored(rule, x)):
             if not isinstance(x, ir.Var) or parts.count(x) != (read + copied).count(x):
                 return None
-    handed = {other for one in places for other in one.needs}  # their steps have no such column
+    # The rows that a cursor or queue hands on have no address column.
+    handed = {other for one in places for other in one.needs}
     return None if any(one in handed for one, _ in own) else own
 
 
@@ -197,7 +204,7 @@ def below(
 
     Premises: rules that RISE lead to it, from places that have ENDS or FOLLOWS.  These need no tick
     without a message.  No conflict loses an arrival.
-    Reason: a tick has at most the rows of the ends and all messages, and the rules rise with both.
+    Reason: a tick has at most the final rows and all messages, and the rules are monotone in both.
     """
     require(place in inner and all(one.passing and not one.given for one in inner))
     require(place.kind != "output" or place.name in place.role.events)  # a view takes rows back

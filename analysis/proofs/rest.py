@@ -1,7 +1,8 @@
 """The steps of a proof that ask the solver about several nodes.
 
 At rest, no table changes any more.  Messages still flow: timers fire, and rules repeat what they
-send.  `Flow` has a part of these messages, and follows each through rules that need no other.
+send.  `Flow` describes some of these messages.  It follows each message through the rules that need
+no second message.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ from bloomish.ir.walk import atoms_of, walk
 
 
 class Flow:
-    """Rows that are certain to pass at some nodes that are at rest.
+    """The one-tick rows that are certain to occur at some nodes while these are at rest.
 
     With `resent`, a message that is derived from state counts as one that comes again and again.
     """
@@ -74,7 +75,7 @@ class Flow:
             yield node.clause(rule, lambda one: rows if one is source else self.at_rest[node](one))
 
     def _rows(self, node: Node, place: Place, again: bool, hops: int) -> Relation:
-        """Return the rows that are certain to pass in a place."""
+        """Return the one-tick rows that are certain to occur in a place."""
         question = self.question
         clauses = [*self.derived(node, place, ("<=", "<+"), again, hops)]
         if place.kind == "periodic":
@@ -98,7 +99,7 @@ def _acknowledged(sent: Place, node: Node, state: State) -> list[Clause]:
 
 
 def _only_copies(role: Role, rule: ir.Rule, atom: ir.Atom) -> bool:
-    """Return whether a rule treats each row of a passing atom alone, whatever shares its tick."""
+    """Return whether a rule's result for a one-tick row is independent of the tick's other rows."""
     source, head = role.places[atom.collection], role.places[rule.head]
     if atom.negated or any(isinstance(arg, ir.Aggregate) for arg in rule.args):
         return False
@@ -115,7 +116,10 @@ def _only_copies(role: Role, rule: ir.Rule, atom: ir.Atom) -> bool:
 
 
 def _lucky(rule: ir.Rule) -> ir.Rule:
-    """Return a rule without `random() < 0.3` and `argmin(x, by=random())`: all get a turn."""
+    """Return a rule without `random() < 0.3` and `argmin(x, by=random())`.
+
+    The rule runs again and again, so chance picks each match in some tick.
+    """
 
     def is_chance(literal: ir.Literal) -> bool:
         """Return whether a literal holds by chance, and so in some tick."""
@@ -131,7 +135,7 @@ def _lucky(rule: ir.Rule) -> ir.Rule:
         return arg
 
     if any(isinstance(literal, ir.Each) for literal in rule.body):
-        return rule  # all elements of one row get the same number
+        return rule  # all elements of one row share one random number
     body = tuple(literal for literal in rule.body if not is_chance(literal))
     alone = sum(isinstance(arg, ir.Aggregate) for arg in rule.args) == 1
     return replace(rule, body=body, args=tuple(map(picked, rule.args)) if alone else rule.args)
@@ -154,7 +158,7 @@ def spreads(table: Place) -> Premises:
     own, row, has = one.state(table), question.row(table), question.values.has_atom
 
     def lacks(clauses: Sequence[Clause]) -> Term:
-        """Return that the first node has the row, and none of these clauses has."""
+        """Return the formula that the first node has the row, and none of these clauses has it."""
         return and_(own.has(*row), not_(or_(*(c.some(c.terms(table.plain), row) for c in clauses))))
 
     yield question.never(lacks(got))
@@ -213,7 +217,8 @@ def drains(table: Place) -> Premises:
     named = [x for x, type_ in zip(row, table.types, strict=True) if type_ == ADDRESS]
     for other in dict.fromkeys(one.role for one in sends):
         nodes += [Node(other, question, here) for here in named] or [Node(other, question)]
-        if not named:  # it is a node to which the table is sent, if there is one
+        # The row names no node, so take any node to which the table is sent, if there is one.
+        if not named:
             alone, x = Flow([node], resent=True), question.theory.variable()
             own = (one for one in sends if one.role is role and table in one.reads())
             sent = [clause for one in own for clause in alone.derived(node, one, ("<=",))]

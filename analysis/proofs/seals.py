@@ -36,7 +36,8 @@ RACES = (OVERTAKEN, UNKNOWN_SENDERS)
 UNPROMISED = 'a row may come after its end, unless an input says otherwise by `assume("ends", ...)`'
 
 Fixed = Mapping[int, str]
-"""Columns of a collection, each with the name of a value: a constant, or a column of the part."""
+"""Maps some columns of a collection to a name for the value that each must have.  The value is a
+constant, or a column of the part that ends."""
 Path = tuple[tuple[Place, Fixed], ...]
 
 
@@ -88,7 +89,10 @@ def _lists(place: Place, role: Role, depth: int = 3) -> bool:
 
 
 class _End:
-    """The first tick in which a rule ends a part.  No source that it waits for gets more rows."""
+    """The first tick in which a rule ends a part.
+
+    After that tick, the sources that the rule waits for get no more rows.
+    """
 
     def __init__(self, guard: ir.Guard, ends: Place, rule: ir.Rule) -> None:
         self.role, self.guard, self.ends, self.rule = ends.role, guard, ends, rule
@@ -96,14 +100,14 @@ class _End:
         self.why = UNPROMISED
         self.names = {arg: repr(arg) for arg in rule.args if isinstance(arg, ir.Var)}
         self.ended = self._implied(rule, self.names, ())
-        """Rows that some tick up to this one has had."""
+        """The rows that must have existed in this tick or an earlier one."""
 
     def follows(self, entry: Place) -> Iterator[Promise]:
         """Yield the promises by which an entry gets no new rows of the part in later ticks."""
         part = self._passed(self.ends, self.rule, self.names, head_of(self.rule))
         columns = [column.name for column in entry.collection.columns]
         fixed = {columns.index(self.ends.collection.columns[i].name): part[i] for i in part}
-        if self._own_rows:  # it counts the rows of all parts together
+        if self._own_rows:  # termination detection counts all parts together
             whole = all(isinstance(arg, ir.Const) for arg in self.rule.args)
             require(whole and len(self.ends.rules) == 1, "a cycle of messages ends as a whole")
             fixed = {}
@@ -165,7 +169,8 @@ class _End:
     ) -> bool:
         """Return whether a rule derives no new rows with these columns in later ticks.
 
-        The `last` rule may stop deriving a row, as when it sends until it has an answer.
+        If `last` is set, the rule may stop deriving a row.  An example is a rule that sends a row
+        until it gets an answer.
         """
         role, names = self.role, self._named(head, rule, fixed)
         atoms = [(atom, role.places[atom.collection]) for atom in atoms_of(rule)]
@@ -206,7 +211,8 @@ class _End:
     def _is_ended(self, place: Place, fixed: Fixed, assumed: ir.Assume) -> bool:
         """Return whether the client has said by this assumption that an input has ended.
 
-        A column of the key means the input's column of that name, or any if it has none.
+        Each name in the assumption's key refers to the input's column of that name.  If the input
+        has no such column, any column may match.
         """
         columns = [column.name for column in place.collection.columns]
         for end, values in self.ended if assumed.kind == "ends" else ():
@@ -229,14 +235,15 @@ class _End:
         """Return whether a place gets no new rows with these columns in later ticks."""
         if place.constant or place in self._own_rows or self._is_sealed(place, fixed):
             return True
-        if place.kind == "input" and not place.given:  # its key is a promise: one row for each
+        if place.kind == "input" and not place.given:  # an input promises one row for each key
             keys = ((end, [values.get(i) for i in place.key]) for end, values in self.ended)
             own = [fixed.get(i) for i in place.key]
             return None not in own and (place, own) in keys
         if place.arrives or place.opaque:
             self.why = self.why if place.given else OVERTAKEN
             return False
-        if (place, fixed) in above:  # within a tick, recursion adds nothing to what has ended
+        # Recursion within a tick adds no rows once its sources have ended.
+        if (place, fixed) in above:
             return True
         above = (*above, (place, fixed))
         return all(self._is_done(place, rule, fixed, above) for rule in place.rules)

@@ -1,4 +1,7 @@
-"""Which proofs are worth trying, and how long.  Nothing here is trusted: a mistake loses proofs."""
+"""Which proofs are worth trying, and for how long.
+
+Nothing here is trusted: a mistake only loses proofs.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,8 @@ from bloomish.ir.walk import atoms_of, mentions, walk
 RULES, SETTLING = 40, 3
 """The most rules in one question, and the most empty ticks that a node gets to settle."""
 DEPTH, UNFOLDED, FACTS = 7, 60, 24
-"""The most levels and collections that an origin unfolds, and the most facts that are written."""
+"""The most levels and collections that an origin formula unfolds, and the most facts that a formula
+lists."""
 HOPS = 5
 """The most passing collections through which a message is followed."""
 FEW, SOME, USUAL, MOST = 30_000, 50_000, 150_000, 1_500_000
@@ -32,13 +36,17 @@ class Effort:
 
     left: int = 6_000_000
     letters: int = 2_000_000
-    """How much the questions may have in all that are up to four times as long as their limit."""
+    """The budget, in characters, for questions that are longer than their limit.  Each of these may
+    be up to four times as long as the limit."""
 
     def searches(self, goal: Goal, steps: int) -> list[tuple[Search, int]]:
-        """Return how to search, and for how many steps.  The second way is quick if it helps."""
+        """Return the searches to try for a goal, each with its limit of steps.
+
+        The second, wide search gets few steps: when it helps at all, it is quick.
+        """
         length = _unfolded(goal.theory.script((*goal.theory.axioms, goal.failure)))
         most = max(steps, USUAL) if self.left > 0 else FEW
-        if goal.failure != FALSE and length > most:  # z3 counts no steps while it reads
+        if goal.failure != FALSE and length > most:  # z3's limit of steps does not cover parsing
             if length > min(4 * most, self.letters):
                 return []
             self.letters -= length
@@ -83,7 +91,7 @@ def is_passed_on(table: Place) -> bool:
 
 
 def is_overwritten(table: Place) -> bool:
-    """Return whether a key is meant to get other rows, so that only whole ticks can tell."""
+    """Return whether rules overwrite a table, so that a proof of its key needs whole ticks."""
     return any(rule.op == "<+-" for rule in table.rules) and not is_large(table)
 
 
@@ -106,7 +114,7 @@ def is_unwieldy(place: Place) -> bool:
 
 
 def grows_in_steps(place: Place) -> bool:
-    """Return whether a table below a place feeds itself for any number of ticks."""
+    """Return whether a place depends on a table that feeds itself over any number of ticks."""
     below = (one for one in slice_of(place)[1:] if one.table and not one.loses_rows)
     staged = ((one, rule) for one in below for rule in one.rules if rule.op == "<+")
     return any(one in one.role.positives(rule) for one, rule in staged)
@@ -122,7 +130,7 @@ def delay(place: Place, path: tuple[Place, ...] = ()) -> int:
 
 
 def stages(place: Place) -> int:
-    """Count the rules by which the rows of a table may go from one stage to the next."""
+    """Count the rules that read a table and write to it in the next tick."""
     return sum(rule.op in ("<+", "<+-") and place in place.role.read(rule) for rule in place.rules)
 
 
@@ -174,13 +182,13 @@ def stored_tests(place: Place) -> Iterator[Place]:
 
 
 def shows_a_total(place: Place) -> bool:
-    """Return whether a plain column has a count or sum of rows that nothing completes."""
+    """Return whether a plain column has a count or sum, and no seal or assumption completes it."""
     promised = place.role.seals or place.role.written.assumptions
     return not promised and any(_is_total(place, i) for i in place.plain)
 
 
 def _is_total(place: Place, column: int, depth: int = 3) -> bool:
-    """Return whether a rule puts a total into a column, or copies one without a look at it."""
+    """Return whether a rule puts a total into a column, or copies a total without testing it."""
     for rule in place.rules if depth else ():
         arg = rule.args[column]
         if arg in [*_aggregates(rule, "count", "sum", "avg")]:
@@ -206,12 +214,12 @@ def _aggregates(rule: ir.Rule, *names: str) -> Iterator[ir.Aggregate]:
 
 
 class Bounds(NamedTuple):
-    """The bounds on a count that are worth an axiom.  Each makes other proofs harder."""
+    """The bounds on a count that are worth an axiom.  Each axiom makes other proofs harder."""
 
     ranges: bool
     """Whether a column of the group may bound the counted ints."""
     goals: list[int]
-    """Numbers that may bound them."""
+    """Numbers with which rules compare the count, and which may bound the counted ints."""
     lists: list[tuple[ir.Type, list[object]]]
     """Constants among which the counted values may be, and their type."""
 

@@ -1,8 +1,9 @@
 """Which places follow from one sequence of commands: a log, a cursor, or the shards of a log.
 
 Logs are *shards* if one function of a key decides which of them gets a command, and no rule brings
-the rows of two keys together.  The rows of a key then follow from one log.  To them, a command of
-another log is an empty tick.  The same goes for a cursor with one row for each key: its *lanes*.
+the rows of two keys together.  The rows of a key then follow from one log.  For these rows, a
+command of another log is like an empty tick.  The same holds for a cursor that has one row for each
+key.  Its separate sequences are called *lanes*.
 """
 
 from __future__ import annotations
@@ -62,7 +63,10 @@ class _Route(NamedTuple):
 
 
 def _are_shards(places: Sequence[Place]) -> bool:
-    """Return whether the logs in a slice are shards.  The slice begins with its place."""
+    """Return whether the logs in a slice are shards.
+
+    `places[0]` is the place whose slice this is.
+    """
     logs = [one for one in places if one.arrives and not one.restores]
     owners: dict[int, str] = {}
     items: dict[str, tuple[int, ...]] = {}
@@ -84,7 +88,10 @@ def _are_shards(places: Sequence[Place]) -> bool:
 
 
 def shards_of(log: Place) -> set[int | None]:
-    """Return the numbers of the shards whose commands a log gets; None for any commands."""
+    """Return the numbers of the shards whose commands a log gets.
+
+    None stands for commands that no route assigns to a shard.
+    """
     return {route and route.shard for route in _routes(log)}
 
 
@@ -130,7 +137,8 @@ def _route(box: Place, rule: ir.Rule) -> _Route | None:
 def _meaning(box: Place, choice: ir.Expr, key: Sequence[ir.Var]) -> str:
     """Return a text that two expressions share only if they are one function of their keys.
 
-    Two roles may have different functions of one name: from two lines, or from one factory.
+    Two roles may have different functions with the same name.  They may be defined on different
+    lines, or be made by one factory function.
     """
     names: dict[ir.Expr, ir.Expr] = {x: ir.Var(str(i)) for i, x in enumerate(key)}
     functions = box.role.checker.schema.functions
@@ -147,10 +155,13 @@ def _tests(rule: ir.Rule) -> Iterator[ir.Expr]:
 def _keeps_keys_apart(
     places: Sequence[Place], items: dict[str, int], type_: ir.Type, known: Mapping[Place, int] = {}
 ) -> bool:
-    """Return whether each place has a key column, in which each rule has one value.
+    """Return whether no rule brings the rows of two keys together.
 
-    `items` has the place of the key in the commands with each label.  The first place needs no key
-    column if it only collects events.  `known` has the key columns of sources without commands.
+    Each place must have a key column, and each rule must use one value in all these columns.
+
+    `items` maps the label of a command to the position of the key in that command.  The first place
+    needs no key column if it only collects events.  `known` has the key columns of sources without
+    commands.
     """
     role, columns = places[0].role, dict(known)
     pending = [
@@ -192,7 +203,8 @@ def _keeps_keys_apart(
         if len(left) == len(pending):
             return False
         pending = left
-    return all(carrier(one.types[i]) == type_ for one, i in columns.items())  # none merges keys
+    # A column of another type could convert two keys to the same value.
+    return all(carrier(one.types[i]) == type_ for one, i in columns.items())
 
 
 def _delivered_keys(

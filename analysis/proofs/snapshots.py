@@ -52,7 +52,7 @@ def is_replaced(table: Place, log: Place) -> bool:
 
 
 def _loaded_label(rule: ir.Rule, installed: str) -> str | None:
-    """Return the name of the parts that a rule loads, if it loads each of them."""
+    """Return the label of the snapshot parts that a rule loads, if it loads all of them."""
     match sorted(rule.body, key=lambda literal: type(literal).__name__):
         case [
             ir.Atom(name, (ir.Wild(), ir.Var() as parts), False, None),
@@ -65,7 +65,7 @@ def _loaded_label(rule: ir.Rule, installed: str) -> str | None:
 
 
 def _saved_label(rule: ir.Rule) -> object:
-    """Return the name with which the parts of a rule begin, or None if that is not known."""
+    """Return the label with which a rule's snapshot parts begin, or None if it is not known."""
     match rule.args:
         case (ir.TupleExpr((ir.Const(label), *_)),):
             return label
@@ -73,7 +73,10 @@ def _saved_label(rule: ir.Rule) -> object:
 
 
 def _all_rows(rule: ir.Rule, signal: str, table: Place) -> tuple[Sequence[ir.Expr], Tests] | None:
-    """Return the variables with which a rule reads each row at a signal, and its conditions."""
+    """Return the variables and conditions of a rule that reads a table when `signal` has a row.
+
+    Return None if the rule has any other form.
+    """
     atoms = sorted(atoms_of(rule), key=lambda atom: atom.collection != signal)
     if [atom.collection for atom in atoms] != [signal, table.name]:
         return None

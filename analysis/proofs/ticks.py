@@ -25,7 +25,10 @@ def nothing(place: Place) -> Sequence[Relation]:
 
 
 class Node:
-    """Any node of a role, with any state.  Without a question, it begins a new one."""
+    """An arbitrary node of a role, in an arbitrary state.
+
+    If no `question` is given, it begins a new one.
+    """
 
     def __init__(
         self, role: Role, question: Question | None = None, here: Term | None = None
@@ -49,7 +52,10 @@ class Node:
         return self.question.derived(self.role, rule, read, self.here, tick)
 
     def views(self, base: State, stop: Container[Place] = ()) -> State:
-        """Return the relations of a moment: views follow from their rules, the rest from `base`."""
+        """Return the rows of each place at one moment.
+
+        Views are computed from their rules, and all other places come from `base`.
+        """
 
         @cache
         def rows(place: Place) -> Relation:
@@ -62,7 +68,7 @@ class Node:
         return rows
 
     def batch(self, timers: bool = True, messages: bool = True) -> Batch:
-        """Return any arrivals."""
+        """Return an arbitrary batch of arrivals."""
 
         @cache
         def arrivals(place: Place) -> Sequence[Relation]:
@@ -87,15 +93,18 @@ class Node:
         return arrivals
 
     def slot(self, logs: Sequence[Place]) -> Batch:
-        """Return what some logs deliver in one tick: one command, or any if they share ticks."""
+        """Return what some logs deliver in one tick.
+
+        That is one command, or any number if the log lets commands share a tick.
+        """
         one, many = self.one_row(logs), self.batch()
         sharing = [log for log in logs if log.is_fifo_log or entry_of(log, TOUCHED)]
         return lambda place: many(place) if place in sharing else one(place)
 
     def messages(self, channels: Sequence[Place]) -> Batch:
-        """Return what some FIFO logs deliver in one tick: rows that one tick of their sender has.
+        """Return what some FIFO logs deliver in one tick: rows that the sender sent in one tick.
 
-        In that tick, each log of the sender that passes on one slot per tick has at most one.
+        In the sender's tick, each of its logs that delivers one slot per tick has at most one slot.
         """
         question, anything = self.question, self.batch()
 
@@ -117,7 +126,7 @@ class Node:
 
         @cache
         def delivered(place: Place) -> Sequence[Relation]:
-            """Return any of the sent rows, because a standing send sends only its new ones."""
+            """Return any subset of the sent rows: a standing send sends only its new rows."""
             if place not in channels or place.cells or place.flattens:
                 return anything(place)
             (sent,), (some,) = place.senders, anything(place)
@@ -182,11 +191,15 @@ class Tick:
         rows = question.union(collection, clauses + self._derived(place, "<="))
         if not is_addressed(place) or not there:
             return rows
-        here = self.node.here  # with the address outside the union, the solver can drop it
+        # If the address is tested outside the union, the solver can eliminate that variable.
+        here = self.node.here
         return rows._replace(has=lambda to, *row: and_(equal(to, here), rows.has(here, *row)))
 
     def _after(self, place: Place) -> Relation:
-        """Return what a place takes to the next tick.  A row that is added outlasts a deletion."""
+        """Return the rows that a place carries into the next tick.
+
+        A row that is both added and deleted stays.
+        """
         question, collection = self.node.question, place.collection
         if all(rule.op == "<=" for rule in place.rules):
             return self.content(place)

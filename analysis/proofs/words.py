@@ -1,4 +1,7 @@
-"""The search for a word.  `places` are those that one verdict is about."""
+"""The search for the word of a verdict, such as `monotone`.
+
+In each function, `places` has the places that one verdict is about.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ class Judgement(NamedTuple):
 
 
 def one_outcome(prover: Prover, places: Sequence[Place]) -> Judgement:
-    """Try the words that promise the same end in every run."""
+    """Try the verdicts that promise the same final rows in every run."""
     if not (ends := every(map(prover.ends, places))):
         return Judgement("eventual", (), ends)
     if any(map(is_behind_a_log, places)):

@@ -170,7 +170,7 @@ def t13_clock(case: Case) -> None:
 
 
 def _shown_by(case: Case, node: str) -> str:
-    """Return the timer whose every firing makes a view show all rows of some tables, or ""."""
+    """Return the timer at each firing of which a view shows all rows of some tables, or ""."""
     lineage, units = case.known.lineage, case.system.producers[node]
     declared = case.system.nodes[node]
     if declared.kind != "scratch" or declared.persisted or declared.lattices or len(units) != 1:
@@ -372,7 +372,10 @@ def t2_negation(case: Case) -> None:
 
 
 def _forgetful(case: Case, use: Use) -> str:
-    """Return a table in memory for messages that a rule stops sending for good, or ""."""
+    """Return a table that forgets messages in a crash although their sender will not resend them.
+
+    Return "" if there is none. The sender stops because it has a durable acknowledgement.
+    """
     system, channel = case.system, case.unit.head
     if not case.is_send or not system.nodes[use.node].collection.durable:
         return ""

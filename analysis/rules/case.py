@@ -1,4 +1,8 @@
-"""One rule of the program during the inference: its inputs, its excuses, its conclusions."""
+"""One rule of the program during the inference of modes.
+
+A `Case` has the rule's inputs, the parts of it that refinements have excused, and the conclusions
+so far.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +24,8 @@ from bloomish.analysis.watched import Watched
 class Proved:
     """What is proved about the rules of a collection.
 
-    It has this `mode` if its `sources` are the same in every run.  Without a mode, only some of its
-    points of order are settled.
+    The collection has this `mode` if its `sources` are the same in every run.  If `mode` is None,
+    the proofs remove only some of its points of order.
     """
 
     mode: Mode | None = None
@@ -36,8 +40,8 @@ class Proved:
 class Known:
     """Properties of a system that do not depend on modes, shared by the cases of all rules.
 
-    With some collections given, the rules that fill them are left out, but still tell what the rows
-    look like. Then the properties of the `whole` system hold.
+    If some collections count as given, `system` lacks the rules that fill them.  These rules still
+    tell what the rows look like, so the properties are then taken from the `whole` system.
     """
 
     def __init__(self, system: System, whole: Known | None = None) -> None:

@@ -22,7 +22,7 @@ def _group(case: Case) -> frozenset[str]:
 def _all_closed(case: Case, complete: Container[int]) -> bool:
     """Return whether no group gains rows after the atoms with these indices are complete.
 
-    The other atoms must be constant, or say no more than that the group exists.
+    The other atoms must be constant, or only test whether the group exists.
     """
     known = case.known.dependencies.closure(case.unit, _group(case), Level.NODE)
     return all(
@@ -32,9 +32,9 @@ def _all_closed(case: Case, complete: Container[int]) -> bool:
 
 
 def _only_says_whether(case: Case, use: Use, known: Set[str]) -> bool:
-    """Return whether an atom adds nothing to a group with these variables.
+    """Return whether an atom only tests whether the group with the variables `known` exists.
 
-    Sums and counts of matches also change with the number of rows that match it.
+    A sum or a count of matches also changes with the number of rows that match the atom.
     """
     wild = {i for i, argument in enumerate(use.atom.args) if isinstance(argument, ir.Wild)}
     named = {i for i, a in enumerate(use.atom.args) if i not in wild and variables_of(a) <= known}
@@ -44,7 +44,7 @@ def _only_says_whether(case: Case, use: Use, known: Set[str]) -> bool:
 
 
 def _counts_matches(aggregate: ir.Aggregate) -> bool:
-    """Return whether two equal matches change an aggregate."""
+    """Return whether a duplicate match changes the result of an aggregate."""
     return aggregate.name in ("sum", "avg") or aggregate == ir.Aggregate("count")
 
 

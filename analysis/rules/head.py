@@ -20,7 +20,7 @@ from bloomish.ir.walk import variables_of
 
 INSERTS = ("<=", "<+", "<~")
 REJECTING = ", and the other is rejected"
-"""How the reason for a key race ends if it can cause a key conflict."""
+"""The end of the message about a key race that can cause a key conflict."""
 
 
 def t5_irreversible(case: Case) -> None:
@@ -188,7 +188,7 @@ def _has_a_tombstone(case: Case) -> bool:
 def _also_inserts(case: Case) -> str:
     """Return the collection that triggers both inserts and deletions, or "".
 
-    Such a pair of rules is an overwrite written by hand.
+    Such a pair of rules has the same effect as an overwrite.
     """
     inserting = {
         use.node
@@ -220,7 +220,8 @@ def _matched(case: Case) -> tuple[str, ...]:
 def _matches_values(case: Case) -> bool:
     """Return whether a deletion looks at a lattice value instead of taking the row as it is.
 
-    Even a threshold is no excuse: after the deletion the value starts anew, and may not reach it.
+    Even a threshold test is unsafe: after the deletion the value starts anew, and may not reach the
+    threshold again.
     """
     own = [use for use in case.unit.positives if case.system.is_own_row(case.unit, use)]
     if not case.head.lattices:
@@ -289,7 +290,7 @@ def t11_key_race(case: Case) -> None:
     if head.id not in case.system.asynchronous or case.is_monitor:
         return
     if case.mode is CONST and case.unit.op == "<=":
-        return  # its rows are there before all others
+        return  # constant rows are there before any other row
     if case.proved.has_its_key and not _keeps_out_rows(case):
         case.note("T15", "the key is proved to reject the same rows in every run")
         return
@@ -302,7 +303,7 @@ def t11_key_race(case: Case) -> None:
 def _keeps_out_rows(case: Case) -> bool:
     """Return whether a table depends on a `notin` of itself, which avoids the key conflict."""
     if not case.head.persisted:
-        return False  # a view keeps no first row
+        return False  # a view does not keep the row that came first
     system = case.system
     units = (
         u for id in system.components[system.component[case.head.id]] for u in system.producers[id]
@@ -311,7 +312,7 @@ def _keeps_out_rows(case: Case) -> bool:
 
 
 def _settles(case: Case) -> bool:
-    """Return whether a rule derives a view of state, which ends the same at whatever pace."""
+    """Return whether a rule derives a view of state, whose final rows do not depend on timing."""
     view = not case.head.persisted and (
         case.head.kind != "output" or case.system.is_live(case.head.id)
     )
@@ -367,10 +368,10 @@ def t15_proved(case: Case) -> None:
     """
     proved = case.proved
     if proved.mode is None or any(one.kind is PointKind.FORGOTTEN for one in case.findings):
-        return  # proofs know no crashes
+        return  # the proofs do not model crashes
     sources = {case.modes[source] for source in proved.sources}
     if NONDET in sources and case.mode is NONDET and not case.head.persisted:
-        case.findings.clear()  # what it gets is to blame
+        case.findings.clear()  # the fault lies with its sources
     if not sources <= CERTAIN:
         return
     if case.mode is not CONST:

@@ -104,8 +104,8 @@ def r4_once_per_key(case: Case) -> None:
 def _adds_to_facts(case: Case) -> bool:
     """Return whether rules only add to the facts of a table: then these are always there first.
 
-    A message that contradicts a fact is always rejected. Of two rows that do so together, the later
-    one would be.
+    A message that contradicts a fact is always rejected. But if two joined rows contradict it
+    together, whichever comes later is rejected, so the rule may read only one message.
     """
     ops = {other.op for other in case.system.producers[case.head.id]}
     modes = [case.modes[use.node] for use in case.unit.positives]
@@ -117,7 +117,7 @@ def _is_alone(case: Case, columns: Iterable[int]) -> bool:
     if case.system.has_late_facts(case.head.id):
         return False
     rivals = [u for u in case.system.producers[case.head.id] if u.op != "<-"]
-    # Rows may meet those of other ticks, in which a negated atom may have had no row.
+    # A row may conflict with a row of another tick, in which the negated atom may have been empty.
     same = {node for node, mode in case.modes.items() if mode is CONST}
     passing = not case.head.persisted and not case.is_send
     whole = frozenset(range(len(case.head.columns)))
@@ -136,7 +136,7 @@ def _names_the_row(case: Case, guard: Use) -> bool:
 
 
 def _keeps_out_equals(case: Case, guard: Use) -> bool:
-    """Return whether a negated atom keeps out only rows that are equal to one that is there."""
+    """Return whether a negated atom blocks only rows that equal a row which the table has."""
     traced, args = case.known.lineage.trace(guard.node, case.unit.head) or {}, case.unit.rule.args
     columns = frozenset(c for i in traced for c in traced[i] if args[c] == guard.atom.args[i])
     whole = frozenset(range(len(case.head.columns)))
@@ -150,10 +150,10 @@ def _determined(case: Case, columns: frozenset[int], for_good: bool) -> frozense
 
 
 def _level(case: Case, for_good: bool) -> Level:
-    """Return among which rows of the head a dependency must hold.
+    """Return the level at which a dependency must hold among the rows of the head.
 
-    These are all rows that the rule ever derives if `for_good` is set, or if the rows are kept or
-    sent; otherwise those of one tick.
+    It must hold among all rows that the rule ever derives if `for_good` is set, or if the rows are
+    kept or sent. Otherwise it must hold among the rows of one tick.
     """
     if case.is_send:
         return Level.RUN
@@ -186,8 +186,9 @@ def _is_own_key(case: Case, use: Use) -> bool:
 def disjoint(first: Unit, second: Unit, keys: Iterable[int], same: Set[str] | None = None) -> bool:
     """Return whether two rules never derive rows of one key.
 
-    Either a constant in the key tells them apart, or one rule negates an atom of the other.  This
-    holds within a tick, and over several ticks if the atom reads one of the collections `same`.
+    Either a constant in the key tells them apart, or one rule negates an atom of the other.  The
+    negation separates the rules within one tick. If `same` is given, they must be disjoint over all
+    ticks, so the atom must read one of these constant collections.
     """
     for i in keys:
         a, b = first.rule.args[i], second.rule.args[i]

@@ -8,8 +8,8 @@ then the credit must not happen either.  So the two messages are a transaction. 
 - the trigger has an effect at the node that it reaches, which the node may refuse, while its
   messages leave all the same.
 
-Not a transaction: a broadcast to replicas that all do the same, because a log makes them agree; and
-a node that checks first and then sends.
+Two cases are not transactions.  One is a broadcast to replicas that all do the same, because a log
+makes them agree.  The other is a node that checks first, and then sends.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ class Transactions:
         return any(unit.head in self.claim.channels for unit in units)
 
     def entries(self) -> set[Place]:
-        """Return where the messages of transactions arrive."""
+        """Return the *entries*: the places at which the messages of transactions arrive."""
         claim = self.claim
         return {
             (unit.role, use.node)
@@ -129,8 +129,9 @@ class Transactions:
     def at_home(self, entries: Collection[Place]) -> frozenset[Place]:
         """Return the entries whose rows become transactions at the node that they reach.
 
-        These are the claim's own, and those whose rows a node forwards without looking at its
-        state.  The effect on the node and the messages that it sends are then one transaction.
+        These are the entries in `claim.home`, and the entries whose rows a node forwards without
+        looking at its state.  The effect on the node and the messages that it sends are then one
+        transaction.
         """
         system = self.system
         wires = {
@@ -162,7 +163,7 @@ class Transactions:
         return self.claim.home | home
 
     def _to_roles(self, name: str, fan_out: FanOut) -> bool:
-        """Return whether broadcasts reach several roles that may refuse them or are changed."""
+        """Return whether broadcasts reach several roles that may refuse them or change state."""
         roles = {
             role
             for role, message in broadcasts(self.system.program(name), fan_out).items()

@@ -6,10 +6,10 @@ the debit, and then the credit must not happen.  So the teller submits both as o
 would have an effect (`vote.py`), and tries all that could fail then (`trial.py`).  If all say
 yes, each node takes its message.
 
-The rules that read these messages may depend on others as well, such as deposits.  These become
-transactions of one part, so that they never come between a vote and its decision.
+The rules that read these messages may also depend on other messages, such as deposits.  Each of
+those becomes a transaction with one part, so that it never comes between a vote and its decision.
 
-`--with 2pc` inserts the same for every point of order: a write then happens at all replicas at
+`--with 2pc` inserts atomic commit for every point of order: a write then happens at all replicas at
 once, or at none.
 """
 
@@ -162,7 +162,7 @@ class _Work:
             for trial in trials
             for name in trial.sources()
         }
-        """The arrivals that must not come between a trial and its decision."""
+        """The other arrivals that must not come between a node's vote and the decision."""
         self.refused = self._why_not()
         self.locks = self._locks()
 
@@ -202,7 +202,7 @@ class _Work:
         ]
 
     def _locks(self) -> Mapping[str, int]:
-        """Return the column to lock for each label; nothing if some role has no such column."""
+        """Return the column to lock for each label, or {} if some role has no such column."""
         locks: dict[str, int] = {}
         for role in self.participants:
             labels = {entry.name: label_of(entry) for entry in self._at(role)}
@@ -345,7 +345,8 @@ class _Work:
             if fan_out.role == role:
                 at_home = (role, self.system.id(role, fan_out.trigger)) in self.home
                 own = arriving.pop(fan_out.trigger, None) if at_home else None
-                # A participant's rules read committed rows by now, except for triggers at home.
+                # The rules of a participant were already rewritten to read committed rows.  Only a
+                # trigger in `home` is still read as it arrives.
                 messages = fan_out.messages
                 if not own:
                     messages = tuple(_as_it_is_now(message, by_name) for message in messages)
@@ -395,7 +396,7 @@ def _insertion(
         for f in work.fan_outs
     ]
     nodes = max(parts, default=1)
-    if nodes == 1:  # one rule sends to all of them
+    if nodes == 1:  # one rule sends to all participants
         nodes = max(role_of(before, role).size for role in work.participants)
     channels = ", ".join(
         dict.fromkeys(work.system.nodes[node].collection.name for _, node in work.entries)

@@ -1,8 +1,8 @@
 """What a message changes at a node, and whether the node may refuse it.
 
-A debit lowers a balance, if there is enough money.  Otherwise a rule notes that it was refused.
-The first is the *effect* of the message: it changes state that other messages depend on.  The
-second is not, though it changes a table too.
+A debit lowers a balance, if there is enough money.  Otherwise a rule notes that the debit was
+refused.  The lower balance is the *effect* of the message, because other messages depend on it.
+The note is no effect, though it changes a table too.
 
 A rule is *guarded* if the node's own state can keep it from holding: by a condition on a stored
 value, by the absence of a row, or by a row that may be missing.  If no effect of a message holds,
@@ -43,7 +43,7 @@ class Effects:
     def _with_views(
         self, names: set[str], belongs: Callable[[ir.Rule, set[str]], bool]
     ) -> frozenset[str]:
-        """Add views to the names, until no other view has a rule that belongs to them."""
+        """Return `names` and all views that have a rule for which `belongs` holds, transitively."""
         again = True
         while again:
             again = False
@@ -88,9 +88,9 @@ class Effects:
     def by_entry(self, entry: str) -> tuple[ir.Rule, ...]:
         """Return the rules that are the effect of one entry's messages.
 
-        Of all rules that change a table, these are the ones that replace, delete, or write what a
-        guard looks at.  If there are none, all count.  Beside a guarded rule, one that notes every
-        message does not count.
+        These are the rules that overwrite or delete rows, or that write to a table which a guard
+        reads.  If there are none, all rules that change a table count.  If some rule is guarded, a
+        rule that records every message does not count.
         """
         mine = Effects(self.program, frozenset({entry})).of_messages
         rules = [
@@ -183,7 +183,7 @@ class Effects:
             and (self._is_state(atom.collection) or (atom.collection, place) in columns)
         }
         conditions = [part for part in rule.body if isinstance(part, ir.Condition)]
-        for part in conditions * len(conditions):  # they may stand in any order
+        for part in conditions * len(conditions):  # repeat, as they may be in any order
             if (name := _binds(part, rule)) and variables_of(part.test) & stored:
                 stored.add(name)
         return stored
@@ -206,12 +206,13 @@ class Effects:
     def _may_be_missing(self, atom: ir.Atom, rule: ir.Rule) -> bool:
         """Return whether an atom is a guard, because its row may have been deleted or replaced.
 
-        It does not if the rule only looks up the value that a key has now.
+        The atom is no guard if the rule only looks up the current value of a key.
         """
         others = [part for part in rule.body if isinstance(part, ir.Atom) and part is not atom]
         elsewhere = {arg for part in others for arg in part.args}
         if rule.op == "<-" and (atom.collection, atom.args) == (rule.head, rule.args):
-            # A deletion of whatever is there is no condition, unless the message says which row.
+            # A rule that deletes whichever row is there has no guard.  It has one only if the
+            # message says which row to delete.
             if any(isinstance(arg, ir.Var) and arg not in elsewhere for arg in atom.args):
                 return False
         if atom.collection in self.shrinking:

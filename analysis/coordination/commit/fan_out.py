@@ -1,4 +1,4 @@
-"""Which messages belong together: all that one row makes a node send.
+"""Which messages belong together: all messages that a node sends because of one row.
 
 A teller gets the row `transfer(from, to, amount)`.  One rule sends a debit because of it, another
 one a credit.  The transfer is the *trigger*, and the two sends are its *messages*.  They go to
@@ -74,7 +74,7 @@ def goes_to_several(program: ir.Program, fan_out: FanOut) -> bool:
 
 
 def broadcasts(program: ir.Program, fan_out: FanOut) -> dict[str, Message]:
-    """Return the roles whose nodes all get a message, each with such a message."""
+    """Return each role whose nodes all get one of the messages, with that message."""
     declared = {c.name: c for c in program.collections}
     kinds = {name: c.kind for name, c in declared.items()}
     return {

@@ -1,4 +1,4 @@
-"""What atomic commit would take from a program.  It is refused then."""
+"""The cases in which atomic commit would break a guarantee of the program, and is refused."""
 
 from __future__ import annotations
 
@@ -29,9 +29,12 @@ def loses_order(system: System, entries: Iterable[Place]) -> str:
 
 
 def splits_a_transaction(system: System, wires: Set[str], home: Iterable[Place]) -> str:
-    """Name a message that would be in its sender's transaction, and start one at its receiver.
+    """Describe a message that would belong to two transactions, or return "".
 
-    `wires` are the channels on which senders submit, and `home` the triggers of receivers.
+    The message would be a part of its sender's transaction, and also start one at its receiver.
+
+    `wires` are the channels whose messages senders submit as transactions.  `home` has the triggers
+    that their receivers submit.
     """
     for _, node in sorted(home):
         trigger = system.nodes[node].collection
@@ -52,7 +55,7 @@ def splits_a_transaction(system: System, wires: Set[str], home: Iterable[Place])
 def sends_from_old_rows(
     system: System, sending: Iterable[FanOut], home: Set[Place], entries: Iterable[Place]
 ) -> str:
-    """Name a message that is made of rows which another transaction may change before the commit.
+    """Describe a message built from rows that another transaction may change before the commit.
 
     A trigger at `home` sends its messages when it arrives, and takes effect only at its commit.
     """
@@ -71,7 +74,7 @@ def sends_from_old_rows(
 
 
 def votes_on_its_own_effect(program: ir.Program, path: str) -> str:
-    """Name a table that a vote reads, and that a declined part changes in the tick of that vote."""
+    """Describe a table that a vote reads, and that a declined part changes in the same tick."""
     reads: dict[str, list[str]] = {}
     for rule in program.rules:
         if rule.op == "<=":

@@ -20,8 +20,8 @@ from bloomish.notation.program import Program
 class Submissions:
     """The collections and rules that let one role submit transactions.
 
-    `locks` says which column of a collection, by its label, is locked.  Without one, all parts for
-    a node share one lock.
+    `locks` says which column of a collection, by its label, is locked.  If no column is locked, all
+    parts for a node share one lock.
     """
 
     def __init__(self, path: str, locks: Mapping[str, int]) -> None:
@@ -57,7 +57,7 @@ class Submissions:
 
     @staticmethod
     def _sending(fan_out: FanOut, message: Message, head: str) -> ir.Rule:
-        """Return the sending rule with another head, and with the trigger's whole row before it."""
+        """Return the sending rule with another head, whose first column is the trigger's row."""
         trigger = tuple(
             ir.Var(f"trigger_{place}") if isinstance(arg, ir.Wild) else arg
             for place, arg in enumerate(message.trigger.args)

@@ -38,7 +38,7 @@ _TICKET = ir.Var("ticket_")
 
 
 class Trial:
-    """What can fail in the tick in which a node takes rows of some entries, and nothing else."""
+    """The rules that can fail in a tick in which a node takes only rows of `entries`."""
 
     def __init__(self, program: ir.Program, entries: Set[str], prefix: str) -> None:
         """`prefix` begins the name of each new collection."""
@@ -52,9 +52,9 @@ class Trial:
 
     @cached_property
     def silent(self) -> set[str]:
-        """The collections that are empty in this tick: other arrivals, and their views.
+        """The collections that are empty in this tick: all other arrivals, and the views of these.
 
-        A decision is repeated, so it finds a tick without them.
+        The decision is sent again and again, so it finds a tick in which nothing else arrives.
         """
         found = {c.name for c in self.program.collections if c.kind in SOURCES} - self.entries
         stated = {facts.collection for facts in self.program.facts}
@@ -91,7 +91,7 @@ class Trial:
 
     @cached_property
     def tried(self) -> list[ir.Rule]:
-        """The rules that can fail, and all that say with which rows."""
+        """The rules that can fail, and the rules that derive the rows on which they may fail."""
         caused = [rule for rule in self.firing if _reads(rule, self.changed)]
         failing = [*filter(self._may_fail, caused)]
         keyed = {rule.head for rule in failing if _may_conflict(self.declared[rule.head])}
@@ -109,7 +109,7 @@ class Trial:
 
     @cached_property
     def copied(self) -> set[str]:
-        """The tables that these rows change at once, and that a tried rule reads."""
+        """The tables that the entries' rows change within the tick, and that a tried rule reads."""
         read = {name for rule in self.tried for name in _names(rule)}
         return {name for name in read & self.changed if self.declared[name].kind == "table"}
 
@@ -159,7 +159,8 @@ class Trial:
     ) -> tuple[list[ir.Collection], list[ir.Rule]]:
         """Return the new collections and rules.
 
-        `asked` names an entry's rows with their parts.  `unable` has tickets that get a no anyway.
+        `asked` gives the name of the collection that has an entry's rows with their tickets and
+        parts.  The collection `unable` has the tickets that are voted down anyway.
         """
         is_open, is_tried = ir.Atom(unable, (_TICKET,), True), ir.Atom(self.prefix, (_TICKET,))
         heads = {self._name(rule.head, rule.op): rule.head for rule in self.tried}
@@ -198,7 +199,7 @@ class Trial:
         return ir.Collection(name, "scratch", (ticket, *columns), doc=doc)
 
     def _tried(self, rule: ir.Rule) -> ir.Rule:
-        """Return a rule for the rows of one ticket."""
+        """Return a copy of a rule that derives its rows separately for each ticket."""
         ticket = next(unused_variables(rule, "ticket_"))
         body: list[ir.Literal] = [ir.Atom(self.prefix, (ticket,))]
         for literal in rule.body:
@@ -212,7 +213,7 @@ class Trial:
         return replace(rule, head=head, op="<=", args=(ticket, *rule.args), body=tuple(body))
 
     def _stored(self, own: ir.Collection, ops: Set[str]) -> Iterator[ir.Rule]:
-        """Yield the rules that bring the rows which are there anyway to the new ones."""
+        """Yield the rules that copy the stored rows of a collection into its trial collections."""
         name, row = own.name, _row(own)
         key = tuple(x if c.key else ir.Wild() for x, c in zip(row, own.columns, strict=True))
         now, asked = self._name(name), ir.Atom(self.prefix, (_TICKET,))

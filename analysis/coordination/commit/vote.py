@@ -94,7 +94,7 @@ class Voting:
 
     @property
     def taken(self) -> Mapping[str, str]:
-        """Return for each entry the collection that is read instead."""
+        """Return, for each entry, the collection that the user's rules read in its place."""
         return {entry.name: self._of("taken", entry.name) for entry in self.entries}
 
     def _of(self, what: str, name: str) -> str:
@@ -127,7 +127,8 @@ class Voting:
         head = self._of("tried", view)
         merges = any(isinstance(column.type, ir.Lattice) for column in declared.columns)
         own = (ir.Column("ticket_", TICKET, key=merges), ir.Column("part_", ANY, key=merges))
-        # Lattices merge key by key.  Elsewhere, a key could only make a vote fail.
+        # Lattice values merge by key, so their key must stay.  In any other view, a key could only
+        # make the vote's tick fail.
         columns = tuple(replace(column, key=column.key and merges) for column in declared.columns)
         doc = f"{view}, for a part to be voted on"
         self.collections.append(ir.Collection(head, "scratch", (*own, *columns), doc=doc))

@@ -5,7 +5,7 @@
 Each replica has a clock of its own, so equal logs would leave different leases.  So the sender of a
 command stamps it with its clock and a random seed.  Behind the log, `now()` is the greatest clock
 that the log has delivered, and `random()` is a hash of the last seed and the rule's match.  Both
-follow from the log alone, so the prover needs to know nothing about them.
+follow from the log alone, so the prover needs no special rule for them.
 """
 
 from __future__ import annotations
@@ -39,9 +39,10 @@ class Agreement:
 
     rules: tuple[str, ...] = ()
     prefix: str = ""
-    """Begins the names of the collections that hold the values."""
+    """The prefix of the names of the collections that hold the agreed values."""
     beat: Entry | None = None
-    """A timer whose commands move the time, if a rule acts on it without any message."""
+    """A timer whose commands advance the agreed time.  It is needed if some rule acts on the time
+    without any message."""
     apart: frozenset[str] = frozenset()
     """The entries whose rules need no agreed value."""
 
@@ -76,7 +77,7 @@ def agreement(inference: Inference, role: str, entries: Sequence[str]) -> Agreem
 
 
 def polls(system: System, unit: Unit) -> bool:
-    """Return whether a passing row comes back to a rule in a later tick, to ask again.
+    """Return whether a rule polls: a one-tick row that it derives triggers it again later.
 
     The log would wait for that row, and the row for the next command.
     """
@@ -110,9 +111,9 @@ def with_agreed_values(
     forms: Sequence[tuple[Entry, str]],
     origin: str,
 ) -> CompiledCluster:
-    """Let the rules read their clock and their chance from the commands of the log at `path`.
+    """Make the rules take `now()` and `random()` from the commands of the log at `path`.
 
-    `forms` has each entry with each form of its commands.
+    `forms` pairs each entry with each form of its commands: "" or `FOR_SOME`.
     """
     program = role_of(deployed, role).program
     asking = [rule for rule in program.rules if rule.name in agreed.rules]

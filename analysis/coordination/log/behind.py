@@ -1,4 +1,4 @@
-"""The rules behind a log: those that its commands reach, and those that feed these."""
+"""The rules behind a log: the rules that its commands reach, and all rules that feed them."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from bloomish.analysis.properties.contracts import within
 
 
 def rules_behind(system: System, role: str, commands: Iterable[str]) -> list[Unit]:
-    """Return the rules of a role that decide what the rows of some collections bring about.
+    """Return the rules of a role that determine the effects of the collections `commands`.
 
     Checks and the rules of embedded protocols are left out.
     """
@@ -60,7 +60,7 @@ def goes_on(after: Inference, role: str) -> list[Unit]:
 
 
 def takes_ticks(after: Inference, unit: Unit) -> bool:
-    """Return whether a rule acts later than a command's own changes of tables, which take one."""
+    """Return whether a rule acts later than a command's direct writes, which take one tick."""
     at_once = after.known.lineage.is_prompted(unit) and after.system.nodes[unit.head].persisted
     return unit.op in STAGED and not at_once
 
@@ -68,8 +68,9 @@ def takes_ticks(after: Inference, unit: Unit) -> bool:
 def effects(after: Inference, role: str) -> list[Unit]:
     """Return the rules of a role through which a command may take effect.
 
-    Handing a row to an embedded protocol is not an effect that a later command could see.  Of its
-    own rules, those that fill views may show what its log delivers.
+    Handing a row to an embedded protocol is not an effect that a later command could see.  Of a
+    protocol's own rules, only those that fill views count, because they may show what its log
+    delivers.
     """
     nodes = after.system.nodes
     scopes = [guard.scope for guard in after.system.program(role).guards if guard.scope]
@@ -86,7 +87,8 @@ def effects(after: Inference, role: str) -> list[Unit]:
 def _at_first(after: Inference, unit: Unit) -> bool:
     """Return whether a rule fills a table once, at the start, from constants.
 
-    What it negates never loses a row, unless a snapshot of the log replaces all.
+    The tables that the rule negates must never lose a row, except when a snapshot of the log
+    replaces the whole state.
     """
     nodes, producers = after.system.nodes, after.system.producers
     return all(nodes[use.node].kind in ("const", "roster") for use in unit.positives) and all(

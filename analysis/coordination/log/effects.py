@@ -35,7 +35,10 @@ class Root:
 
 
 def roots_of(after: Inference, log: str) -> Iterable[Root]:
-    """Return what rules read from the log: `row(field(command, 1, int)) <= deliver(_, command)`."""
+    """Return the collections into which rules unpack the commands of a log.
+
+    Such a rule is `row(field(command, 1, int)) <= deliver(_, command)`.
+    """
     for unit in after.system.readers[log]:
         labels = [
             part.test.right.value
@@ -121,9 +124,9 @@ class Effects:
         if any(use.node in self.kinds for use in unit.negatives):
             return True
         if any(use.atom.collection.startswith(f"{self.path}.") for use in unit.uses):
-            return False  # images, and the log itself
+            return False  # the rules for snapshots, and the log itself
         if unit.head in self.boxes and not within(unit.rule.head, self.path):
-            return False  # a view that a protocol follows
+            return False  # a view that is handed to another protocol
         modes = {self.modes[use.node] for use in unit.uses}
         if not modes <= {SEQ, CONST}:
             return False  # something other than a command prompts the rule
@@ -132,9 +135,10 @@ class Effects:
         return SEQ in modes or unit.head in self.kinds
 
     def _deciding(self, units: Sequence[Unit]) -> list[Unit]:
-        """Return the rules without those for views that no other rule here reads.
+        """Return the rules, except those that fill a view which none of the rules reads.
 
-        But two rows with one key would make the tick fail, also in such a view.
+        The rules of such a view stay if it has a key, because a key conflict would make the tick
+        fail.
         """
         read = {use.node for unit in units for use in unit.uses}
         kept = [
@@ -191,7 +195,10 @@ class Effects:
         return not isinstance(arg, ir.Aggregate) and self.caused(unit, Key((arg,))) is not None
 
     def is_exact(self, unit: Unit, node: str, args: Sequence[ir.HeadArg], place: int) -> bool:
-        """Return whether a column has an argument as it is.  Two ints may become one float."""
+        """Return whether a column stores an argument unchanged.
+
+        A conversion may merge values: two ints may become one float.
+        """
         if isinstance(arg := args[place], (ir.Aggregate, ir.Wild)):
             return False
         type_ = self._checker.expr(arg, self._checker.rule(unit.rule))
@@ -202,11 +209,14 @@ class Effects:
         return RuleChecker(self.system.program(self.role))
 
     def keeps(self, unit: Unit, node: str, args: Sequence[ir.HeadArg], place: int) -> bool:
-        """Return whether a column has a value that follows from the command, as it is."""
+        """Return whether a column stores, unchanged, a value that follows from the command."""
         return self.follows(unit, args[place]) and self.is_exact(unit, node, args, place)
 
     def caused(self, unit: Unit, key: Key) -> tuple[str, Key] | None:
-        """Return a key of a rule as one of the rows that prompt it, and their collection."""
+        """Express a rule's key by the columns of the command row that triggers the rule.
+
+        Return that row's collection and the new key, or None if the key needs other rows.
+        """
         for use in self.rows(unit):
             if (found := of_row(key, use.atom, self.items[use.node], unit.body)) is not None:
                 return use.node, found

@@ -65,13 +65,13 @@ def keys_of_commands(after: Inference, role: str, path: str) -> dict[str, frozen
             return _needed(search(shared))
         except Unknown as unknown:
             if shared.isdisjoint(unknown.labels):
-                break  # the kinds to blame are applied alone already, and that did not help
+                break  # These kinds were excluded from sharing already, and that did not help.
             shared -= unknown.labels
     return {}
 
 
 def _needed(keys: Mapping[str, frozenset[Key]]) -> dict[str, frozenset[Key]]:
-    """Leave out long keys if some value of them is always a key of its own.
+    """Drop the keys of several values if one of these values is always a key by itself.
 
     Then two commands with a common long key have this short one in common, too.
     """
@@ -127,11 +127,13 @@ class _Keys:
     def _allow(self, unit: Unit) -> None:
         """Check what a rule may do at all, and which columns of its tables can be keys."""
         if unit.head in self.effects.kinds and not self.effects.causes(unit):
-            # Its other rows stay, and take effect at every tick, however many there are.
+            # This rule adds rows without any command.  They would take effect in every tick, so the
+            # number of ticks would matter.
             raise Unknown(self.effects.kinds[unit.head])
         absent = {label for use in unit.negatives for label in self.effects.kinds.get(use.node, ())}
         if absent & self.effects.shared and not self.effects.causes(unit):
-            # While such a command is applied, the rule lacks rows that other commands may need.
+            # The rule negates a command's row.  In that command's tick it would not derive rows
+            # that other commands may need.
             raise Unknown(absent)
         state = self.effects.state(unit)
         if is_volatile(unit.rule) or any(self.effects.modes[node] is not SEQ for node, _ in state):
@@ -156,7 +158,11 @@ class _Keys:
             self._narrow()
 
     def _narrow(self) -> None:
-        """Drop the columns at which some rule has no value of the command, or of its other rows."""
+        """Drop the columns that cannot be keys.
+
+        In a rule that a command triggers, a key column must hold a value of the command.  In any
+        other rule, it must hold a variable that all atoms share.
+        """
         again = True
         while again:
             again = False
@@ -237,7 +243,7 @@ class _Keys:
         self._need(*found)
 
     def _need(self, node: str, key: Key) -> None:
-        """Make this key of the rows of commands a key of the commands that cause them."""
+        """Turn a key of the rows in `node` into a key of the commands that cause these rows."""
         if (node, key) in self.seen:
             return
         self.seen.add((node, key))

@@ -4,8 +4,8 @@ A replica takes a row from its own client, and tells all other replicas of it.  
 the row belong together.  If the second message were a command of its own, it would come later in
 the log: of two replicas that do this at the same time, each would end with the row of the other.
 
-So the first command serves both.  Every replica sees it, and those that the row is not for derive
-what its receiver would have sent to them.
+So the first command serves both purposes.  Every replica sees that command.  Each other replica
+derives from it the row that the receiving replica would have forwarded.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ class Forwarded:
     def at_the_others(self, head: str, seen: str) -> ir.Rule:
         """Return the sending rule as the other replicas evaluate it.
 
-        `seen` holds the rows of the trigger with the replica that they are for.  That replica takes
-        the place of `here`, and `head` gets what it would have sent here.
+        `seen` holds the rows of the trigger, each with the replica that it is for.  That replica
+        takes the place of `here`.  `head` gets the rows that this replica would have been sent.
         """
         to = self.rule.args[0]
         assert isinstance(to, ir.Var)
@@ -56,7 +56,7 @@ class Forwarded:
 def forwarded(
     program: ir.Program, rule: ir.Rule, role: str, triggers: Collection[str]
 ) -> Forwarded | None:
-    """Return how a rule tells all other nodes of its role of a row of `triggers`, if it does."""
+    """Recognize a rule that forwards a row of `triggers` to all other nodes of its role."""
     declared = {c.name: c for c in program.collections}
     to = rule.args[0]
     atoms = [part for part in rule.body if isinstance(part, ir.Atom)]
@@ -84,7 +84,10 @@ def forwarded(
 
 
 def keeps_its_key(forward: Forwarded, trigger: Sequence[int], sent: Sequence[int]) -> bool:
-    """Return whether a forwarded row has the key of its trigger; both are given as columns."""
+    """Return whether a forwarded row has the same key as its trigger.
+
+    `trigger` and `sent` list the key columns of the two rows.
+    """
     received, args = forward.trigger.args, forward.rule.args
     return all(
         isinstance(received[a], ir.Var) and received[a] == args[b]
@@ -106,8 +109,8 @@ def may_overtake(program: ir.Program, rule: ir.Rule) -> bool:
 def may_fail_alone(program: ir.Program, trigger: str, sent: str) -> bool:
     """Return whether the receiver of a trigger may skip its command, while the others take it.
 
-    They would then get a row that the receiver has never sent.  That needs a rule which can fail,
-    and which the forwarded row does not reach in the same form.
+    The others would then get a row that the receiver never sent.  This can happen only if the
+    trigger reaches a rule that can fail, and the forwarded row reaches no rule of the same form.
     """
     keyed = {
         one.name

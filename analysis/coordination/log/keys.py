@@ -10,27 +10,27 @@ from bloomish.analysis.coordination.log.shard import spread
 from bloomish.analysis.graph import System
 
 Places = Mapping[str, int]
-"""Collection -> the place of its key column."""
+"""Collection -> the index of its key column."""
 
 
 @dataclass(frozen=True, slots=True)
 class Shard:
-    """The columns of a key, with their places in every collection that has them."""
+    """The columns of a key, with their indices in every collection that has them."""
 
     names: tuple[str, ...]
     places: tuple[Places, ...]
 
     def of(self, node: str) -> tuple[int, ...]:
-        """Return the places of the key's columns in a collection."""
+        """Return the indices of the key's columns in a collection."""
         return tuple(places[node] for places in self.places)
 
 
 def key_of(
     system: System, role: str, entries: Sequence[str], written: str, gate: Sequence[str]
 ) -> Shard:
-    """Return the columns of a gate that can split the log of these entries, if any.
+    """Return the columns among `gate` by which the log of these entries can be sharded.
 
-    `written` is the collection whose columns the gate names.
+    `gate` has names of columns of the collection `written`.
     """
     program = system.program(role)
     names = {system.id(role, c.name): c.name for c in program.collections}

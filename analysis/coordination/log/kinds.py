@@ -27,9 +27,9 @@ class Log:
     what: str
 
     def sender(self, replaced: Iterable[ir.Collection], is_keeper: bool) -> str:
-        """Return the module of a role whose commands take the place of rows in some collections.
+        """Return the module with which a role submits commands instead of the rows of `replaced`.
 
-        The module keeps the strongest promise that a channel among these has made.
+        The module keeps the strongest guarantee, durable or FIFO, of any replaced channel.
         """
         name = f"{self.keeper}Peer" if is_keeper else self.outbox
         channels = [one for one in replaced if one.kind == "channel" and one.durable]

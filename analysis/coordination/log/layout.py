@@ -38,7 +38,7 @@ class Layout:
 
 
 def layout_of(inference: Inference, role: str, entries: Sequence[str]) -> Layout:
-    """Return what a role is whose rules depend on the order of these entries."""
+    """Return whether a role's nodes are replicas or shards, judged by the rows of `entries`."""
     system = inference.system
     if system.sizes[role] == 1:
         return Layout("one node")
@@ -99,10 +99,10 @@ def _why_several(inference: Inference, role: str, entry: str, entries: Sequence[
 def _is_single(
     inference: Inference, unit: Unit, place: int, given: Iterable[str], above: frozenset[int]
 ) -> bool:
-    """Return whether a rule derives one value at a place of its head for each row that prompts it.
+    """Return whether a rule derives only one value in head column `place` for each trigger row.
 
-    `given` are the variables of the other places that tell its rows apart.  `above` has the rules
-    that this question is asked for.
+    `given` has the variables of the other head columns, which tell the derived rows apart.  `above`
+    has the rules that the recursion has already visited.
     """
     if unit.id in above:
         return True
@@ -112,8 +112,8 @@ def _is_single(
         return True
     events = ephemeral_collections(system.program(unit.role))
     for use in (use for use in unit.positives if inference.modes[use.node] is not CONST):
-        # A stored row counts only if the message is derived from its values.  Otherwise the row is
-        # a subscription.
+        # A stored row counts as the trigger only if the message is derived from its values.
+        # Otherwise it is a subscription, and one message may match many such rows.
         is_prompt = use.atom.collection in events or known <= closure(
             unit, variables_of(use.atom), Level.TICK
         )
@@ -146,7 +146,7 @@ def _single_variables(
 
 
 def _send_the_same(inference: Inference, first: Unit, second: Unit) -> bool:
-    """Return whether two rules send each row that prompts them, without choosing by a test."""
+    """Return whether two rules send the same rows for the same triggers, without any test."""
 
     def prompts(unit: Unit) -> list[ir.Literal]:
         constant = [use.atom for use in unit.positives if inference.modes[use.node] is CONST]
@@ -157,7 +157,7 @@ def _send_the_same(inference: Inference, first: Unit, second: Unit) -> bool:
 
 
 def _only_sender(system: System, role: str, entries: Sequence[str], changing: Sequence[str]) -> str:
-    """Return the role of one node that sends all changing rows, or ""."""
+    """Return the one-node role that sends all rows of the entries `changing`, or ""."""
     senders = {unit.role for entry in changing for unit in system.producers[entry]}
     if (
         len(senders) != 1

@@ -6,9 +6,9 @@ log: the client submits a claim as a command, and every registry takes the comma
 order of the log, one in each tick.
 
 The log is inserted where the fewest rows pass (`cut.py`).  The collections there are the *entries*.
-Rules that read an entry read what the log delivers instead.  They all do, because the effects of
-one message belong into one tick.  So each run of the result is a run of the original program in
-which messages arrive one by one.
+Rules that read an entry read what the log delivers instead.  All readers of an entry are changed,
+because the effects of one message must happen in one tick.  So each run of the result is a run of
+the original program in which messages arrive one by one.
 
 Shards share no log.  Each takes its own arrivals in turn, from a queue: see `layout.py`.
 
@@ -110,8 +110,8 @@ class LogOptions:
     agreed: bool = False
     """Whether `now()` and `random()` behind a log get agreed values."""
     forced: Mechanism | None = None
-    """With "consensus", even shards share a log.  With "local order", replicas follow the order of
-    one sender."""
+    """The mechanism that the user forces.  With "consensus", even shards share a log.  With "local
+    order", replicas follow the order of their one sender."""
     plain: frozenset[str] = frozenset()
     """The channels that were not durable before any insertion."""
 
@@ -169,9 +169,9 @@ def _by_role(
 ) -> dict[str, tuple[list[Point], list[Unit]]]:
     """Group points by the role that needs a log, with the rules that need an order.
 
-    If a clock decides what is sent, the order is needed by the rules that receive it, unless
-    the sender gets an `agreed` time anyway.  If rows meet by chance before they are sent, it is
-    needed where they meet.
+    The order is not always needed at the flagged rule.  If a clock decides what is sent, the
+    receiving rules need it, unless the sender gets an `agreed` time anyway.  If a message comes
+    from a join whose rows meet only by chance, that join needs it.
     """
     system = inference.system
     by_role: dict[str, tuple[list[Point], list[Unit]]] = {}
@@ -192,7 +192,7 @@ def _by_role(
 
 
 def _joins(inference: Inference, unit: Unit) -> list[Unit]:
-    """Return the rules of other roles whose joins leave gaps in what a rule reads, or the rule."""
+    """Return the joins in other roles that may miss rows which a rule reads; else the rule."""
     system = inference.system
     partial = {one.unit.id for one in inference.conclusions if one.mode is PART}
     queue, elsewhere = [unit], []
@@ -206,7 +206,7 @@ def _joins(inference: Inference, unit: Unit) -> list[Unit]:
 
 
 def _breaks_a_join(system: System, role: str, entries: Sequence[str]) -> str:
-    """Return why a log for these entries would silence a rule of the role, or ""."""
+    """Return why a log for these entries would keep some rule from ever firing, or ""."""
     for unit in (unit for unit in system.units if unit.role == role):
         joined = sources(system, unit, staged=True)
         if joined and joined <= {*entries} and (apart := never_together(system, unit)):
@@ -216,7 +216,7 @@ def _breaks_a_join(system: System, role: str, entries: Sequence[str]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Trial:
-    """A log before some entries, and what the analyser says about the role behind it."""
+    """A log that is tried out for some entries, and the analysis of the role with that log."""
 
     entries: tuple[str, ...]
     layout: Layout
@@ -230,7 +230,7 @@ class _Trial:
     """Whether the role lacks a proof, even if `LogOptions.proved` ignores that."""
     going_on: Sequence[Unit]
     restless: Unit | None
-    """A rule for which the log cannot wait, because it may never rest."""
+    """A rule that may never stop changing the state, so that the log cannot wait for it."""
     waits: bool
 
 
@@ -238,8 +238,8 @@ class _Trial:
 class _Ordering:
     """The insertion of a log at one role, before the rules `goals`.
 
-    Trials of a shared log use its contract, which promises the same as Multi-Paxos in a tenth of
-    the rules.  The search judges the result once more, with the real log.
+    A trial uses the simplified log "contract", which promises the same as Multi-Paxos with a tenth
+    of the rules.  The search judges the result once more, with the real log.
     """
 
     before: CompiledCluster
@@ -275,14 +275,15 @@ class _Ordering:
         if trial.is_flagged and not trial.restless:
             patient = self._tried(trial.entries, wait=True)
             helps = len(patient.unguarded) < len(trial.unguarded)
-            trial = patient if helps or trial.going_on else trial  # only a proof drops the wait
+            # The log waits between commands, unless a proof shows that it need not.
+            trial = patient if helps or trial.going_on else trial
         if why := _breaks_a_join(system, role, trial.entries) or self._why_not_fifo(trial):
             refusals = (Refusal(point.id, point.rule, point.span, why) for point in points)
             return Inserted(self.before, (), tuple(refusals)), {}
         return self._inserted(trial, tuple(reasons.values())), self._left_open(trial)
 
     def _tried(self, entries: tuple[str, ...], wait: bool = False) -> _Trial:
-        """Judge a log before these entries."""
+        """Insert a trial log for these entries, and analyse the result."""
         system, role, options = self.inference.system, self.role, self.options
         agreed = agreement(self.inference, role, entries) if options.agreed else Agreement()
         key = key_of(system, role, entries, self.goals[0].head, _shared_gate(self.points))
@@ -332,7 +333,7 @@ class _Ordering:
             map(self._is_fifo, entries)
         )
         if layout.kind == "one node" and follows:
-            return QUEUES  # a channel keeps an order more cheaply than an outbox
+            return QUEUES  # a FIFO channel is cheaper than a log's outbox
         return log_for(system.sizes[self.role], self.options.kind)
 
     def _why_not_fifo(self, trial: _Trial) -> str:
@@ -401,7 +402,7 @@ class _Ordering:
         return Entry(node, found, is_channel and node in system.external, key.of(node))
 
     def _inserted(self, trial: _Trial, reasons: tuple[str, ...]) -> Inserted:
-        """Insert the real log, as a trial has it."""
+        """Insert the real log, with the entries and options that a trial has found."""
         role, options, after, paths = self.role, self.options, trial.after, trial.paths
         log, layout = trial.log, trial.layout
         deployed, sending = self._carried_out(log, trial.entries, trial.agreed, trial.key, paths)
@@ -412,7 +413,8 @@ class _Ordering:
         if trial.waits:
             deployed = waiting(deployed, after, trial.going_on, role, paths, ORIGIN)
         together: tuple[str, ...] = ()
-        if options.kind != "contract" and not trial.agreed:  # each command has a stamp of its own
+        # Commands with agreed values cannot share a tick, because each has its own time stamp.
+        if options.kind != "contract" and not trial.agreed:
             together, rules = sharing(after, role, paths)
             deployed = insert(deployed, role, (), rules, ORIGIN)
         deployed = _keep_state(deployed, after, role, paths, trial.key)
@@ -487,7 +489,10 @@ def _apart(
 
 
 def _shared_gate(points: Sequence[Point]) -> tuple[str, ...]:
-    """Return the columns that the gates of all points have; the log can be split by these."""
+    """Return the columns that are in the `gate` of every point.
+
+    The log can be sharded by these.
+    """
     gates = [point.gate for point in points]
     return tuple(column for column in gates[0] if all(column in gate for gate in gates))
 
@@ -502,7 +507,7 @@ def _paths(before: CompiledCluster, log: Log, shards: int) -> tuple[str, ...]:
     base = free_path(before, "order")
     if shards == 1:
         return (base,)
-    while free_path(before, f"{base}_1") != f"{base}_1":  # the logs of another role
+    while free_path(before, f"{base}_1") != f"{base}_1":  # another role's logs have these paths
         base += "_"
     return tuple(f"{base}_{n}" for n in range(1, shards + 1))
 
@@ -581,7 +586,7 @@ def _deliver(
     changed = {
         rule.name: (reading(rule, names),)
         for rule in role_of(deployed, role).program.rules
-        if rule.head not in submit  # what submits an entry's rows goes on reading the entry
+        if rule.head not in submit  # the rules that submit must still read the entry itself
     }
     return replace_rules(deployed, role, changed)
 
@@ -589,7 +594,7 @@ def _deliver(
 def _keep_state(
     deployed: CompiledCluster, inference: Inference, role: str, paths: Sequence[str], key: Shard
 ) -> CompiledCluster:
-    """Make the tables that depend on the log alone durable, and part of the log's images."""
+    """Make the tables that depend on the log alone durable, and part of its snapshots."""
     modules = tuple(f"{path}." for path in paths)
     state = {name for name in tables_of_the_log(inference, role) if not name.startswith(modules)}
     deployed = with_durable(deployed, role, state)

@@ -34,7 +34,7 @@ def refused(
 
 
 def unsettled(point: Point) -> str:
-    """Return that a point is still there behind a log."""
+    """Return the message that a point of order remains although a log was inserted."""
     return f"a log does not settle it: {point.why}"
 
 
@@ -83,9 +83,11 @@ def _why(
 
 
 def _asks_the_clock(inference: Inference, point: Point, agreed: bool) -> str:
-    """Return which rule behind a point reads a clock or chance: "p_1 asks for now()", or "".
+    """Describe a rule that feeds a point and reads a clock or chance, or return "".
 
-    Those that have `agreed` values do not count.
+    An example of the result is "p_1 asks for now()".
+
+    If `agreed`, a `now()` or `random()` that gets an agreed value does not count.
     """
     system, lineage = inference.system, inference.known.lineage
     queue, seen = system.stated(point.role, point.rule), set[str]()

@@ -15,12 +15,12 @@ from bloomish import ir
 from bloomish.ir import transform
 
 ELEMENT = "#r"
-"""Begins the names of variables for elements."""
+"""The prefix of the names of the variables that stand for the elements of a set."""
 
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """Some values together: one key for each combination of elements of the `ranges`."""
+    """A tuple of values.  It stands for one key for each combination of elements of `ranges`."""
 
     values: tuple[ir.Expr, ...]
     ranges: tuple[ir.Each, ...] = ()
@@ -50,9 +50,9 @@ def in_terms_of(key: Key, columns: Mapping[int, ir.HeadArg]) -> Key:
 def of_row(
     key: Key, atom: ir.Atom, places: Iterable[int], body: Sequence[ir.Literal]
 ) -> Key | None:
-    """Return a key in a rule as one of a row of `atom`, or None if it needs other rows.
+    """Express a rule's key by the columns of `atom`.  Return None if it needs other rows.
 
-    `places` are the columns that count.
+    Only the columns in `places` may be used.
     """
     columns = {atom.args[place]: column(place) for place in sorted(places, reverse=True)}
     elements: dict[ir.Expr, ir.Expr] = {}
@@ -89,8 +89,8 @@ def of_row(
 def has_a_value(key: Key) -> bool:
     """Return whether the key of a command can always be computed, whatever clients send.
 
-    Otherwise a strange command would not reach the log.  There it is delivered, and skipped if its
-    effects cannot be computed.
+    Otherwise computing the key of a malformed command would fail before the command reaches the
+    log.  The log must deliver such a command, and skip it if its effects cannot be computed.
     """
     elements: dict[ir.Expr, ir.Type] = {}
     for each in key.ranges:

@@ -62,12 +62,12 @@ class Entry:
 
     @property
     def texts(self) -> Mapping[str, ir.Expr]:
-        """Return what the labels of commands are in place of "entry" in the templates."""
+        """The labels of this entry's commands, which replace "entry" and "entry@" in templates."""
         label = label_of(self.collection)
         return {"entry": ir.Const(label), "entry@": ir.Const(label + FOR_SOME)}
 
     def ordered(self, path: str) -> str:
-        """Return the name of the collection that holds the rows that a log delivers of it."""
+        """Return the name of the collection that holds this entry's rows as a log delivers them."""
         return ordered_name(path, self.collection.name)
 
 
@@ -219,10 +219,11 @@ class _Submitter:
         sending.submitters.append(self.name)
 
     def _submit_arriving(self, entry: Entry) -> None:
-        """Submit what comes from outside: an input's rows for this node, all others for all.
+        """Submit rows from outside: an input's rows for this node only, other rows for all nodes.
 
-        A timer that fires at one node prompts all replicas.  With timers of their own, they would
-        act at different places of the log.  A queue of the node's own takes all rows alike.
+        When a timer fires at one node, all replicas act on it.  If each used its own timer, they
+        would act at different positions of the log.  If each node has a queue of its own, all rows
+        are treated alike.
         """
         alone = entry.collection.kind == "input" and bool(self.log.outbox)
         template = templates.ArrivedForOne if alone else templates.Arrived

@@ -1,8 +1,8 @@
 """Let a log wait until a command has taken full effect, if that takes several ticks.
 
-Without it, a replica that applies the next command at once would see another state than one that
-pauses in between.  The wait costs a tick per command.  It is left out only if the prover shows
-that a pause changes nothing.
+Without the wait, a replica that applies the next command at once would see a different state than a
+replica that pauses in between.  The wait costs a tick per command.  It is left out only if the
+prover shows that a pause changes nothing.
 """
 
 from __future__ import annotations
@@ -26,8 +26,9 @@ from bloomish.notation.program import Program
 def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[Unit]:
     """Return the rules for which a log waits: all that may change its state in a later tick.
 
-    `commands` are the collections with what it delivers.  A command's own changes of tables are
-    complete in the next tick.  So are the rows that a table gets from constants at the start.
+    `commands` are the collections with the rows that the log delivers.  A command's own changes of
+    tables are complete in the next tick.  So are the rows that a table gets from constants at the
+    start.
     """
     system = after.system
     behind = (*rules_behind(system, role, commands), *goes_on(after, role))
@@ -47,9 +48,9 @@ def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[Unit]
 def endless(after: Inference, rules: Iterable[Unit]) -> Unit | None:
     """Return one of these rules that may change the state again and again without any message.
 
-    A log that waited for it would never deliver again.  A cycle that only moves rows has few
-    states, and so has one that counts up to a limit, or works off a queue.  One that computes
-    other values may not rest.
+    A log that waited for such a rule would never deliver again.  A cycle of rules is taken to end
+    if it only moves rows, counts up to a limit, or empties a queue.  A cycle that computes other
+    values may never end.
     """
     system = after.system
     for unit in rules:
@@ -57,7 +58,8 @@ def endless(after: Inference, rules: Iterable[Unit]) -> Unit | None:
             return unit
         if not any(system.recursive(unit, use) for use in unit.positives):
             continue
-        if after.known.lineage.is_prompted(unit):  # a transient row: any other literal may end it
+        # The rule passes on a one-tick row.  It is endless only if no other literal can stop it.
+        if after.known.lineage.is_prompted(unit):
             if len(unit.body) == 1 and unit.positives[0].node == unit.head:
                 return unit
         elif not all(_is_bounded(unit, arg) for arg in unit.rule.args):
@@ -120,7 +122,7 @@ def _is_bounded(unit: Unit, arg: ir.HeadArg) -> bool:
 
 
 def _limit(test: ir.Expr, number: ir.Var, above: bool) -> ir.Expr | None:
-    """Return the value that a test keeps above a number, or below it."""
+    """Return the upper limit that a test sets for `number`, or the lower one if not `above`."""
     if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):
         low, high = (test.left, test.right) if "<" in test.op else (test.right, test.left)
         mine, limit = (low, high) if above else (high, low)
@@ -200,7 +202,7 @@ def _waiting(
 
 
 def _unless_in(removing: ir.Program, added: Sequence[str]) -> ir.Program:
-    """Return the template for a deletion without the rows that are added again in the same tick."""
+    """Return the template for a deletion, changed to ignore rows that the same tick adds again."""
     (rule,) = removing.rules
     absent = (replace(atoms_of(rule)[0], collection=name, negated=True) for name in added)
     return replace(removing, rules=(replace(rule, body=(*rule.body, *absent)),))

@@ -2,8 +2,8 @@
 
 Every rule that a deposit leads to joins rows of one account with rows of the same account, and
 derives rows of it.  So messages about different accounts never meet, in one tick or in several.
-They need an order only among those of one account, and may be in different logs or behind different
-locks.  Source: Helland, "Life beyond Distributed Transactions" (CIDR 2007).
+Only the messages of one account need an order.  Different accounts may use different logs or
+different locks.  Source: Helland, "Life beyond Distributed Transactions" (CIDR 2007).
 """
 
 from __future__ import annotations
@@ -67,7 +67,8 @@ def obstacle(program: ir.Program, entries: Sequence[str]) -> str:
 def _places(collection: ir.Collection) -> list[int]:
     """Return the columns that can hold the key.
 
-    Rows with the same `Key` replace each other or merge, so no other column can separate them.
+    Rows with the same `Key` replace each other or merge, so only a `Key` column can assign rows to
+    shards.
     """
     declared = [place for place, column in enumerate(collection.columns) if column.key]
     return declared or list(range(len(collection.columns)))

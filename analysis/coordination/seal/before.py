@@ -1,4 +1,4 @@
-"""Finds questions about what came before something, which no seal can answer.
+"""Finds rules that ask what arrived before some event, which no seal can answer.
 
 An auction house accepts a bid if the item is not `closed`.  When the item is closed, the best bid
 wins.  With a seal, the house would first wait until it knows all closed items, and then accept bids
@@ -13,9 +13,11 @@ from bloomish.analysis.properties.lineage import Lineage
 
 
 def asks_what_came_before(system: System, lineage: Lineage, unit: Unit) -> tuple[Use, Unit] | None:
-    """Return an atom whose rows must be missing, and a rule that needs them beside the result.
+    """Return a negated atom of a rule, and a second rule that contradicts it once it is sealed.
 
-    An invariant says that it will never have both.
+    The second rule joins the first rule's result with a row that had to be missing for that result.
+
+    Invariants do not count as such a rule, because they say that the join has no match.
     """
     readers = [one for one in system.judged if system.nodes[one.head].kind != "invariant"]
     for absent in unit.negatives:
@@ -31,7 +33,7 @@ def asks_what_came_before(system: System, lineage: Lineage, unit: Unit) -> tuple
 
 
 def _joined(lineage: Lineage, unit: Unit, absent: Use, result: Use, present: Use) -> bool:
-    """Return whether two atoms of a rule need a result, and the row that was missing for it."""
+    """Return whether two atoms join a rule's result with the row that the rule negates."""
     accepted = lineage.trace(result.node, unit.head)
     came = lineage.trace(present.node, absent.node)
     if accepted is None or came is None:

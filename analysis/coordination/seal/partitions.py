@@ -2,11 +2,11 @@
 
 Smaller parts are better, because an answer about one job need not wait for the others.  But
 
-- all questions about a stream must be asked for at least these parts, and
-- the client of every sender must be able to say that one of them has ended.
+- every question about a stream must group by the columns that name a part, and
+- the client of every sender must be able to say that a part has ended.
 
-A client ends everything that it feeds in one way.  So the streams of one role end in the same
-parts, or as wholes.
+A client has only one way to end all the streams that it feeds.  So the streams of one role all end
+in the same parts, or each ends as a whole.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def partition(
         stream.part = tuple(sorted(asked.get(node, every).intersection(*can_end)))
         made_of_sealed = any(end.sealed for end in stream.ends)
         if node in asked and not made_of_sealed and _is_single_row(system, stream):
-            stream.part = ()  # nobody ends rows one by one
+            stream.part = ()  # no client would end each row separately
         _prefer_declared(system, stream)
     parts: list[tuple[int, ...]] = []
     while parts != (now := [stream.part for stream in streams.values()]):
@@ -130,7 +130,7 @@ def ending_columns(stream: Stream, end: End) -> tuple[ir.Column, ...]:
 
 
 def _sealed_by(system: System, contracts: Contracts, rows: str) -> frozenset[str]:
-    """Return the columns whose values end one by one in a collection that is sealed already."""
+    """Return the columns that name a part of a collection that is already sealed."""
     columns = system.nodes[contracts.by_rows[rows].complete].columns
     return frozenset() if is_whole(columns) else frozenset(column.name for column in columns)
 

@@ -111,8 +111,8 @@ class _Plan:
     def messages(self, node: str) -> int:
         """Return the number of messages that end one part of a channel.
 
-        They are a count and its acknowledgement, between each producer and each consumer.  If the
-        channel is a cycle, they are between each two nodes.
+        Each producer sends each consumer a count, and gets an acknowledgement.  If the channel is a
+        cycle, each node does so with every other node.
         """
         if self.streams[node].stream.is_cycle:
             nodes = sum(map(self.size, self.splice.declaring(node)))
@@ -120,7 +120,7 @@ class _Plan:
         return 2 * self.producers(node) * self.consumers(node)
 
     def round_trips(self, node: str) -> float:
-        """Return the time from the end of a stream's inputs to its own."""
+        """Return the round trips between the end of a stream's inputs and the end of the stream."""
         sealed = self.streams[node]
         if not sealed.is_channel:
             return 0.0

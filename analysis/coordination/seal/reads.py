@@ -2,8 +2,8 @@
 
 A client asks how many likes a post has.  A seal would answer when all clients have promised never
 to like again, and in a running application they never do.  So such a read goes through a log, which
-answers with the rows so far.  It gets a seal only if the program asks for the last word: by
-`final=True`, or by an input with which its clients say that they have finished.
+answers with the rows so far.  The read gets a seal only if the program asks for the final answer:
+by `final=True`, or by an input with which its clients say that they have finished.
 """
 
 from __future__ import annotations
@@ -31,7 +31,8 @@ def would_wait_for_ever(inference: Inference, point: Point) -> bool:
         return False
     askers = {kind for use in question.passing for kind in _sources(system, use.node)}
     if "input" not in askers and not any(one.kind == "channel" for one in results):
-        return False  # no answer goes back to whoever asked, as with the checkout of a cart
+        # The answer does not go back to whoever asked.  An example is the checkout of a cart.
+        return False
     return any(
         end.inputs and not any(one.kind == "ends" for one in system.program(end.role).assumptions)
         for stream in survey.streams.values()
@@ -40,7 +41,7 @@ def would_wait_for_ever(inference: Inference, point: Point) -> bool:
 
 
 def _sources(system: System, node: str) -> set[str]:
-    """Return the kinds of the collections from which a node derives rows, up to its channels."""
+    """Return the kinds of the collections that feed a collection, without crossing a channel."""
     queue = [node]
     for id in queue:
         if system.nodes[id].kind != "channel":

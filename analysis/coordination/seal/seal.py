@@ -35,7 +35,7 @@ from bloomish.notation.cluster import CompiledCluster
 
 
 def sealable(inference: Inference, report: Report, point: Point) -> str:
-    """Return why a point cannot be sealed, "" if it can, now or after another one."""
+    """Return why a point cannot be sealed, or "" if it can be, now or after another point."""
     why = _hindrance(inference, point)
     if isinstance(why, NotYet):
         others = (other for other in report.points if other.id != point.id)
@@ -44,7 +44,7 @@ def sealable(inference: Inference, report: Report, point: Point) -> str:
 
 
 def too_fine(inference: Inference, point: Point) -> frozenset[str]:
-    """Return the columns that divide a seal below a point into parts too small for the point."""
+    """Return the columns by which an earlier seal has smaller parts than a point can use."""
     why = _hindrance(inference, point)
     return why.columns if isinstance(why, TooFine) else frozenset()
 
@@ -63,7 +63,7 @@ def _hindrance(
 def _survey(
     inference: Inference, points: Sequence[Point], coarse: Set[str]
 ) -> tuple[Survey, list[WaitingRule]]:
-    """Return what these points ask, and the streams below, divided into parts.
+    """Return the streams that these points depend on, divided into parts, and their questions.
 
     Raise Unsealable if one of them cannot be sealed.
     """

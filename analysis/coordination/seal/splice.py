@@ -5,7 +5,7 @@ Take a reducer that counts the words that mappers send, job by job:
 - The mappers' rule sends its words through a module, which counts them.
 - A module at the reducer keeps the words, and knows when all of a job are there.
 - The rule for the total reads the kept words, and has one more condition: `complete(job)`.
-- Rows of an event that asks for the total are kept until the answer is there.
+- If an event asks for the total, its row is kept until the answer is there.
 
 The modules are those of `programs/sealing.py`, the rules between them those of `templates/seal.py`.
 """
@@ -52,7 +52,7 @@ class SealedStream:
     row: tuple[ir.Column, ...]
     """The module's other columns."""
     order: tuple[int, ...]
-    """Where the stream has the columns of `part` and `row`, except for the column `WHOLE`."""
+    """The stream's index of each column of `part` and `row`, except for the column `WHOLE`."""
 
     @property
     def rows(self) -> str:
@@ -71,7 +71,7 @@ class SealedStream:
 
 
 class Splice:
-    """All questions of one pass, so that they share streams and their ends."""
+    """Inserts the seals for all questions of one pass, which share streams and their ends."""
 
     def __init__(
         self, given: CompiledCluster, survey: Survey, questions: Sequence[WaitingRule]
@@ -122,12 +122,16 @@ class Splice:
         columns: Columns | None = None,
         roles: Mapping[str, str] | None = None,
     ) -> ir.Rule:
-        """Add a template's rule to a role, and return it.  The part of a whole stream is `True`."""
+        """Add a template's rule to a role, and return it.
+
+        If a stream ends as a whole, its only part is named `True`.
+        """
 
         columns = columns or {}
         program = filled(template, path, names, columns, roles=roles)
         (rule,) = program.rules
-        if any(column is WHOLE for column in columns.get("part", ())):  # a user's may be equal
+        # Compare by identity, because a column of the user may be equal to `WHOLE`.
+        if any(column is WHOLE for column in columns.get("part", ())):
             rule = with_value(rule, WHOLE.name, YES)
         self.collections.setdefault(role, []).extend(program.collections)
         self.rules.setdefault(role, []).append(rule)
@@ -146,7 +150,8 @@ class Splice:
             chosen.insert(0, WHOLE)
         name = ("Terminating" if stream.is_cycle else "Both") if channel else "Keeper"
         width = len(stream.part) or 1
-        if stream.part and is_whole(tuple(chosen[:width])):  # later seals must see the difference
+        # Rename a user's column that looks like `WHOLE`, so that later seals can tell them apart.
+        if stream.part and is_whole(tuple(chosen[:width])):
             chosen[0] = replace(chosen[0], name=f"{WHOLE.name}_")
         columns = free_names(chosen, module(f"{MODULE}:{name}").program)
         name = declared.collection.name.replace(".", "_")
@@ -278,7 +283,7 @@ class Splice:
         return None
 
     def _ends(self, role: str) -> None:
-        """State when each stream ends that the role sends, or that its clients feed."""
+        """Add the rules that end each stream which the role sends, or which its clients feed."""
         for node, sealed in self.streams.items():
             rules: list[ir.Rule] = []
             for end in (end for end in sealed.stream.ends if end.role == role):
@@ -288,7 +293,7 @@ class Splice:
                     part = {"part": columns or (WHOLE,)}
                     rule = self._fill(role, templates.EndsAfter, sealed.path, names, part)
                     rules.append(_reading(rule, name, order, len(order)) if columns else rule)
-            if rules:  # one rule that asks for all
+            if rules:  # merge them into one rule that needs all conditions
                 body = dict.fromkeys(part for rule in rules for part in rule.body)
                 self.rules[role][-len(rules) :] = [replace(rules[0], body=tuple(body))]
             if not sealed.is_channel and sealed.stream.ends[0].role == role:
@@ -299,7 +304,7 @@ class Splice:
     ) -> Iterator[tuple[str, Sequence[int]]]:
         """Yield what must be complete before a sender has finished a part.
 
-        Each comes with the places of the part's columns there.
+        Each collection comes with the indices that the part's columns have in it.
         """
         if end.inputs:
             yield f"{self.path}.over", range(len(columns))
@@ -322,7 +327,7 @@ class Splice:
     # --------------------------------------------------------------------- rules
 
     def _keep(self, role: str) -> None:
-        """Keep the rows of events that ask, until the answer is there."""
+        """Keep the rows of the events that ask a question, until the answer is there."""
         for question in self.questions:
             if question.unit.role != role:
                 continue
@@ -369,7 +374,7 @@ class Splice:
                 yield question.unit
                 yield from question.rules.values()
             elif any(use.node == node for use in question.passing):
-                yield question.unit  # the module keeps the rows that ask
+                yield question.unit  # the module keeps the rows of the asking event
         for other, sealed in self.streams.items():
             for end in sealed.stream.ends:
                 if node in end.channels or (node == other and sealed.stream.is_cycle):
@@ -412,7 +417,7 @@ class Splice:
         return [replace(atom, collection=f"{sealed.path}.item", args=item)]
 
     def _conditions(self, question: WaitingRule) -> Iterator[ir.Literal]:
-        """Yield the conditions that all rows are there that a question asks for."""
+        """Yield the conditions that hold once all rows that a question needs have arrived."""
         for node, columns in question.streams.items():
             sealed = self.streams[node]
             part = tuple(columns[at] for at in sealed.stream.part) or (YES,)
@@ -451,9 +456,10 @@ class Splice:
 
 
 def _reading(rule: ir.Rule, name: str, order: Sequence[int], width: int) -> ir.Rule:
-    """Return a rule that reads a collection whose columns are in another order, or more.
+    """Return a rule whose atoms on `name` have their arguments rearranged into `width` columns.
 
-    The last arguments belong at the places `order`; the part of a whole stream has no place.
+    The last arguments of an atom move to the indices in `order`, and all other columns get `_`.
+    The part of a stream that ends as a whole is dropped.
     """
     body: list[ir.Literal] = []
     for part in rule.body:

@@ -1,11 +1,11 @@
-"""What an answer depends on, who feeds it, and how these can say that they have finished.
+"""The streams that an answer depends on, who feeds them, and how each feeder ends them.
 
 A *question* is a rule that asks whether all rows of something have come: a total, or an absence.
 The channels and inputs whose rows it needs are its *streams*.  In a word count, the question is the
 total, the stream is the channel `word`, and mappers feed it from their input `document`.
 
-A channel ends when all its senders have finished.  A sender has finished when the inputs have ended
-that it makes its rows of, or at once if it makes them of constants.
+A channel ends when all its senders have finished.  A sender has finished when all inputs from which
+it derives its rows have ended.  If it derives them from constants, it has finished at once.
 
 A stream may end in parts, such as job by job.  This is possible if
 
