@@ -109,7 +109,8 @@ class JoinedNode(RemoteNode):
     async def open(self) -> None:
         """Start the node.  If others must start first, return at once: the requests wait for them.
 
-        Web servers ignore Ctrl-C until the start of their application is over.
+        Waiting here would block Ctrl-C, which web servers ignore until their application has
+        started.
         """
         try:
             await super().open()

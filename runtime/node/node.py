@@ -2,9 +2,9 @@
 
 `loop.py` takes rows in and ticks, and `native_loop.py` lets the engine do that without Python.
 `commit_schedule.py` and `commits.py` write to the disk, and `sender.py` and `repeats.py` send to
-the peers.  `observer.py` logs what is unusual, and `recorder.py` writes the trace.  `clients.py`
-answers the requests of applications, and `administration.py` those of operators.  `upkeep.py` keeps
-the store small.
+the peers.  `observer.py` logs what is unusual, and `recorder.py` writes the trace.
+`clients/requests.py` answers the requests of applications, and `administration.py` those of
+operators.  `upkeep.py` keeps the store small.
 """
 
 from __future__ import annotations

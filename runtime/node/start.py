@@ -127,7 +127,7 @@ class Handover:
     tail: LogTail | None = None
     """The log entries that the previous version has kept for a backup."""
     has_installed: bool = False
-    """Whether the node before has stopped for a snapshot."""
+    """Whether the previous node of this process stopped to install a snapshot."""
 
 
 def make_node(
@@ -141,8 +141,8 @@ def make_node(
 ) -> Node:
     """Return a node of a cluster, ready to begin.  Raise BloomishError if that is impossible.
 
-    `logs` has the replicas of each role that keeps a log.  `handover` has what the node before has
-    left, and gets what this one leaves.
+    `logs` has the replicas of each role that keeps a log.  `handover` brings what the previous node
+    of this process has prepared, and receives what this node prepares for the next one.
     """
     declared, newest = loaded
     restarts = handover is not None
@@ -218,7 +218,7 @@ def make_node(
 
 
 def _take_store(handover: Handover, newest: Version) -> Store:
-    """Return the store of the version before, with the tables of the newest one."""
+    """Return the store of the previous version, with its tables converted to the newest one."""
     old, store, migrate = handover.old, handover.store, (handover.trial or newest).switched
     assert old is not None and store is not None
     handover.old = handover.store = handover.evaluator = handover.trial = None
@@ -293,11 +293,11 @@ async def begin(node: Node, clocks: ClockWatch | None = None) -> None:
 
 
 async def _found_or_join(node: Node, founding: Founding) -> None:
-    """Tell the rules what a replica with an empty disk is to its log."""
+    """Find out whether a replica with an empty disk founds or joins its log; tell the rules."""
     await founding.waiting.wait()
     if founding.waiting.restored:
         node.stop()
-        await asyncio.Future()  # another node begins, with the restored store
+        await asyncio.Future()  # wait until cancelled: a new node starts with the restored store
     if await founding.is_founder():
         for name in present_in_logs(node.program, FOUNDED):
             node.evaluator.insert(name, [(node.transport.context.identity, founding.salt)])
@@ -456,7 +456,8 @@ async def keep_running(
                 transfers.install()
                 if node.stopped or told_to_stop.is_set():
                     return node.stopped or ""
-                node.evaluator.restore(empty)  # or the memory would have both states
+                # Free the old rows, or both states would be in memory.
+                node.evaluator.restore(empty)
                 options, handover, begun = (
                     replace(options, version=""),
                     Handover(has_installed=True),

@@ -47,7 +47,7 @@ class Administration:
         self.running_tasks = Counter[str]()
         """How many functions of each task of a service run."""
         self.checksum_seconds = 0.0
-        """The processor time that the node has spent to sum rows."""
+        """The processor time that the node has spent on checksums."""
         self._program, self._node, self._loop, self._clients = program, node, loop, clients
         self._upkeep, self._repair_files, self._recorder = upkeep, repair_files, recorder
         self.followers = Followers(node, upkeep.store.path if upkeep.store else None)
@@ -211,7 +211,7 @@ class Administration:
         reply(client, request, self._node.founding.introduced(replica, disk))
 
     def _beginning(self, client: ClientConnection, request: int, order: str, *more: Any) -> None:
-        """Reply with the state of a replica's first start, or pass an order to `waiting.py`."""
+        """Report the state of a replica's first start, or pass an order on to `waiting.py`."""
         if (founding := self._node.founding) is None:
             return reply(client, request, "")
         waiting = founding.waiting
@@ -230,5 +230,5 @@ class Administration:
         return self._clients.replies.reply_later(client, request, obey())
 
     def _origin(self, client: ClientConnection, request: int) -> None:
-        """Reply with what a WELCOME says about the cluster, now that the node has begun."""
+        """Reply with the node's `Origin`.  An earlier WELCOME may not have had the identity yet."""
         reply(client, request, self._node.transport.context.origin._asdict())

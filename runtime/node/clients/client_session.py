@@ -17,7 +17,7 @@ from bloomish.runtime.node.clients.intake import OpenQuestions, Quota
 UNCONFIRMED = 32 << 20
 """How many bytes of answers a node keeps for a client.  Beyond that, it forgets the oldest."""
 LONGEST = 60.0
-"""No caller of a service waits for more seconds."""
+"""The longest time-out of a call of a service, in seconds."""
 TIMEOUTS = 1_000
 """How many changes of a client's time-out a node keeps."""
 _KEEPING, _NUMBER = 48, 9
@@ -44,8 +44,9 @@ class ClientSession:
         self.forgetting: asyncio.TimerHandle | None = None
         """Ends the session if its client does not come back."""
         self._timeouts: deque[tuple[int, float]] = deque(maxlen=TIMEOUTS)
-        """Pairs of a request's number, and the client's time-out in seconds from that request
-        on."""
+        """The client's time-outs, as pairs: the number of the first request to which a time-out
+        applies, and its seconds.
+        """
         self._confirmed = 0
         """How many answers the client has confirmed, or the node has forgotten."""
         self._unconfirmed: deque[bytes] = deque()
@@ -63,7 +64,7 @@ class ClientSession:
         return 0 if self.open_questions.refuses else self.quota.size
 
     def waits(self, request: int, seconds: float) -> None:
-        """Note for how long the client waits for the answers to later questions."""
+        """Note the client's time-out in `seconds`, for its questions from `request` on."""
         self._timeouts.append((request, min(seconds, LONGEST)))
 
     def timeout_of(self, request: int) -> float:
@@ -125,7 +126,7 @@ class ClientSession:
         return answers >= self._confirmed
 
     def begin(self, name: str, answers: int) -> None:
-        """Give the session a name.  The client has this many answers of an earlier process."""
+        """Name the session.  `answers` is how many answers the client got before a restart."""
         self.name, self._confirmed = name, answers
         self.prefix = str(name or id(self))
 

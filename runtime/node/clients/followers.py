@@ -54,7 +54,7 @@ class Report(NamedTuple):
     """The slot that the replica applies next."""
     epoch: int
     version: str
-    """That of the epoch."""
+    """The version of the program in the current epoch."""
     setback: float
     first: int
     """The first entry that the replica still has."""
@@ -113,7 +113,10 @@ class Followers:
         return {"follow_log": self._follow_log}
 
     def begin(self) -> None:
-        """Expect the follower of the last run.  Call this after the first tick."""
+        """Keep log entries for the backup that followed this node before its restart.
+
+        Call this after the first tick.
+        """
         with suppress(OSError, ValueError, TypeError):
             self._newest = _checked(json.loads(self._path.read_text())) if self._path else None
         core = self._node.core

@@ -4,9 +4,10 @@ Nobody knows how large an answer is before the tick that derives it.  So a tick 
 of a client's questions, and the others stay in its connection.  The quota grows while the answers
 are small, and shrinks when they are large.
 
-A question may also wait for its answer, for example while a log has no majority.  A client that has
-too many of those waits, too.  If none of them ends, its further questions are refused, because its
-next requests may be the ones that end them.
+A question may also wait for its answer, for example while a log has no majority.  If a client has
+too many unanswered questions, the node stops reading from it.  If none of them ends for a while,
+the node reads on and refuses the client's further questions.  It must read on, because the client's
+next requests may be the ones that end the open questions.
 """
 
 from __future__ import annotations
@@ -36,10 +37,10 @@ class Quota:
         self.size = FIRST_QUOTA
         self._tick = self._used = 0
         self._answers = self._bytes = 0
-        """What the client has got since the quota was last used up."""
+        """How many answers and bytes the client has received since the quota was last used up."""
 
     def use(self, questions: int, tick: int) -> bool:
-        """Count questions that come after a tick.  Return whether the quota is used up."""
+        """Charge `questions` to the quota of this `tick`.  Return whether it is used up."""
         if tick != self._tick:
             self._tick, self._used = tick, 0
         self._used += questions
@@ -63,9 +64,9 @@ class OpenQuestions:
     def __init__(self, count: Callable[[], int]) -> None:
         self._count = count
         self._open = self._bytes = 0
-        """What the last count has found."""
+        """The number and the bytes of the unanswered questions at the last count."""
         self._new = self._new_bytes = 0
-        """What has come since."""
+        """The number and the bytes of the questions that have arrived since the last count."""
         self._counted = 0.0
         self.refuses = False
 
@@ -87,7 +88,10 @@ class OpenQuestions:
             )
 
     def _is_full(self) -> bool:
-        """Count, and estimate the size: the newest questions are most likely to be open."""
+        """Count the unanswered questions, and return whether they have reached a limit.
+
+        Their bytes are estimated, on the assumption that the newest questions are the open ones.
+        """
         found = self._count()
         new = min(found, self._new)
         older = self._bytes * (found - new) // max(self._open, 1)

@@ -3,7 +3,7 @@
 A question is a row of an input whose first column is `request`.  Its answer is the first row of any
 output that has the same value in its own column `request`.
 
-The engine reads all questions that arrive together, and finds all answers of a tick.  Those
+The engine reads all questions that arrive together, and finds all answers of a tick.  The answers
 for one client share a message.
 """
 
@@ -116,7 +116,7 @@ class Questions:
     def take(
         self, evaluator: Evaluator, session: ClientSession, buffer: bytearray, span: Span
     ) -> tuple[int, int]:
-        """Put the questions with which some frames begin into the next tick.
+        """Put the questions in the leading frames of `span` into the next tick.
 
         Return their size and their number.  Only the engine does this, and only for questions
         that are new and fit their columns.
@@ -164,7 +164,7 @@ class Questions:
                     self.answer(output, tick.added[output])
 
     def find_old_answer(self, contents: Callable[[str], Sequence[Row]]) -> None:
-        """Send the answers that views already have, after questions were repeated."""
+        """Answer repeated questions from the rows that views already hold."""
         for output in self._views:
             self.answer(output, contents(output))
 

@@ -7,7 +7,8 @@ the changes after its cursor.  The node keeps the recent changes of an object, a
 client but its question.  So a slow client costs no memory, and a lost connection loses no change.
 
 The engine finds a range by looking at all keys.  If that is slow twice, the node sorts the object's
-rows, and keeps them in order for as long as clients ask.  A crowd waits for the sorting.
+rows, and keeps them in order for as long as clients ask.  If many requests are queued, they wait
+until the rows are sorted.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ beyond its packed size."""
 SORTED = 256 * MIB
 """An object with more bytes than this is not kept sorted."""
 SLOW = 0.01
-"""Seconds that make a search slow."""
+"""A search that takes more seconds than this counts as slow."""
 WAITING = 100_000
 """How many requests may wait for the changes of one object.  Others are answered at once."""
 PATIENCE = 20.0
@@ -202,7 +203,10 @@ class Ranges:
             raise RequestError(f"{view}: {misfit}") from None
 
     def _has_values(self, asked: Range) -> bool:
-        """Return whether a row can be told from a key that is gone."""
+        """Return whether the view has columns after the key.
+
+        Without them, the change for an added key would look like the change for a deleted key.
+        """
         return len(self._clients.find(asked.view).columns) > 2
 
     # -- reading a range
@@ -220,8 +224,9 @@ class Ranges:
     ) -> None:
         """Send the rows of one moment in any order, without their first column.
 
-        With a `limit`, more rows may be sent than the first ones.  To `follow`, a last row has the
-        cursor and says whether the rows were sent: they are not if they exceed the limit.
+        With a `limit`, the rows include the `limit` smallest ones, but there may be more.  With
+        `follow`, an extra last row holds the cursor and a flag.  The flag is false if the rows
+        exceed the limit; then no rows are sent.
         """
         asked = self._asked(view, name, start, end)
         if limit is not None and (type(limit) is not int or limit < 0):
@@ -347,7 +352,7 @@ class Ranges:
         return objects[asked.name]
 
     def _look_after(self, asked: Range) -> None:
-        """End old questions, and forget an object that nobody asks for."""
+        """Answer requests that have waited too long, and forget an object that nobody asks for."""
         objects = self.followed[asked.view]
         if time.monotonic() - objects[asked.name].used < KEPT:
             self._answer_soon(objects[asked.name])
@@ -371,7 +376,8 @@ class Ranges:
     ) -> None:
         """Send the changes after a cursor, and then the next cursor; perhaps `wait` for some.
 
-        If they are not known, send no row.  Without a cursor, reply with the present one.
+        If the changes are no longer known, send no row.  Without a cursor, reply with the present
+        one.
         """
         asked = self._asked(view, name, start, end)
         followed = self.followed.get(view, {}).get(asked.name)
@@ -409,7 +415,7 @@ class Ranges:
             self._due.add(followed)
 
     def _answer_due(self) -> None:
-        """Answer many clients at once.  The more they are, the more changes each answer has."""
+        """Answer all waiting clients at once.  With many clients, each answer has more changes."""
         began, due, self._due = time.thread_time(), self._due, set()
         for followed in due:
             asking: dict[int, list[_Question]] = {}

@@ -31,7 +31,7 @@ SELECTIONS, TESTS = 256, 64
 ANSWER_MAXIMUM = 256 * MIB
 """The most bytes in one answer."""
 BRIEF = 0.001
-"""Timers cannot measure a shorter pause."""
+"""The shortest pause that a timer can measure, in seconds."""
 UNREAD = 0.01
 """Seconds between two checks of a client that has much left to read."""
 NARROW = "help: compare a column with a value, best those of the key; or ask for fewer rows"
@@ -109,7 +109,10 @@ class Reading:
 
     @asynccontextmanager
     async def _place(self, client: ClientConnection) -> AsyncIterator[None]:
-        """Hold a place during a block.  No answer begins while its client has much to read."""
+        """Hold one of the `AT_ONCE` places for long answers during a block.
+
+        First wait while the client has much left to read.
+        """
         async with self._lines.setdefault(client, asyncio.Lock()):
             while client.open and "answers" in client.holds:
                 await asyncio.sleep(UNREAD)
@@ -158,7 +161,10 @@ class Reading:
 
 
 def as_written(program: ir.Program) -> ir.Program:
-    """Return the source of a compiled service, with its free operations; or any other program."""
+    """Return a compiled service in its source form, with its free and escrow operations marked.
+
+    Any other program is returned unchanged.
+    """
     if program.service is None or (source := program.service.source) is None:
         return program
     assert source.service is not None

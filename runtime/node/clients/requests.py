@@ -199,7 +199,10 @@ class ClientRequests:
         )
 
     def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
-        """Return who watches an output, with the request; None if it has followed ranges."""
+        """Return the clients that watch an output, each with the id of its request.
+
+        Return None if some client follows a range of that output.
+        """
         return None if output in self._ranges.followed else self._watchers[output]
 
     def session_of(self, client: ClientConnection) -> ClientSession | None:
@@ -313,7 +316,7 @@ class ClientRequests:
             refuse(to, request, str(fault))
 
     def take_questions(self, client: ClientConnection, buffer: bytearray, span: Span) -> int:
-        """Take the questions with which some frames begin.  Return how many bytes they have."""
+        """Take the leading frames in `span` that hold questions.  Return their size in bytes."""
         node, session = self._node, self.session_of(client)
         if not node.begun or node.stopped is not None or self._is_traced:
             return 0
@@ -670,8 +673,8 @@ def _check_room(count: int, what: str) -> None:
 def _may_show_changes(request: tuple[Any, ...]) -> bool:
     """Return whether the answer to a request may show changes that are not committed yet.
 
-    That of a repeated question may, because a view may have it already.  Ranges commit by
-    themselves when they must.
+    The answer to a repeated question may, because a view may already hold it.  Requests for ranges
+    commit by themselves when they must.
     """
     match request:
         case (_, _, "insert" | "confirm" | "range" | "range_changes" | "read_copy", _):

@@ -22,9 +22,13 @@ from bloomish.runtime.network.framing import pack
 
 PENDING = f"{SERVING}.pending"
 HELD, ENTRY = 64 << 20, 1_500
-"""About how many bytes the waiters of one client may take, and each one beside its arguments."""
+"""About how many bytes the waiting requests of one client may take, and how many bytes each request
+takes in addition to its arguments.
+"""
 LARGE = 1 << 20
-"""Changes of more bytes concern all who wait for their table.  Unpacking them takes much memory."""
+"""A change of more bytes than this wakes all clients that wait on its table, because unpacking the
+change would take too much memory.
+"""
 WHOLE = -1
 """Stands for the column if a query may read any row of a table."""
 Waiter = tuple[ClientConnection, int]
@@ -58,7 +62,8 @@ class WatchedQueries:
     def add(self, waiter: Waiter, query: str, arguments: Sequence[object]) -> bool:
         """Let a client wait.  Return False if it must poll instead.
 
-        It must if the answer can change without a write here, or if it has too many waiters.
+        The client must poll if the answer can change without a write here, or if it has too many
+        waiters.
         """
         self.remove(waiter)
         weight, client = ENTRY + len(pack(arguments)), waiter[0]
@@ -108,7 +113,7 @@ class WatchedQueries:
         return found
 
     def _concerned_by(self, table: str, row: Sequence[object]) -> Iterator[Waiter]:
-        """Yield the waiters for a row of which only the first columns may be known."""
+        """Yield the waiters that a row may concern.  `row` may have only its first columns."""
         for place, waiters in self._waiters.get(table, {}).items():
             if place >= len(row):
                 yield from (waiter for some in waiters.values() for waiter in some)

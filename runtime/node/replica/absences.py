@@ -83,7 +83,7 @@ class Absences:
             self._written += size_of(packed)
 
     def look(self, now: float, tables: Sequence[str]) -> None:
-        """Tell the next tick whom to await.  A snapshot would hold these tables."""
+        """Tell the next tick which members to await.  `tables` are the tables of a snapshot."""
         evaluator, before, self._away = self._evaluator, self._away, {}
         patience = min(sum(map(evaluator.count, tables)) // ROWS_PER_SECOND, LONGEST)
         for log in self._logs:

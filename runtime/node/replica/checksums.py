@@ -5,11 +5,13 @@ breaks that, and so does damaged memory.  So each replica keeps *checksums* of i
 its position in the log, and compares them with those of the other members.
 `table_digests.py` computes them from the writes, and checks them with a slow scan.
 
-At rest, all replicas stand at one position.  Under load, each pauses its log at the next multiple
-of a power of two, which follows from the rate of rounds.  That needs no message.
+At rest, all replicas stand at one position.  Under load, each replica pauses its log at the next
+round whose number is a multiple of a power of two.  That power follows from the rate of rounds, so
+the replicas need no message to agree on it.
 
 Several logs advance at their own paces, so their replicas hold a *meeting*.  One member asks all to
-pause where they are.  Then it asks them to go on to the furthest round of each log, and sum there.
+pause where they are.  Then it asks them to go on to the furthest round of each log, and take a
+checksum there.
 """
 
 from __future__ import annotations
@@ -84,8 +86,9 @@ def _with_pause(program: ir.Program, log: str) -> ir.Program:
 def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
     """Return the given tables that only logs write.
 
-    A program may put a table into its snapshots that also takes local rows.  A protocol deletes its
-    own rows whenever it likes, but what it delivers is the same at all replicas.
+    A program's snapshots may include a table that also gets local rows; such a table is left out.
+    So are the tables of a protocol, because each replica deletes their rows at its own pace.  What
+    a protocol delivers is the same at all replicas.
     """
     scopes = tuple(guard.scope and f"{guard.scope}." for guard in program.guards)
     readers = defaultdict(set)
@@ -106,7 +109,7 @@ def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
 
 
 def differences_text(differences: Mapping[str, Sequence[str]]) -> str:
-    """Return from whom a replica differs, and where."""
+    """Return a text that names the members from which a replica differs, and the tables."""
     tables = sorted({table for tables in differences.values() for table in tables})
     return f"holds other rows than {', '.join(sorted(differences))} in {', '.join(tables)}"
 
@@ -141,7 +144,9 @@ class Checksums:
         self.unmet = 0
         """How many checksums of several logs were due since the last meeting."""
         self._awaits_goal = False
-        """Whether a meeting has yet to say where to sum."""
+        """Whether the logs have paused for a meeting, and wait to be told the rounds for the
+        checksum.
+        """
         self._paused_at: float | None = None
 
     @cached_property
@@ -228,7 +233,10 @@ class Checksums:
         return True
 
     def step(self, timer: Callable[[], float] | None = None) -> bool:
-        """Sum some rows.  Return whether more are left.  `timer` measures what that costs."""
+        """Add some rows to the checksum.
+
+        Return whether more are left.  `timer` measures what that costs.
+        """
         if not self._rounds:
             return False
         timer = timer or time.thread_time  # Pyodide lacks this clock, and passes another
@@ -243,7 +251,7 @@ class Checksums:
             self._evaluator.insert(log + AIM, [(number,)])
 
     def _has_stopped(self, log: str) -> bool:
-        """Return whether a log has come to rest at its last aim."""
+        """Return whether a log has paused at the round that was last requested, and is idle."""
         count = self._evaluator.count
         return bool(count(log + PAUSED)) and not (count(log + AIM) or count(log + BUSY))
 
@@ -260,7 +268,10 @@ class Checksums:
         return not any(count(log + one) for log in self._logs for one in (ROUND, BUSY, INSTALLED))
 
     def _is_scan_due(self) -> bool:
-        """Return whether to scan.  A sum may stay wrong after a damaged row has been deleted."""
+        """Return whether to scan the tables again: periodically, or while replicas differ.
+
+        A checksum may stay wrong after a damaged row has been deleted, and only a scan corrects it.
+        """
         return bool(self.differences) or abs(self._looked - self._scanned) > AGAIN
 
     def _read(self) -> None:

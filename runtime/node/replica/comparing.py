@@ -64,7 +64,8 @@ def _heard(node: Node, members: Iterable[str]) -> list[str]:
 async def _meet(node: Node) -> None:
     """Bring the logs of all members to one position, at which each takes a checksum.
 
-    Each member with a lower name gets one period in which to do that first.
+    A member first waits one period for each member with a lower name, so that usually only one
+    member calls the meeting.
     """
     from bloomish.runtime.client.errors import RequestFailed  # the client takes long to import
 

@@ -39,7 +39,7 @@ def code_digest(external: Any) -> str:
 def known_digests(external: Any) -> tuple[str, str]:
     """Return the digest of a function or class, and the one that earlier releases may have stored.
 
-    That one leaves out the values of constants such as Decimals, times and UUIDs.
+    The second digest leaves out the values of constants such as Decimals, times and UUIDs.
     """
     seen: set[object] = set()
     code = [*_code(external, seen)]

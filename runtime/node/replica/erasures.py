@@ -1,9 +1,10 @@
 """Decides when the store of a service must lose the bytes of deleted rows.
 
 That rewrites the whole store, so it happens only for a row of the user that was deleted or
-replaced.  Such a row may still be in a change of the feed, or in a remembered answer.  These are
-*holders*.  Each holder numbers its entries, and forgets them in that order.  So a *removal* notes
-the next number of each holder, and the store is rewritten again when the holder has passed it.
+replaced.  A copy of such a row may still be in the change feed, or among the remembered answers.
+The feed and these answers are called *holders*.  Each holder numbers its entries, and forgets them
+in that order.  So a *removal* notes the next number of each holder, and the store is rewritten
+again when the holder has forgotten all entries before that number.
 """
 
 from __future__ import annotations
@@ -20,9 +21,11 @@ from bloomish.ir.service import SERVING, Written
 from bloomish.runtime.evaluate.evaluator import Evaluator
 
 FEED, ANSWERS = f"{SERVING}.change_span", f"{SERVING}.spans"
-"""The tables with the first number and the next one of each holder.  Answers are of four kinds."""
+"""The tables that hold each holder's first and next number.  Each of the four kinds of remembered
+answers is a holder of its own.
+"""
 _ONLY_ADDS = b"\x92\x90"
-"""How packed changes begin that remove nothing."""
+"""The first bytes of packed changes that remove no row."""
 
 
 @dataclass
@@ -30,9 +33,12 @@ class _Removal:
     """Rows that were removed between two checks."""
 
     ends: dict[str, int]
-    """Each holder that may have them, with the first number that cannot."""
+    """For each holder that may still have these rows: the first entry number that cannot have them.
+    """
     is_fed: bool
-    """Whether the feed has all of them, so that no erasure is of use until it forgets them."""
+    """Whether all these rows are in the change feed.  If so, an erasure is useless until the feed
+    forgets them.
+    """
     is_new: bool = True
 
 
@@ -61,7 +67,7 @@ class Erasures:
         self._shrunk |= {*self._tables, ""}
 
     def look(self) -> bool:
-        """Return whether some bytes can be erased that could not at the last check."""
+        """Return whether more bytes have become erasable since the last check."""
         spans, is_due = self._spans(), False
         if self._shrunk:
             ends = {holder: end for holder, (first, end) in spans.items() if first < end}
@@ -84,7 +90,7 @@ class Erasures:
         }
 
     def text(self) -> str:
-        """Return the removals that holders may still have."""
+        """Return, as text, the removals whose rows some holder may still have."""
         return json.dumps([*map(asdict, self._removals)])
 
     def load(self, text: str) -> None:

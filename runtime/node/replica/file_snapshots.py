@@ -49,9 +49,10 @@ from bloomish.runtime.node.replica.snapshots import (
 )
 
 ENABLE, FAILS, ARRIVES, OUTDATE = "-enable_files", "-file_fails", "-file_arrives", "-outdate"
-"""Four inputs.  ENABLE: the driver can fetch files.  FAILS: this file cannot be fetched, and
-whether rows shall come instead.  ARRIVES: the last tick.  OUTDATE: the giver has closed its
-file."""
+"""Four inputs.  ENABLE says that the driver can fetch files.  FAILS says that this file cannot be
+fetched, and whether to ask for rows instead.  ARRIVES finishes the snapshot in the taker's last
+tick.  OUTDATE says that the giver has closed its file.
+"""
 SETTLE, SETTLING = "-settle", 30
 """The input that says that a file was just installed, and for how many beats that counts."""
 _ENABLED, _BY_FILE, _INSTALLED = "-has_files", "-by_file", "-file_installed"
@@ -98,10 +99,10 @@ def taking_files(program: ir.Program) -> ir.Program:
 
 
 def _settling(new: LogRules) -> None:
-    """After its restart, a taker ignores offers for as long as the members send it entries.
+    """Add rules by which a restarted taker ignores offers while members send it log entries.
 
-    Old offers may still be on their way, and one member may lack the entries that others keep.
-    Entries are of no use to a replica that stalls or is repaired.
+    Old offers may still be on their way, and one member may lack the entries that others keep. A
+    replica that stalls or is being repaired cannot use entries, so it still accepts offers.
     """
     has, giver, left = new.has, ir.Var("giver"), "-settling"
     new.declare(SETTLE, "input", yes=BOOL)
@@ -164,7 +165,10 @@ class FileSnapshots:
         return next(((giver, Reached(*reached)) for _, giver, reached, _ in rows), None)
 
     def is_ahead(self, reached: Reached) -> bool:
-        """Return whether a state is worth a restart.  Its offer may have come late."""
+        """Return whether a snapshot is still ahead of this replica, and so worth a restart.
+
+        The replica may have caught up since the snapshot was offered.
+        """
         applied: list[Any] = self._evaluator.contents(self.log + APPLIED)
         current: list[Any] = self._evaluator.contents(self.log + CURRENT)
         return bool(reached.position > applied[0][0] or reached.slot > current[0][0])
@@ -192,7 +196,10 @@ class FileSnapshots:
 
     @property
     def is_installed(self) -> bool:
-        """Whether that tick has installed it.  The replica may have got further by itself."""
+        """Whether the last tick has installed the snapshot.
+
+        It has not if the replica had already got further by itself.
+        """
         return bool(self._evaluator.count(self.log + _INSTALLED))
 
 

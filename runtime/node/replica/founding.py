@@ -163,7 +163,11 @@ class Founding:
     async def _ask_around(
         self, others: Sequence[str], read: Callable[[Origin], str | None]
     ) -> str | None:
-        """Return the first answer of another replica.  Only the first log goes on without one."""
+        """Ask other replicas, and return the first answer that is not None.
+
+        A replica of the first log returns None if there is none.  Replicas of other logs keep
+        asking.
+        """
         asked = [*others, *(self._neighbours if self._is_first else self._first_log)]
 
         async def question(node: RemoteNode) -> str | None:

@@ -79,7 +79,7 @@ def _root(name: str) -> Path | None:
 
 
 def _project(name: str) -> tuple[Path | None, str]:
-    """Return what the modules of one project share.  Each installed package is a project."""
+    """Return a key that is equal for modules of one project, such as an installed package."""
     root = _root(name)
     is_installed = root is not None and root.name in ("site-packages", "dist-packages")
     return root, name.partition(".")[0] * is_installed

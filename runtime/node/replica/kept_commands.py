@@ -59,7 +59,7 @@ def copied_own_tables(program: ir.Program) -> list[str]:
 
 
 def lost_rows_warning(tables: Sequence[str]) -> tuple[str, str]:
-    """Return the warning about `copied_own_tables`, and its cure."""
+    """Return the warning about `copied_own_tables`, and the advice that goes with it."""
     return (
         f"{', '.join(tables)} may have lost rows, or have rows of other nodes: releases up to "
         "0.6.0 copied these tables between nodes, although each node has its own",

@@ -97,7 +97,7 @@ def _was_made_of(coordinated: ir.Program, source: ir.Program) -> bool:
                 yield rule.head, rule.op, rule.args, local(rule)
 
     def reading(rule: ir.Rule) -> tuple[object, ...]:
-        """Leave out the arguments of atoms, which are named anew in a rule that sends."""
+        """Return a rule's body without the atoms' arguments, which a sending rule renames."""
         return tuple(getattr(literal, "collection", literal) for literal in local(rule))
 
     return (

@@ -76,7 +76,9 @@ class LogTail:
         self._given_up: set[tuple[Any, ...]] = set()
         self._size = 0
         self._latest: tuple[bytes | None, bytes | None] = None, None
-        """The last changes of these two tables, which the evaluator may not show yet."""
+        """The latest changes of the tables `ENTRIES` and `GIVEN_UP`, which the evaluator may not
+        show yet.
+        """
 
     def follow(self, packed: Mapping[str, bytes]) -> None:
         """Take the changes of some ticks."""
@@ -116,7 +118,10 @@ class LogTail:
         return evaluator.contents(f"{self.log}{name}")
 
     def _begin(self, evaluator: Evaluator) -> None:
-        """Take what the log still has.  A snapshot may have replaced a part of its first slot."""
+        """Begin with the entries that the log still has.
+
+        Skip its first slot, because a snapshot may have replaced a part of that slot.
+        """
         ((slot, base),), ((applied,),), ((floor,),) = (
             self._rows(evaluator, name) for name in (CURRENT, APPLIED, FLOOR)
         )
@@ -127,7 +132,7 @@ class LogTail:
         self._keep(*self._latest)
 
     def _keep(self, entries: bytes | None, given_up: bytes | None) -> None:
-        """Take the new entries.  A later one replaces a decision that an epoch has made void."""
+        """Store new entries.  A new entry for a slot replaces one that a new epoch has voided."""
         for slot, entry in added_rows(entries) if entries else ():
             self._drop(slot)
             if slot >= self.first:

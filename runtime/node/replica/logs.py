@@ -55,7 +55,7 @@ AT_REST = (*HEARTBEATS, "Clocks.clock_reading")
 DECLARED = ("position", "member", "leader", "voting", "next_command", "undecided", "heartbeats")
 """The collections of `LogStatus`."""
 SAME_VERSION = "just after an upgrade, this ends by itself. If it lasts, install their version here"
-"""The cure for a replica whose log demands another version."""
+"""The advice for a replica whose log demands another version."""
 SHOWN = 400
 """How many characters of a command a status shows."""
 
@@ -242,7 +242,8 @@ class Logs:
     def _lowest(self) -> Iterator[tuple[str, float]]:
         """Yield each sender with its lowest undecided number: infinite if there is none."""
         for sender in self._senders:
-            # If `oldest` has a row and `lowest` has none, the next tick knows more.
+            # If `oldest` has a row and `lowest` has none, the number is unknown until the next
+            # tick.
             unknown = -inf if self._rows(sender, OLDEST) else inf
             yield sender, min(self._column(sender, LOWEST), default=unknown)
         for log in self._declared:
@@ -260,7 +261,10 @@ class Logs:
         return any(lowest < end for (_, lowest), end in zip(self._lowest(), ends, strict=True))
 
     def waited(self, now: float) -> float:
-        """Return for how many seconds no command has got through, as far as earlier calls show."""
+        """Return for how many seconds a sender's oldest undecided command has stayed the same.
+
+        The time counts from the first call of this method that saw the command.
+        """
         before, self._oldest = self._oldest, {}
         for sender, number in self._lowest():
             if isfinite(number):

@@ -7,7 +7,7 @@ from bloomish.programs.log.interface import NEW_DISK
 
 
 def log_prefixes(program: ir.Program) -> list[str]:
-    """Return how the names of each log's collections begin: "" if the program inherits the log."""
+    """Return the name prefix of each log's collections: "" if the program inherits the log."""
     names = {collection.name for collection in program.collections}
     prefixes = {f"{guard.scope}." if guard.scope else "" for guard in program.guards}
     return sorted(prefix for prefix in prefixes if prefix + NEW_DISK in names)

@@ -1,4 +1,4 @@
-"""Repairs a replica that holds other rows than a majority, and keeps the rows that it loses.
+"""Repairs a replica whose rows differ from a majority's, and saves the rows that it replaces.
 
 `checksums.py` finds the difference, and the rules of `programs/log/repairs.py` take the snapshot.
 """
@@ -77,7 +77,7 @@ class Repairs:
         """Take the state of one of these members.  Return whether a row waits for a tick."""
         if not (givers and self._logs) or self._before is not None:
             return False
-        self._tries += 1  # the last one may have gone down
+        self._tries += 1  # use another giver next time, because this one may be down
         for log in self._logs:
             self._evaluator.insert(log + REPAIR_FROM, [(givers[-self._tries % len(givers)],)])
         return True

@@ -4,8 +4,9 @@ A roster lists the nodes that the cluster file had when the node started.  But t
 its replicas are.  So the rules of a replica read the members instead of the roster of its own role:
 what they send to all replicas reaches an added one, and no longer goes to a removed one.
 
-Three kinds of rosters stay as they are.  The log's own names its founders.  An embedded protocol
-may count on fixed participants.  And the size of a roster is a constant, which must fit its rows.
+Three kinds of rosters stay as they are.  The log's own roster names its founders.  The roster of an
+embedded protocol stays, because the protocol may need fixed participants.  A roster whose size a
+rule reads stays, because that size is a constant and must match the rows.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Gives the senders of a node a new session when its disk is empty, or else new numbers.
+"""Gives a node's senders a new session if its disk is empty, and new numbers otherwise.
 
 A log recognises a repeated command by its session and its number: see `programs/log/ordering.py`. A
 node with an empty disk numbers from 0 again, so it needs a session that the log has never seen.
@@ -30,7 +30,7 @@ name."""
 FIRST_NUMBER = "-first_number"
 """The input that gets the least number that the senders may use."""
 DOUBT = (ir.Column("may_be_an_older_copy", ir.Plain("bool")),)
-"""The columns of a scratch that has a row while the disk is in doubt."""
+"""The columns of a scratch that has a row while the disk may be an older copy."""
 
 
 def senders(program: ir.Program) -> list[str]:
@@ -67,7 +67,7 @@ def _with_input(program: ir.Program, name: str, column: ir.Column, tables: list[
 
 
 def with_doubts(program: ir.Program) -> ir.Program:
-    """Return the program with rules by which its logs say that the disk is in doubt."""
+    """Add the rules by which the logs tell a program that its disk may be an older copy."""
     rules = (
         ir.Rule(
             f"-{one.name}-{log}", one.name, (ir.Const(True),), "<=", (ir.Atom(log, (ir.Wild(),)),)

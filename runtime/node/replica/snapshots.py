@@ -121,9 +121,10 @@ _REPLACED = ((GIVING, "<+"), (KEPT_PARTS, "<+"), (PIECE, "<~"))
 
 
 def passed_on(program: ir.Program, name: str) -> set[str]:
-    """Return a collection of a log, and those that pass their rows to it or get them from it.
+    """Return a log's collection `name`, and the collections that are plain copies of it.
 
-    Parts go into the log, and all other rows come out of it.
+    For `part`, these are the collections that are copied into it.  For any other name, they are
+    copied from it.
     """
     found = {name}
     for rule in program.rules:
@@ -140,7 +141,7 @@ def copied_tables(program: ir.Program) -> set[str]:
 
 
 def sources_of(program: ir.Program, log: str) -> dict[str, str]:
-    """Return the input for the rows of each such table of one log, with the table."""
+    """Map each input for copied rows (see `SOURCE`) of one log to the table of those rows."""
     names = (one.name for one in program.collections)
     return {name: _table_of(name) for name in names if name.startswith(log + SOURCE)}
 
@@ -216,7 +217,7 @@ class Snapshots:
         return was_taking and not self._was_taking
 
     def serve(self) -> bool:
-        """Do what the last tick asks for.  Return whether that has brought rows for another."""
+        """Do what the last tick asks for.  Return whether that has inserted rows for a new tick."""
         count, inserted, files = self._evaluator.count, False, self.files
         if files is not None:
             files.look()

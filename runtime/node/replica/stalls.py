@@ -79,7 +79,7 @@ class Stalls:
         return is_too_large or bool(self.watch.cause_of(failure.message))
 
     def is_interruption(self, failure: TickFailed) -> bool:
-        """Return whether a tick has failed only because a function was not let run."""
+        """Return whether a tick has failed only because a function was interrupted or held back."""
         return self.watch.cause_of(failure.message) not in (None, Cause.ERROR)
 
     def rows(self, skip: str, faults: Mapping[int, TickFailed]) -> list[Arrival]:

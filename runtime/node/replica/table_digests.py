@@ -1,4 +1,4 @@
-"""Keeps a digest of some tables up to date, at a cost that follows the writes.
+"""Keeps digests of some tables up to date, at a cost proportional to the writes.
 
 A table's digest is the sum of its rows' digests, as in a store.  So the removed and added rows of
 each commit are enough to update it.  A *scan* reads all rows.  The first one gives the sum to begin
@@ -46,7 +46,8 @@ class TableDigests:
         self._written = Counter[str]()
         """What the changes have added to each digest since the start."""
         self._base: dict[str, int] | None = None
-        """What the last scan has found, less what had been written until then."""
+        """The digests that the last scan found, minus the value that `_written` had at that time.
+        """
         self._slow_scan: Iterator[None] | None = None
 
     def follow(self, packed: Mapping[str, bytes]) -> None:

@@ -183,7 +183,7 @@ class Transfers:
         store = await self._checked(path, giver)
         try:
             if [*store.lazy_rows()[self._files.log + APPLIED]] != [(reached.position,)]:
-                raise _TakeRows  # the giver has installed a snapshot itself at that moment
+                raise _TakeRows  # the giver installed a snapshot itself while it made the copy
             await self._keep_log(reached, START + START_PER_CHECK * (time.monotonic() - began))
             if node.stopped is None and self._files.is_ahead(reached):
                 node.log.info("installing the snapshot of slot %s", f"{reached.slot:,}")
@@ -262,7 +262,7 @@ class Transfers:
         own.empty_journals()
         writes = node.core.last_tick(node.loop.now(), partial(files.insert, theirs))
         if not files.is_installed:
-            return False  # nobody has heard of that tick
+            return False  # nothing of that tick has left the node
         rows = {
             name: theirs[name] if name in files.replaced else iter(mine)
             for name, mine in own.lazy_rows().items()

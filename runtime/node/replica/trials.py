@@ -32,7 +32,7 @@ class MigrationTrial:
         evaluator.insert(f"{SERVING}.migration_offer", [(offered.name, mark)])
         self._mark = mark
         self._outcomes: set[Row] | None = None
-        """The attempts that had ended at the last check."""
+        """The outcomes of the upgrade attempts that had ended at the last check."""
         self._tried: set[Row] = set()
         self._result: _Result | None = None
 

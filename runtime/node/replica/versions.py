@@ -107,7 +107,8 @@ class Version:
 def version_of(program: ir.Program, externals: Externals) -> Version:
     """Return a program as a version.
 
-    That of a replica has digests of its functions, and nothing that does not matter to the log.
+    For a replica of a log, the version includes the digests of its functions, and leaves out all
+    that does not matter to the log.
     """
     if not membership_inputs(program, NEW_DISK):
         return Version(program, externals)
@@ -174,12 +175,15 @@ def open_version(
         # An earlier offer commits the replica to nothing until the log demands that version.
         if version is not newest:
             _check_successor(version.program, newest.program, store, lost)
-        if newest.name not in offered:  # later, the log may have decided the switch
+        # Check only at the first offer.  At a later start, the log may have decided the switch
+        # already.
+        if newest.name not in offered:
             check_rows(version.program, newest.program, store)
     except (UpgradeRefused, BloomishError):
         if not _is_blank(version.program, newest.program, store):
             with closing(store):
-                for name, stamp in stamps.items():  # the release that wrote it can still open it
+                # Restore them, so that the old release can open the store.
+                for name, stamp in stamps.items():
                     store.set_note(name, stamp)
             raise
         version, store, offered = newest, _begun_anew(store, address, version, newest), {}
@@ -245,7 +249,7 @@ def _check_successor(
     """
     tables = store.lazy_rows()
     check_upgrade(old, new, store.path, tables)
-    check_history(old, new, store)  # an offer from before a migration does not hold after it
+    check_history(old, new, store)  # an offer made before a migration is void after it
     if lost is not None and not has_run(old, new, tables):
         raise lost
 
@@ -302,7 +306,7 @@ def saved_version(path: Path, program: ir.Program, newest: Version) -> Version:
 
 
 def adopt(version: Version) -> dict[str, Callable[[Row], Row]]:
-    """Return what to change in the tables of a replica so that its log demands this version."""
+    """Return the changes of a replica's tables that make its log demand this version."""
 
     def change(row: Row) -> Row:
         known = Configuration(*cast("Any", row[0]))

@@ -113,7 +113,7 @@ class Waiting:
             file.write(piece)
 
     async def keep(self, identity: str, sizes: Sequence[int]) -> None:
-        """Make a store durable that has arrived in full."""
+        """Check that a restored store has arrived in full, and sync it to disk."""
         store = self._expected(identity)
         files = [store.with_suffix(ending) for ending in SENT]
         if [file.exists() and file.stat().st_size for file in files] != list(sizes):
@@ -123,7 +123,7 @@ class Waiting:
         sync_folder(store.parent)
 
     async def start(self, identity: str) -> None:
-        """Start with a store that all replicas keep by now."""
+        """Start with the restored store.  By now, all replicas have synced theirs."""
         if self.is_on and self._expected(identity).exists():
             self.restored = self._arriving(identity)
 

@@ -29,7 +29,7 @@ it is."""
 def timekeepers(declared: Roles, name: str) -> list[str]:
     """Return the nodes whose clocks overrule the clock of a node.
 
-    A service has its own rules for this.
+    A service has none, because its own rules keep a wrong clock out of the log.
     """
     own = declared.of(name).program
     if own.service is not None or not any(mentions(rule, ir.Now) for rule in own.rules):

@@ -1,4 +1,4 @@
-"""What a node says about its clock and the agreed time, and what is wrong with those of a cluster.
+"""Reports a node's clock and the agreed time, and finds what is wrong with them in a cluster.
 
 The agreed time is the greatest clock that a log has seen.  So it stays ahead after a wrong clock is
 corrected.  Services have one, and so have rules behind an inserted log that read `now()`.
@@ -38,7 +38,7 @@ _CURES = {
     True: "correct the clocks, then run `bloomish reset-time`",
     False: "correct the clocks, also of senders. Then wait, or back up and restore the cluster",
 }
-"""By whether the nodes run a service."""
+"""The advice for an agreed time that is ahead, by whether the nodes run a service."""
 
 Statuses = Mapping[str, Mapping[str, Any]]
 """The nodes that answer.  Those of older releases have no `clock`."""
@@ -82,16 +82,19 @@ uptime = partial(time.clock_gettime, getattr(time, "CLOCK_BOOTTIME", time.CLOCK_
 class TrustedClock:
     """The time that a node's rules read: its own clock, unless most replicas agree on another time.
 
-    An *offset* is a clock, less the `uptime` of this node.  So a leap of the own clock shows at
-    once, also at a node that is cut off.
+    An *offset* is the time of a clock minus the `uptime` of this node.  So a jump of this node's
+    clock shows at once, even if the node is cut off.
     """
 
     def __init__(self) -> None:
         self._offset: float | None = None
-        """That of the last majority."""
+        """The offset on which a majority of the replicas last agreed."""
 
     def hear(self, offsets: Sequence[float], replicas: int) -> bool:
-        """Take the offsets of some of so many replicas.  Return whether a majority agrees."""
+        """Take the clock offsets that some replicas have reported, out of `replicas` in all.
+
+        Return whether a majority agrees.
+        """
         if replicas < 2:  # one clock is no better than another
             self._offset = None
             return True
@@ -113,7 +116,7 @@ class TrustedClock:
 
 
 class ClockSteps:
-    """Tells the rules that bound the age of stale tables when `now()` has gone back."""
+    """Notices when `now()` goes back, and tells the rules that bound the age of stale tables."""
 
     def __init__(self, evaluator: Evaluator) -> None:
         self._evaluator = evaluator

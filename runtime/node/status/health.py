@@ -3,7 +3,8 @@
 A cluster is *healthy* if it works, and would survive as many failures as its size allows.  So each
 member must be up, have its vote, and be heard by the others.  A *warning* needs no haste.
 
-Each finding has its cure.  `bloomish status`, the console and errors take the cure from here.
+Each finding has a *cure*: the advice on how to fix it.  `bloomish status`, the console and errors
+take the cure from here.
 """
 
 from __future__ import annotations
@@ -155,7 +156,10 @@ def members_in(states: Mapping[str, Status]) -> Sequence[str]:
 
 
 def lost_groups(statuses: Statuses) -> dict[str, list[str]]:
-    """Return each group of a partitioned service whose replicas have all stopped, with these."""
+    """Return the groups of a partitioned service whose replicas have all stopped.
+
+    Each group maps to the names of its replicas.
+    """
     answering = {role for role, _ in logs_in(statuses)}
     return {
         group: nodes
@@ -203,7 +207,8 @@ def stale_disk_cure(name: str, status: Status) -> str:
 def _of_identities(statuses: Statuses) -> Iterator[Finding]:
     """Yield the replicas that belong to another cluster than a majority of all replicas.
 
-    Those that have not answered count, too.  So no late answer can turn the blame around.
+    Replicas that have not answered count towards the total.  So a late answer cannot reverse which
+    side is blamed.
     """
     origins = {
         name: Origin("", one["identity"]) if one.get("adopted") else Origin(one.get("identity"))
@@ -495,7 +500,10 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
 
 
 def _awaited(status: Status, log: Status, statuses: Statuses) -> Iterator[tuple[str, str]]:
-    """Yield each member that a leader waits for, with the cure.  Only one that is down may go."""
+    """Yield each member that a leader waits for, with the cure.
+
+    The cure suggests a removal only for a member that is down.
+    """
     for name in log["silent"] if log["leads"] else ():
         other = statuses.get(name, "unlisted")
         if isinstance(other, str) and not is_unknown(other):

@@ -1,4 +1,4 @@
-"""Finds out how near a process is to the limit of its memory."""
+"""Finds out how close a process is to its memory limit."""
 
 from __future__ import annotations
 
@@ -11,16 +11,20 @@ from typing import NamedTuple
 from bloomish.ir.errors import in_bytes
 
 WARNING, SHORT, FULL = 0.7, 0.85, 0.95
-"""At these shares of its limit, a node warns, takes no more rows, and takes none in any case."""
+"""Shares of the memory limit.  At WARNING, a node warns.  At SHORT, it accepts no more rows, unless
+many were deleted (see `FREED`).  At FULL, it accepts none in any case.
+"""
 FREED = 0.9
-"""Below `FULL`, a node takes rows again when it has only this share of them left.
+"""Below `FULL`, a node accepts rows again once their number falls to this share of its peak.
 
 A process keeps most of the memory of deleted rows, and uses it for the next ones.
 """
 SPARE = 2 / 3
 """The ordered calls of a tick may take this share of the free memory.  Their need is estimated."""
 SHRUNK = 0.97
-"""From `WARNING` on, a service with only this share of its rows left frees their values at once."""
+"""From `WARNING` on, a service frees the values of deleted rows at once if the number of its rows
+falls to this share of its peak.
+"""
 CURE = "delete rows, or start the node with more memory"
 CGROUPS, OWN_CGROUPS = Path("/sys/fs/cgroup"), Path("/proc/self/cgroup")
 _STATM = Path("/proc/self/statm")
@@ -96,7 +100,10 @@ def _cgroup_limits() -> Iterator[int]:
 
 
 def thrift(share: float) -> int:
-    """Return how often to halve the room for unused values, which is as large as the used ones."""
+    """Return how many times to halve the memory that unused values may take.
+
+    With 0, they may take as much memory as the values in use.
+    """
     return 5 if share >= WARNING else 3 if share >= WARNING / 2 else 0
 
 
@@ -108,6 +115,6 @@ class Shortage:
         """The most rows that it has had while it was short of memory."""
 
     def holds(self, share: float, rows: int) -> bool:
-        """Return whether a node with this share of its limit and these rows must take no more."""
+        """Return whether to refuse new rows, given the used `share` of memory and the row count."""
         self._most_rows = max(self._most_rows, rows) if share >= SHORT else 0
         return share >= FULL or (share >= SHORT and rows >= FREED * self._most_rows)

@@ -21,11 +21,13 @@ if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
 
 LOOK, RELAXED_LOOK = 0.25, 1.0
-"""Seconds between two looks, above half of the limit and below."""
+"""Seconds between two checks: while more than half of the limit is used, and otherwise."""
 TELL, BELIEVED = 1.0, 5.0
-"""A replica repeats its shortage after so many seconds, and the others believe it for so many."""
+"""A replica reports its shortage again every TELL seconds.  The other replicas believe a report for
+BELIEVED seconds.
+"""
 WITH_FEED = 3
-"""A write takes so many times the memory if a feed keeps its old row and its new one."""
+"""The factor by which a write needs more memory if a feed keeps its old and its new row."""
 
 
 class MemoryWatch:
@@ -50,7 +52,7 @@ class MemoryWatch:
         self._telling: asyncio.Task[object] | None = None
         self._told, self._has_warned = 0.0, False
         self._most_rows = 0
-        """The most rows since the values of deleted ones were freed."""
+        """The peak number of rows since the values of deleted rows were last freed."""
         self.usage: memory.Usage | None = None
         """What the last look has found."""
         self.refusal = ""

@@ -30,11 +30,12 @@ LONGEST_ROW = 200
 def service_status(
     evaluator: Evaluator, running: Mapping[str, int] | None = None
 ) -> dict[str, Any]:
-    """Return how many free calls no log has yet, and which timers and tasks get nowhere.
+    """Return how many free calls are not in the log yet, and which timers and tasks are stuck.
 
     `still_due` has, by operation, the number of rows that stay due, and the most calls for one.
-    `lost` has the ids of the free calls that an older copy of the disk has answered in vain.
-    `failing` says, by operation, why a `due` rule fails.  `running` counts the functions of tasks.
+    `lost` has the ids of the free calls that were answered, and then lost because the disk was an
+    older copy. `failing` says, by operation, why a `due` rule fails.  `running` counts the
+    functions of tasks.
     """
     still_due: dict[str, tuple[int, int]] = {}
     unchecked = {*serving_rows(evaluator, "unchecked_row")}

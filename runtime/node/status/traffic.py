@@ -101,7 +101,7 @@ class Traffic:
             start = end
 
     def answered(self, replies: Sequence[Row], seconds: float) -> None:
-        """Count the replies to questions that have waited so long."""
+        """Count the replies to questions that have each waited for `seconds`."""
         reply: Any
         for reply in replies:
             if operation := self._open.pop(reply[0], None):
@@ -109,7 +109,8 @@ class Traffic:
                 self._replied(operation, outcome, reason, seconds, 1)
 
     def _replied(self, operation: str, outcome: str, reason: str, seconds: float, n: int) -> None:
-        if outcome != records.RETRY or reason != records.NOT_REMEMBERED:  # only a look-up of an id
+        # The reply `NOT_REMEMBERED` answers only the look-up of an id, which is no call.
+        if outcome != records.RETRY or reason != records.NOT_REMEMBERED:
             self._count(operation, _OUTCOMES.get(outcome, "failed"), seconds, n)
             if outcome not in _OUTCOMES:
                 self._failures[operation] = reason[:LONGEST_REASON]

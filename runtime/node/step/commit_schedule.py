@@ -17,7 +17,7 @@ COMMIT_DELAY = 0.01
 
 
 class CommitSchedule:
-    """When the commits of one node happen.  One that `always_waits` syncs in no other thread."""
+    """Decides when a node commits.  With `always_waits`, it never syncs in another thread."""
 
     def __init__(
         self,
@@ -88,7 +88,10 @@ class CommitSchedule:
             self._life.stop(f"a commit ended in a bug of bloomish:\n{traceback.format_exc()}")
 
     def before_stop(self, has_failed: bool) -> None:
-        """Let the answers that wait come before the last word, or drop them after a failure."""
+        """Commit, so that held answers leave before clients are told that the node stops.
+
+        After a failure, drop these answers instead.
+        """
         if has_failed:
             self._commits.close()
         elif self._commits.is_holding:

@@ -127,7 +127,7 @@ class Commits:
         self._counters.commits += 1
 
     def _release(self) -> None:
-        """Send what the disk has caught up with."""
+        """Send the held messages whose commits are on disk now."""
         synced = self._needed if self._store is None else self._store.number
         while self._held and self._held[0][0] <= synced:
             self._held.popleft()[1]()

@@ -143,7 +143,7 @@ class Unsaved(NamedTuple):
 
 
 class Waiting(NamedTuple):
-    """The frames of a series that the native core has not finished: see the same fields."""
+    """The frames of a series that the native core has not finished.  See the fields of `Core`."""
 
     held: Frames
     early: Frames
@@ -402,7 +402,8 @@ class Core:
     def go_on_after(self, number: int, unsaved: Unsaved, saved: int, waiting: Waiting) -> None:
         """Go on from the native core's last tick.
 
-        `unsaved` has all its new writes.  `saved` says how many old and new ones it has committed.
+        `unsaved` has all new writes of the native core.  `saved` says how many writes, old and new,
+        that core has committed.
         """
         self.tick_number = number
         self.must_sync, self._unsynced, self._has_voted, writes = unsaved
@@ -424,7 +425,8 @@ class Core:
     def _series(self, now: float) -> Series:
         """Take a tick and the ticks that it wants.
 
-        If the first rows that they send need no sync, these leave before that of later ticks.
+        If the rows of the first ticks need no sync, they leave before the sync that later ticks
+        need.
         """
         seconds = SERIES_SECONDS if self._timer else _FOR_EVER
         first = self.evaluator.series(now, self._limit, seconds, self.has_disk)
@@ -501,7 +503,7 @@ class Core:
         return not any(map(self.evaluator.count, self._signals))
 
     def _series_with_next_messages(self, now: float, ticks: int, seconds: float) -> Series:
-        """Take ticks with the messages that wait.  If the first one fails, they wait on."""
+        """Take ticks with the waiting messages.  If the first tick fails, they keep waiting."""
         refused = self._receive(self.delivery.offer())
         try:
             done = self.evaluator.series(now, ticks, seconds)
@@ -563,7 +565,8 @@ class Core:
         self.erasures.follow(packed)
         self.tail.follow(packed)
         if not packed.keys().isdisjoint(self.logs.configurations):
-            self._looked = -LOOK_EVERY  # after a restart, nothing would say who has left
+            # Check the members at once, because after a restart nothing would say who has left.
+            self._looked = -LOOK_EVERY
 
     # -- following the logs
 

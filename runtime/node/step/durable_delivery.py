@@ -11,10 +11,10 @@ Suppose that `shop` sends an order to `stock`, and either of them may be killed 
 All rows that one tick sends to one receiver have one number.  Numbers are never compared with
 contents, because two equal orders are two orders.
 
-A receiver without its disk would take a sender's number 7 for a new one, and a sender without its
-disk would start again at 1.  So each message also names the first number that is still in the
-outbox, and the sender's *stream*: a name that it draws when it has no numbers yet.  A sender's disk
-may also be an older copy.  So at each start, its numbers jump to the time in microseconds.
+A receiver that has lost its disk would not know which numbers it has taken, and a sender that has
+lost its disk would start again at 1.  So each message also names the first number that is still in
+the outbox, and the sender's *stream*: a name that it draws when it has no numbers yet.  A sender's
+disk may also be an older copy.  So at each start, its numbers jump to the time in microseconds.
 
 A message with rows of a FIFO channel is *early* until all numbers before it are taken.  Only then
 does it wait for a tick, so no tick takes two such messages of one sender.  The receiver alone
@@ -326,7 +326,9 @@ class DurableDelivery:
             self.waiting[peer, stream, number] = content
         else:
             if self._early.get(peer, (None,))[0] != stream:
-                self._early[peer] = stream, {}  # a stream that is still in use repeats its messages
+                # Drop the early messages of the other stream.  If that stream is still in use, its
+                # sender repeats them.
+                self._early[peer] = stream, {}
             self._early[peer][1][number] = content
             if number <= max(below + 1, content.first):
                 self._admit(peer, stream, number)

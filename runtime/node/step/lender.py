@@ -32,9 +32,9 @@ class Terms(NamedTuple):
     """What the native loop must know about a connection."""
 
     tls: TlsSession | bool
-    """What encrypts it, or else whether the lender must do that."""
+    """The engine's TLS session, if there is one.  Otherwise, whether the lender must encrypt."""
     peer: tuple[str, bytes] | None = None
-    """Its name, and how its frames of rows begin."""
+    """The peer's name, and the first bytes of its frames of rows."""
     session: str | None = None
     reads_batches: bool = False
     defers_acks: bool = False
@@ -183,7 +183,7 @@ class Lender:
             self._clients.expect_insert(self._sessions[socket], number, *unpack(request)[3])
 
     def pass_on(self, used: Sequence[Use]) -> None:
-        """Let the connections handle what the native loop has read and left."""
+        """Let the connections handle the bytes that the native loop has read but not handled."""
         for use in used:
             if use.unread:
                 self._lent[use.socket].take_bytes(use.unread)

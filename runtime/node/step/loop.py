@@ -41,7 +41,9 @@ from bloomish.runtime.node.step.suspended import RETRY
 from bloomish.runtime.store.errors import StoreError
 
 FEW_NODES = 5
-"""Up to this size of a cluster, rows of several peers seldom arrive in one turn of the loop."""
+"""In a cluster of up to this many nodes, rows of several peers seldom arrive in the same turn of
+the event loop.
+"""
 LOOK_AGAIN = 0.1
 """This many seconds after the last progress, a node checks whether it still sends anything new."""
 _NO, _NOW = Sync.NO, Sync.NOW  # a member of an Enum takes long to look up
@@ -122,7 +124,7 @@ class Loop:
 
     @property
     def idle_seconds(self) -> float:
-        """For how long the node has only sent signs of life."""
+        """For how many seconds the node has sent nothing but heartbeats."""
         return time.monotonic() - self._last_progress
 
     # -- rows arrive from peers
@@ -268,7 +270,8 @@ class Loop:
                 self._commits.now(wait=False)
             else:
                 self._commits.soon()
-        # What the node could forget is committed now, or else `Commits.leave` holds what leaves.
+        # By now, all that must survive a crash is committed, or else `Commits.leave` holds the
+        # outgoing messages back until it is.
         counters.ticks += done.count
         counters.rows_in += done.rows_in
         frames = core.frames(ready)
@@ -306,7 +309,7 @@ class Loop:
             self._last_progress = now
 
     def _says_news(self, frames: Frames, now: float) -> bool:
-        """Return whether the node sends more than signs of life.
+        """Return whether the node sends anything other than heartbeats.
 
         A busy node looks only now and then, because that takes time.
         """

@@ -28,7 +28,7 @@ class Step(NamedTuple):
     unsaved: tuple[bool, bool, bool, Writes]
     waiting: tuple[Frames, Frames, int]
     is_urgent: tuple[bool, bool] | None
-    """Whether the sync comes first: if no client sees the ticks, and if one does.
+    """Whether the disk must sync first, for two cases: no client sees the ticks, or one does.
 
     None if the step is unusual, so that Python decides.
     """

@@ -68,7 +68,7 @@ class Run:
     """What the engine has done in one run."""
 
     number: int
-    """That of the last tick."""
+    """The number of the last tick."""
     ticks: int
     rows_in: int
     rows_out: int
@@ -80,7 +80,7 @@ class Run:
     unsaved: Unsaved
     saved: int
     waiting: Waiting
-    """See `Core.go_on_after` for these three."""
+    """`unsaved`, `saved` and `waiting` are the arguments of `Core.go_on_after`."""
     commits: list[Commit]
     fault: int | None
     """The error number (errno) with which the next commit has failed."""
@@ -198,7 +198,9 @@ class NativeLoop:
         node = self._node
         self._questions.asked |= self._lender.with_sessions(self._asked.take())
         node.core.go_on_after(run.number, run.unsaved, run.saved, run.waiting)
-        for use in run.used:  # first, or the last word after a failed commit could cut into a frame
+        # Do this first.  Otherwise the error message after a failed commit could land in the middle
+        # of a frame that is partly written.
+        for use in run.used:
             self._lender.take_back(use)
         self._count(run)
         node.clients.traffic.add(run.traffic)

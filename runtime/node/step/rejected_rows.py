@@ -7,9 +7,9 @@ that fails; its last row is rejected, and the tick is tried without it.  To othe
 rejected row looks like a lost message.  The node keeps it, so that clients can list it
 and replay it.
 
-That search takes long if many rows fail.  So after 64 rows of one collection, the node
-rejects each of its rows that fails alone.  If that is not enough, it rejects the rest of
-that collection.  The rows of other collections never pay for it.
+That search takes long if many rows fail.  So after 64 rows of one collection, the node rejects each
+of its rows that fails alone.  If that is not enough, it rejects the rest of that collection.  Rows
+of other collections are never rejected for this reason.
 
 The coordinator of a transaction repeats `prepare` until it gets a vote.  So a rejected `prepare` is
 replaced by one without parts, on which the node votes no: see `programs/transactions.py`.
@@ -250,7 +250,7 @@ class _Remedies:
         self._suspend, self._stalls = suspend, stalls
         self._suspending: list[Arrival] = []
         self._faulty_view: TickFailed | None = None
-        """The fault of this machine for which a view is suspended that commands may need."""
+        """The fault of this machine that has suspended a view which commands may need."""
         self._has_met_fault = False
         self.skipped: TickFailed | None = None
         self.stalled: TickFailed | None = None
@@ -332,7 +332,7 @@ class _Remedies:
     def _stalling_rows(
         self, ranges: Ranges, name: str, blamed: list[tuple[int, int]]
     ) -> list[Arrival]:
-        """Return the rows that stall a log in the blamed commands that fail only here, perhaps."""
+        """Return the rows that stall a log in those blamed commands that may fail only here."""
         assert self._stalls is not None
         faults = {}
         for place, (rank, end) in enumerate(blamed[:LIMIT]):
@@ -398,9 +398,10 @@ def _to_blame(succeeds: Callable[[list[tuple[int, int]]], bool]) -> list[tuple[i
 def _shortest_failing_prefix(
     probe: Probe, arrivals: Sequence[Arrival], failure: TickFailed
 ) -> tuple[int, TickFailed]:
-    """Return the length of a prefix that fails, and why, although one row less would succeed.
+    """Return the length of a prefix that fails although one row less succeeds, and its failure.
 
-    All arrivals together fail with `failure`, and none of them succeed, so there is one.
+    Such a prefix exists, because the tick fails with all arrivals (with `failure`), and succeeds
+    with none.
     """
     succeeds, fails = 0, len(arrivals)
     while fails - succeeds > 1:

@@ -12,12 +12,13 @@ from bloomish.runtime.node.step.sender import Sender
 from bloomish.runtime.node.step.timers import Resend
 
 RESEND_ROUND_TRIPS = 4
-"""The first repetition waits for this many round trips, or half as long: see `Resend`."""
+"""The first repetition waits for this many round trips, or for at least half as long: see `Resend`.
+"""
 LONGEST_FIRST_RESEND = 1.0
 """The first repetition waits no longer than this, because a briefly paused peer looks like a slow
 network."""
 BUSY = 1.0
-"""A receiver that works through its messages gets no repetitions until it is silent for so long.
+"""A receiver that makes progress gets no repetitions until it is silent for this many seconds.
 
 They would only add to its work.  If a connection breaks, all messages are repeated at once.
 """
@@ -42,7 +43,7 @@ class Repeats:
         """For each receiver: the oldest unacknowledged message when the timer last fired."""
         self._busy_until: dict[str, float] = {}
         self._stuck: dict[str, int] = {}
-        """Those of the oldest messages that are to be repeated."""
+        """The entries of `_oldest` that are due to be repeated."""
         self._standing: Resend | None = None
         if has_standing_sends:
             self._standing = Resend(self._find_standing, self._send_standing, *waits)
@@ -56,7 +57,7 @@ class Repeats:
             self._durable.sent_something()
 
     def sent_something(self, may_stand: bool = True) -> None:
-        """Look soon, because a tick has sent rows."""
+        """Check soon for rows to repeat, because a tick has sent rows."""
         if self._core.delivery.sends:
             self._durable.sent_something()
         if self._standing is not None and may_stand:

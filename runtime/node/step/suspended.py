@@ -235,7 +235,9 @@ class _Graph:
             found.stopped[rule.name] = rule
             if head.startswith(self._logs):
                 if head.rpartition(".")[2] in ENTRANCES:
-                    if head.endswith(KEEP):  # or its commands would be sent anew afterwards
+                    # Also stop the rules that delete from it.  Otherwise its commands would be sent
+                    # again afterwards.
+                    if head.endswith(KEEP):
                         forgetting = (one for one in self.reading[head] if one.op == "<-")
                         found.stopped |= {one.name: one for one in forgetting}
                     continue
@@ -252,7 +254,7 @@ class _Graph:
         return found if self._same_tick(at_once).isdisjoint(self.rounds) else None
 
     def refusal(self, rule: ir.Rule, view: str) -> ir.Rule:
-        """Return the rule that fails if something comes for a rule that needs a suspended view."""
+        """Return a rule that fails a tick in which `rule` is triggered and `view` is suspended."""
         events = _events(rule, self._refusable)
         known = {name for atom in events for name in variables_of(atom)}
         tests = (x for x in rule.body if isinstance(x, ir.Condition) and variables_of(x) <= known)
@@ -265,13 +267,18 @@ class _Graph:
     def _may_fail(self, rule: ir.Rule) -> bool:
         if _can_conflict(rule, self.declared[rule.head]) or any(map(_computes, walk(rule))):
             return True
-        # A log passes its commands on as `Any`, and knows what they are.
+        # A log's rules pass commands on as `Any`, but their types are right, so the type check
+        # cannot fail.
         return not rule.head.startswith(self._logs) and checks_late(
             rule, self.declared, self._lattices
         )
 
     def _triggers(self, rule: ir.Rule, paused: Set[str]) -> bool:
-        """Return whether a rule needs a row that can be refused.  Protocols expect lost ones."""
+        """Return whether a rule is triggered by a row that must be refused.
+
+        A non-durable row for a `paused` protocol does not count, because protocols expect lost
+        rows.
+        """
         return any(
             self.declared[atom.collection].durable or not atom.collection.startswith(tuple(paused))
             for atom in _events(rule, self._refusable)
@@ -314,7 +321,7 @@ def _events(rule: ir.Rule, names: Set[str]) -> list[ir.Atom]:
 
 
 def _plain(arg: ir.Expr) -> ir.Expr:
-    """Return an argument that needs no other literal."""
+    """Return the argument if it is a variable, a constant or `Here`; otherwise a wildcard."""
     return arg if isinstance(arg, (ir.Var, ir.Const, ir.Here)) else ir.Wild()
 
 

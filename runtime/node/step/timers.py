@@ -74,7 +74,7 @@ class Resend:
         self._looks_soon = False
 
     def sent_something(self) -> None:
-        """Look soon, because a tick has sent rows that may be new standing sends."""
+        """Check soon, because a tick has sent rows that may be new standing sends."""
         if self._looks_soon:
             return
         first = self._first()
@@ -94,7 +94,7 @@ class Resend:
         if self._timer is None:
             return
         self._timer.cancel()
-        self._look()  # so that the next look does not take the newest ones for new
+        self._look()  # so that the next check repeats even the newest standing sends
         self._seen = None
         self._ring_at(asyncio.get_running_loop().time())
 
