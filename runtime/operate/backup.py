@@ -114,7 +114,9 @@ class Position(NamedTuple):
     agreed: float
     version: str
     slot: int
-    """0 unless the later entries of one log can bring it to a later moment."""
+    """The slot of the backup, or 0 if later log entries cannot be applied to it, as with several
+    groups.
+    """
     rank: int
 
 
@@ -279,7 +281,9 @@ async def _source(
         warn(f"{node.address} {differences_text(differences)}; choose a replica with --node")
     service = group.version.program.service
     if service and service.partition and service.partition.groups > 1:
-        return node  # its pause passes the log, after all that was acknowledged
+        # No catching up is needed: the request to pause goes through the log, after all
+        # acknowledged calls.
+        return node
     if not await _catches_up(node, statuses):
         warn("no leader confirms that the backup has the latest acknowledged commands")
     if service is not None and (service.free or service.escrow):
@@ -292,7 +296,7 @@ async def _source(
 
 @asynccontextmanager
 async def _paused(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIterator[None]:
-    """Let all groups turn away new calls.  Enter when these replicas show one moment."""
+    """Make all groups turn away new calls.  The block begins once `nodes` show one moment."""
 
     async def close_for(seconds: float) -> None:
         closing = (node.insert(cuts.PAUSE, [(pause, pause, seconds)]) for node in nodes.values())
@@ -378,7 +382,7 @@ def _merit(status: Mapping[str, Any]) -> tuple[bool, bool, int]:
 
 
 async def _catches_up(node: RemoteNode, statuses: Mapping[RemoteNode, Mapping[str, Any]]) -> bool:
-    """Wait until a replica has what the others had.  Return whether that is certain."""
+    """Wait until a replica has caught up with the others.  Return whether that is certain."""
     by_log = list(zip(*(status["logs"] for status in statuses.values()), strict=True))
     goals = [max(max(log["slot"], log.get("proposed", 0)) for log in logs) for logs in by_log]
     try:

@@ -28,7 +28,10 @@ SQLITE, ZIP = b"SQLite format 3\0", b"PK\3\4"
 
 
 class OpenedBackup(NamedTuple):
-    """A checked store, the replica that it comes from, and its program.  An export names none."""
+    """A checked store, the replica that it comes from, and its program.
+
+    An export names no replica.
+    """
 
     replica: str
     store: Store
@@ -51,7 +54,9 @@ def archived(stores: Sequence[Path], path: Path) -> Path:
 
 
 def unpacked(backup: Path, folder: Path) -> list[Path]:
-    """Copy the store of each group into a folder.  For an export, name a store that is missing.
+    """Copy the store of each group into a folder, and return the paths.
+
+    For an export, return one path at which no file exists yet.
 
     A backup may also be the store of a stopped replica, or what `bloomish data export` wrote.
     """
@@ -75,8 +80,8 @@ def opened_backup(
 ) -> Iterator[OpenedBackup]:
     """Check a copy of a backup's store, and give it the tables of a version of the program.
 
-    With `as_written`, it gets no upgrade, because that may be one which is called off.  Then the
-    release that has written the store can still open it.
+    With `as_written`, the store is not upgraded, because the cluster may still call that upgrade
+    off.  The release that wrote the store can then still open it.
     """
     is_export = not copy.exists()
     with without_warnings():

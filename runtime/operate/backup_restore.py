@@ -113,7 +113,8 @@ def _new_stores(
     version, store, disks = group.version, source.store, {n: token_hex(8) for n in group.names}
     program, notes = version.program, {IDENTITY: identity, DISKS: json.dumps(disks)}
     tables = {} if store.is_new else cast(Tables, store.lazy_rows())
-    made = [  # a table that changes can no longer be read afterwards
+    # Read the changing tables now, because they cannot be read after the store is rewritten.
+    made = [
         (name, {n: some if some is tables.get(n) else [*some] for n, some in rows.items()})
         for name, rows in restored(
             program, version.name, source.replica, tables, disks, identity, now, salt

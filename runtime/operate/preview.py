@@ -55,7 +55,7 @@ from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
 
 OWN = (f"{SERVING}.", *(table.name for table in TABLES))
-"""How the names of bloomish's own tables begin."""
+"""The name prefixes of bloomish's own tables."""
 ACCEPTABLE = ("clients", "tasks", "violations")
 """The kinds of findings that do not rule out an upgrade, if they are accepted."""
 
@@ -213,7 +213,7 @@ def _extend(lines: list[str], more: Iterable[str]) -> None:
 
 
 def _compare(found: Preview, old: ir.Program, version: Version, tables: Tables | None) -> bool:
-    """Note what the programs and their history tell.  Return whether a node would start."""
+    """Record what comparing the two programs shows.  Return whether a node would start."""
     new, is_source = version.program, tables is None
     goes_back = is_rollback(old, new, tables or {})
     found.is_rollback |= goes_back
@@ -274,7 +274,9 @@ def _changed_functions(
         for home in [*modules, *[module] * is_shared]:
             with suppress(AttributeError, ImportError):
                 candidates.append(find_external(replace(one, path=f"{home}:{name}")))
-        is_kept = goes_back and len(candidates) == len(present)  # it is gone, but not at replicas
+        # For a rollback, a function may be missing from the source, because the replicas keep its
+        # code.
+        is_kept = goes_back and len(candidates) == len(present)
         if not is_kept and with_digest(one, one.digest, candidates) is None:
             yield name
 
@@ -328,7 +330,7 @@ def _violations(old: ir.Program, new: Version, tables: Mapping[str, list[Row]]) 
 def _rekeyed_work(
     old: ir.Program, new: Version, before: Mapping[str, list[Row]], after: Mapping[str, list[Row]]
 ) -> Iterator[str]:
-    """Yield the tasks whose due rows are replaced by others.  A row decides the key of its work."""
+    """Yield the tasks whose due rows would change.  The key of a task's work depends on its row."""
     if (services := services_of(old, new.program)) is None:
         return
     for name, task in services[0].operations.items():

@@ -44,7 +44,7 @@ ANSWERS, SPANS, HORIZON, TASK_RESULTS, FAILURES, SETBACKS = (
     for name in ("answers", "spans", "horizon", "task_result", "failure_count", "setbacks")
 )
 UNITED = (TASK_RESULTS, FAILURES, FINISHED, PAST, ACCEPTED, VOID, HIDDEN_SHAPES, HIDDEN_ROWS)
-"""The tables of the protocol whose rows count if any group has them."""
+"""The tables of the protocol that are merged as the union of the rows of all groups."""
 KEPT = (*UNITED, ANSWERS, BATCHES, SPANS, HORIZON, EARLIER, TIME)
 """The tables of the protocol that the new groups inherit."""
 STEP = 10_000

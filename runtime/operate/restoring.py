@@ -91,7 +91,8 @@ def restored(
         for log in logs:
             own |= new_disk(log, disk)
         for sender in senders(program):
-            # One replica sends what the state lacks.  Nobody may send the rest again.
+            # Only the first replica sends the commands that the restored state lacks.  No replica
+            # may send the other commands again.
             to_send = undecided(sender, logs, tables, source) if place == 0 else set()
             own |= new_sender(sender, tables, session_of(node, disk, now), to_send)
         yield node, own

@@ -31,7 +31,7 @@ _SLOT = struct.Struct(f"<8sQ{CHECKSUM_BYTES}s")
 _MAGIC = b"bloomsh1"
 _SLOT_CHECKSUM_BYTES = 16
 SYNC_EVERY = 1.0
-"""Seconds."""
+"""Seconds between two syncs of the marker."""
 
 
 class MarkerDamaged(Exception):
@@ -95,7 +95,7 @@ class CommitMarker:
         self._synced = time.monotonic()
 
     def write(self, commit: CommitId) -> None:
-        """Name a commit that has reached the disk."""
+        """Record in the marker a commit that has reached the disk."""
         os.pwrite(self.file, _slot(commit), self.next_slot)
         self.has_written()
 

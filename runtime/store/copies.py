@@ -25,15 +25,17 @@ ENDINGS = (".sqlite", ".sqlite-wal", ".1.journal", ".2.journal", ".mark")
 PIECE = 1 << 20
 """How many bytes travel together."""
 UNSYNCED = 8 * PIECE
-"""A new copy is synced after so many bytes.  One long sync at its end would hold up the commits of
-each node on the same disk."""
+"""A new copy is synced each time this many bytes have been written.  One long sync at its end would
+hold up the commits of each node on the same disk.
+"""
 
 
 class StoreCopy:
     """An open copy of the store at `path`.  All methods raise OSError.
 
-    `database` is the open SQLite file, because closing it once would end the store's lock.
-    `sizes` says how many bytes of each file count.
+    `database` is the descriptor of the SQLite file that the store has open.  The copy does not open
+    the file itself, because closing any descriptor of it would release the store's lock. `sizes`
+    says how many bytes of each file count.
     """
 
     def __init__(
@@ -53,7 +55,7 @@ class StoreCopy:
             raise
 
     def piece(self, number: int) -> bytes:
-        """Return one of the pieces of all files together, or nothing after the last one."""
+        """Return a piece of the concatenated files, or b"" after the last piece."""
         start, first = number * PIECE, self.sizes[0]
         end = min(start + PIECE, sum(self.sizes))
         head = _read(self._database, start, min(end, first))
@@ -129,7 +131,7 @@ def sync_file(path: Path) -> None:
 
 
 def put_in_place(fresh: Path, path: Path) -> None:
-    """Let a closed store replace another one, whose last commit has a lower number.
+    """Replace the store at `path` by the closed store `fresh`, which has a higher commit number.
 
     A crash leaves the old one or the new one.
     """

@@ -52,19 +52,24 @@ META = "-bloomish"
 MANY = 10_000
 """How many rows are read at a time."""
 PARAMETERS = 999
-"""Each build of SQLite takes so many in one statement."""
+"""The number of parameters that every build of SQLite accepts in one statement."""
 SOME = 16
-"""So many rows share a statement if there are too few for a full one."""
+"""Rows that are left over after the full statements are inserted in statements of this many rows.
+"""
 HEAVY, GLANCE = 1 << 20, 0.001
-"""Another thread commits more bytes than that.  Each step then waits so many seconds for it."""
+"""If the write-ahead log has more than HEAVY bytes, another thread commits it.  Each step then
+waits GLANCE seconds for that thread.
+"""
 LOGGED_PAGES = 1000
-"""SQLite moves its write-ahead log to the file when that has so many pages."""
+"""SQLite moves its write-ahead log into the file when the log has this many pages."""
 NEWS_EVERY = 5.0
 """Seconds between reports of how many rows have been read."""
 PROGRAM = "program"
 """The name under which META holds the program that wrote the file."""
 NEXT = "next program"
-"""The name under which META holds the program that the journals are for, if that is another one."""
+"""The name under which META holds the program that the journals belong to, if it differs from
+PROGRAM.
+"""
 RELEASE = "release"
 """The name under which META holds the version of bloomish that opened the file last."""
 _META = quoted(META)
@@ -76,7 +81,7 @@ class Omitted(NamedTuple):
     """Rows of the last commit that the file lacks, because a journal removes them: `moving.py`."""
 
     until: int
-    """The journal has removed them by the commit with this number."""
+    """The number of the commit by which the journal has removed these rows."""
     rows: bytes
     """Packed changes that add them."""
 
@@ -96,7 +101,7 @@ class Content:
 def insert_rows(
     db: sqlite3.Connection, table: str, rows: Sequence[SqlRow], verb: str = "INSERT OR FAIL"
 ) -> None:
-    """Insert rows into the table with this quoted name.  Few statements take less time.
+    """Insert rows into the table with this quoted name, with few statements, for speed.
 
     After a failure, the caller must undo its transaction.  A plain INSERT could undo only itself,
     and would save each page in a temporary file for that.
@@ -113,7 +118,7 @@ def insert_rows(
 
 
 def outcome_of(work: Callable[[], None]) -> futures.Future[None]:
-    """Do some work now.  The future has what it has raised."""
+    """Run `work` now, and return a finished future that holds its exception, if any."""
     outcome = futures.Future[None]()
     try:
         work()
@@ -141,9 +146,9 @@ class Database:
         """The tables that the engine has checked: their digest, and its reader."""
         self._thread = futures.ThreadPoolExecutor(1, "commit")
         self._jobs: set[futures.Future[None]] = set()
-        """The work that this thread has not finished."""
+        """The jobs that the database's thread has not finished."""
         self.copies: set[StoreCopy] = set()
-        """While one is open, all changes stay in the write-ahead log."""
+        """The open copies.  While there is one, all changes stay in the write-ahead log."""
         self._db: sqlite3.Connection
         self._file: IO[bytes]
 
@@ -262,7 +267,10 @@ class Database:
     def _digest_of_pages(
         self, db: sqlite3.Connection, reader: PageReader, table: StoredTable
     ) -> tuple[int, _engine.Pages] | None:
-        """Return the digest that the engine finds, and its reader.  Without it, SQLite decides."""
+        """Return a table's digest as the engine computes it, and the engine's reader of the table.
+
+        Return None if the engine is missing or cannot read the table.  SQLite then reads it.
+        """
         if ENGINE:
             error = partial(self._error, table=table.name)
             with suppress(ValueError):
@@ -312,9 +320,9 @@ class Database:
         return self._db
 
     def take(self, content: Content | None, last: CommitId) -> None:
-        """Take the file for this process alone, and create the tables that it lacks.
+        """Lock the file for this process, and create the tables that it lacks.
 
-        `content` is what `read` has returned.  `last` is the last commit if that was None.
+        `content` is the result of `read`.  If it is None, `last` is used as the last commit.
         """
         run = self._db.execute
         # Only one process may use the file.  A second node on it must fail.
@@ -344,7 +352,7 @@ class Database:
     def write(
         self, changes: NetChanges, last: CommitId, omitted: Omitted | None = None
     ) -> Iterator[None]:
-        """Write the changes up to this commit, a few at a time.  Until the end, they do not count.
+        """Write the changes up to this commit, a few at a time, in one transaction.
 
         If this fails, the file stays as it was, and nothing more can be written to it.
         """
@@ -384,7 +392,10 @@ class Database:
                 self._db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
 
     def open_copy(self, others: Sequence[int], patience: float) -> StoreCopy | None:
-        """Return a copy, given the sizes of the store's other files; None if the thread works."""
+        """Return a copy, or None if the database's thread is still busy after `patience` seconds.
+
+        `others` are the sizes of the store's other files.
+        """
         end = time.monotonic() + patience
         while jobs := tuple(self._jobs):
             if futures.wait(jobs, end - time.monotonic()).not_done:
@@ -408,7 +419,7 @@ class Database:
         return job
 
     def start_rewriting(self) -> futures.Future[None]:
-        """Let that thread write the file anew."""
+        """Let the database's thread rewrite the file: see `erasing.py`."""
         return self.in_thread(partial(erasing.rewrite, self._db, self.path))
 
     def _undo(self) -> None:
@@ -506,7 +517,7 @@ def _tree(db: sqlite3.Connection, reader: PageReader, table: StoredTable) -> tup
 
 
 def progress_of(done: str, table: StoredTable) -> Callable[[int], None]:
-    """Return what logs a number of rows, if the last report was long ago."""
+    """Return a callback that logs a count of rows, at most once per `NEWS_EVERY` seconds."""
     told = time.monotonic()
 
     def tell(count: int) -> None:

@@ -1,7 +1,7 @@
 """Creates files that only their owner can read, and says why a disk takes no data.
 
-SQLite reports most of these as "disk I/O error" or "unable to open database file".  A user
-who takes this for a damaged file may put back an old copy, and then a replica forgets its
+SQLite reports most problems of a disk as "disk I/O error" or "unable to open database file".  A
+user who takes this for a damaged file may put back an old copy, and then a replica forgets its
 votes.  So we try to write a small file next to the store, and the system names the reason.
 """
 
@@ -14,7 +14,7 @@ import tempfile
 from pathlib import Path
 
 PROBE_BYTES = 1 << 16
-"""More than SQLite needs to open a file."""
+"""The size of the test file: more than SQLite needs to open a store."""
 _OF_THE_DISK = (
     sqlite3.SQLITE_FULL,
     sqlite3.SQLITE_READONLY,

@@ -134,7 +134,8 @@ def _converted(number: int, stored: Sequence[_Table], program: ir.Program | None
     for name in of_sequencers:
         *others, command = tables[name].columns
         tables[name] = replace(tables[name], columns=(*others, replace(command, name="entries")))
-        # Only the sequencer looks at the sender and the number of an entry, when it makes one.
+        # Dummy values will do for the sender and the number.  Only the sequencer reads them, and
+        # only when it makes an entry.
         rows[name] = [(*row[:-1], (("", 0, row[-1]),)) for row in rows[name]]
     for path in paxos:
         rows |= _paxos_rows(path, rows)
@@ -156,7 +157,7 @@ def _declared_types(program: ir.Program | None) -> dict[tuple[str, str], ir.Type
 
 
 def _logs(names: set[str], tables: Sequence[str]) -> list[str]:
-    """Return the paths under which there are all these tables."""
+    """Return the module prefixes under which all of `tables` exist."""
     paths = {name[: name.rfind(".") + 1] for name in names}
     return sorted(path for path in paths if names.issuperset(path + one for one in tables))
 

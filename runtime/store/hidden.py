@@ -1,8 +1,8 @@
 """Hides what an earlier version does not know, and brings it back when a version declares it.
 
-This happens at a switch, before `upgrade.py` looks at the tables.  Each table that is concerned
-first gets back its hidden columns.  It then gets the columns of the new version, and those that
-this version lacks are hidden again.  `serving/core/hidden.py` keeps them meanwhile.
+This happens at a switch, before `upgrade.py` looks at the tables.  Each affected table first gets
+back its hidden columns.  It then gets the columns of the new version, and those that this version
+lacks are hidden again.  `serving/core/hidden.py` keeps them meanwhile.
 
 Only cells that differ from their defaults are kept.  The engine finds these, so a rollback takes
 time for the rows that the later version has written, and not for all rows.
@@ -166,7 +166,7 @@ def hidden_conflicts(
 def with_hidden(
     old: ir.Program, new: ir.Program, tables: Tables, values: Values, is_rollback: bool
 ) -> tuple[ir.Program, Tables]:
-    """Return the old program and its rows, where the tables that are concerned are the new ones.
+    """Return the old program and its rows, with the affected tables in their new form.
 
     Raise UpgradeRefused if hidden rows would be lost.
     """
@@ -277,7 +277,7 @@ def _converted(
 def _split(
     table: ir.Collection, size: int, hiding: Sequence[ir.Column], rows: Iterable[Row]
 ) -> tuple[Iterable[Row], Cells]:
-    """Return the rows without their last columns, and the cells of these that are no defaults."""
+    """Return the rows without the columns to hide, and the hidden cells that are not defaults."""
     width, defaults = len(table.columns), tuple(one.default[0] for one in hiding)
     if size == width and not any(one.key for one in table.columns):
         # Without a key, rows that differ only in hidden columns are one row meanwhile.

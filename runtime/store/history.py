@@ -1,4 +1,4 @@
-"""Keeps a version of a service from running on rows that mean something else to it.
+"""Keeps a version of a service from running on rows whose meaning a migration has changed.
 
 A migration may change what a value means, and keep its type: euros become cents.  So a service
 remembers each version of the user's rules, with the migrations that had run before it.  That table
@@ -30,7 +30,7 @@ from bloomish.runtime.store.shapes import durable_tables
 def applied_migrations(writer: ir.Program | None, tables: Tables) -> set[str]:
     """Return the migrations that the rows of a version have been through.
 
-    A replica that has missed a migration lacks its row until it has a snapshot.
+    A replica that has missed a migration has no row for it in `FINISHED` until it gets a snapshot.
     """
     finished = {str(row[0]) for row in tables.get(FINISHED, ())}
     return finished | (declared_names(writer) if writer else set())

@@ -31,8 +31,9 @@ if ENGINE:
 ROOM = 1 << 23
 """A journal with this many bytes is full, although its last commit may go beyond that."""
 LIGHT = 16
-"""The size of long texts and bytes is divided by this, because they stay on disk, and few of them
-reach SQLite."""
+"""Long texts and bytes count towards `ROOM` with their size divided by this number.  They stay on
+disk, and few of them reach SQLite.
+"""
 STEP = 1 << 16
 """The file grows in steps of this many bytes, because a sync takes longer if the size has
 changed."""
@@ -41,7 +42,7 @@ _HEADER = Struct(f"<I{CHECKSUM_BYTES}s")
 
 
 def next_commit(last: CommitId, content: bytes) -> CommitId:
-    """Return what identifies the commit with this content after the last one."""
+    """Return the id of the commit that follows `last` and has this content."""
     if ENGINE:
         return CommitId(last.number + 1, _engine.checksum(last.checksum, content))
     checksum = blake2b(last.checksum, digest_size=CHECKSUM_BYTES)
@@ -136,10 +137,10 @@ class Journal:
 
     @property
     def early_room(self) -> int:
-        """The room in which the rows of the other journal should reach SQLite.
+        """How many more bytes may be committed before the other journal's rows should be in SQLite.
 
-        The last quarter is for SQLite's own commit.  A little is always left, or else one small
-        commit would have to finish a move that is late.
+        The last quarter of `ROOM` is reserved for SQLite's own commit.  A little is always left, or
+        else one small commit would have to finish a move that is late.
         """
         return max(self.room - ROOM // 4, ROOM // 64)
 
@@ -152,12 +153,16 @@ class Journal:
             return
         room = bytes(-end % STEP if end > self.allocated else 0)
         parts, place = (header, content, room), self._end
-        for part in parts if len(content) > STEP else [b"".join(parts)]:  # a copy or more calls
+        # Joining the parts costs a copy, and writing them apart costs more system calls.
+        for part in parts if len(content) > STEP else [b"".join(parts)]:
             _write(self.file, part, place)
             place += len(part)
 
     def synced(self, content: bytes) -> int:
-        """Note that the disk has the commit that was written last.  Return how much it counts."""
+        """Note that the last written commit is on disk.
+
+        Return its weight: the room that it uses.
+        """
         places, tables = split_changes(content)
         first = self._end + _HEADER.size
         light = 0

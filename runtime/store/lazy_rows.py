@@ -29,7 +29,10 @@ class LazyRows:
         return rows.also_in(evaluator, table)
 
     def also_in(self, evaluator: Evaluator, table: ir.Collection) -> LazyRows:
-        """Return the same rows, which another evaluator may take from the memory of this one."""
+        """Return the same rows, with a note that `evaluator` holds them in memory.
+
+        Another evaluator can then take them from there, and need not read the store.
+        """
         size = len(table.columns)
         return replace(self, held=Held(evaluator, table.name, range(size), (None,) * size))
 
@@ -42,7 +45,7 @@ class LazyRows:
 
 @dataclass(frozen=True, eq=False)
 class Rearranged:
-    """Rows whose values stay as they are.  A column has a place in the old rows, or a constant."""
+    """Rows with rearranged columns.  Each new column is an old column or a constant."""
 
     rows: Iterable[Row]
     places: Sequence[int | None]
@@ -50,7 +53,7 @@ class Rearranged:
 
     @property
     def held(self) -> Held | None:
-        """Where an evaluator has them."""
+        """Where an evaluator holds these rows in memory, if one does."""
         held = self.rows.held if isinstance(self.rows, LazyRows) else None
         return held and replace(held, places=self.places, constants=self.constants)
 
@@ -78,7 +81,10 @@ def rearranged(rows: Iterable[Row], places: Sequence[int | None], constants: Row
 
 
 def selected(rows: Iterable[Row], tests: Sequence[Comparison] = ()) -> list[Row]:
-    """Return the rows that pass some tests.  An evaluator that holds them must write no more."""
+    """Return the rows that pass some tests.
+
+    If an evaluator holds the rows, it must not change them any more.
+    """
     held = rows.held if isinstance(rows, (LazyRows, Rearranged)) else None
     if held is None:
         return [row for row in rows if all(test.holds(row) for test in tests)] if tests else [*rows]

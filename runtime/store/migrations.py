@@ -52,7 +52,10 @@ _KEPT, _AMOUNTS = "kept rows of ", "amounts for "
 
 
 def needs_trial(old: ir.Program, new: ir.Program) -> bool:
-    """Return whether the rows decide if an upgrade succeeds, so that the log must close for it."""
+    """Return whether an upgrade can fail because of the rows, so that it must be tried first.
+
+    The log closes for that trial.
+    """
     may_round = any(any(widened(*pair)) for pair in kept_tables(old, new))
     return bool(new_migrations(old, new)) or (may_round and CLOSING in durable_tables(old))
 
@@ -76,7 +79,7 @@ def migrated_program(old: ir.Program, new: ir.Program, is_backup: bool = False) 
 def migrated(
     old: ir.Program, new: ir.Program, tables: Tables, externals: Externals, is_backup: bool = False
 ) -> tuple[ir.Program, dict[str, Iterable[Row]]]:
-    """Return the same program, and its rows.
+    """Return the program of `migrated_program`, and its rows.
 
     Raise UpgradeRefused if a migration fails, or if the new program would round a number.
     """
@@ -106,9 +109,10 @@ def _refuse(problems: Iterable[str]) -> None:
 
 
 def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
-    """Yield the migrations that have run, and that now say something else about the same tables.
+    """Yield the migrations that have already run, and that the new version has edited.
 
-    Their rules may follow a change of the tables that they write, for the sake of older backups.
+    An edit of the rules is allowed if the tables that they write have changed, because older
+    backups must still be migrated.
     """
 
     def tables(migration: ir.Migration) -> set[object]:
@@ -165,7 +169,7 @@ def has_run(name: str) -> str:
 def at_switch(
     old: ir.Program, new: ir.Program, version: str, tables: Tables, externals: Externals
 ) -> tuple[ir.Program, dict[str, Iterable[Row]]]:
-    """Do the same for a replica whose log has changed to a version.
+    """Run the new migrations for a replica whose log has switched to another version.
 
     A replica that is behind has other rows than those on which the migration was tried.  It gets
     empty tables, and answers nothing until it has a snapshot.
@@ -377,7 +381,7 @@ def _as_program(
 def _sums(
     counter: ir.Collection, adds: Sequence[ir.Rule]
 ) -> tuple[ir.Collection, Iterator[ir.Rule]]:
-    """Return a scratch for what each of these rules adds, and the rules that fill a counter."""
+    """Return a scratch for the amounts that each rule adds, and rules that sum them up."""
     columns = (ir.Column("rule__", ir.Plain("int")), *counter.columns)
     amounts = ir.Collection(
         _AMOUNTS + counter.name, "scratch", tuple(replace(one, key=False) for one in columns)

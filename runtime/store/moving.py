@@ -24,18 +24,19 @@ from bloomish.runtime.store.journal import Journal
 from bloomish.runtime.store.net import PART, NetChanges
 
 PATIENCE, BRIEF_PATIENCE = 2.0, 0.5
-"""A journal with long values waits for so many seconds, or until the next one is half full.
+"""A journal with long values waits for `PATIENCE` seconds, or until the next one is half full.
 
 `BRIEF_PATIENCE` applies if all long values are tuples, such as batches.  Moving those to SQLite
 costs less than hurrying a move that began late.
 """
 AHEAD = 8
-"""Steps that prepare a move have this many times the weight.  So they end early, and leave time for
-SQLite."""
+"""Steps that only prepare a move count this many times in the budget.  So they end early, and leave
+time for SQLite.
+"""
 
 
 class Moving:
-    """The way of one journal's changes to SQLite.
+    """The move of one journal's changes to SQLite.
 
     `last` is the last commit in the journal.  The commits after it go to the `later` journal.
     """
@@ -110,7 +111,9 @@ class Moving:
         return self._share is not None and not self._share.done()
 
     def go_on(self, written: int, room: int, in_thread: bool) -> None:
-        """Take some steps, so that none is left when so much room for commits has been used.
+        """Take the steps that a commit of `written` bytes owes.
+
+        The steps are paced so that all are done when `room` more bytes have been committed.
 
         No commit counts for more than the mean size.  Otherwise a large one would stall the node.
         """
@@ -133,7 +136,10 @@ class Moving:
                 return
 
     def hurry(self, seconds: float, unless_moved: bool) -> None:
-        """Take steps for about so long, unless a commit has taken some since the last call."""
+        """Take steps for about `seconds`.
+
+        With `unless_moved`, do nothing if a commit has taken steps since the last call.
+        """
         before, self._hurried_at = self._hurried_at, self._commits
         if self._is_busy or (unless_moved and before != self._commits):
             return  # the node is busy, and its calls would wait

@@ -1,4 +1,4 @@
-"""Finds what is left of the changes of many commits.
+"""Computes the net effect of the changes of many commits.
 
 Most rows change again and again, or are gone soon, such as the commands of a log.
 """
@@ -57,7 +57,7 @@ class NetInPython:
 class NetChanges:
     """The changes of many commits together.  The engine translates only the rows that are left.
 
-    `add` takes the changes of a commit without its long values.  `find` returns those.
+    `add` takes the changes of a commit without its long values.  `find` returns the long values.
     With `only_long`, the engine leaves out the rows that have no long value.
     """
 

@@ -66,7 +66,7 @@ def old_name(table: ir.Collection, before: Collection[str]) -> str:
 
 
 def taken_names(before: Mapping[str, ir.Collection], new: ir.Program) -> Iterator[str]:
-    """Yield the tables that would take the rows of a table which stays, as in a swap."""
+    """Yield a problem for each table that is renamed from a name still in use, as in a swap."""
     after = durable_tables(new)
     for name, table in after.items():
         former = old_name(table, ())
@@ -86,7 +86,7 @@ def _sources(old: ir.Collection, new: ir.Collection) -> list[ir.Column | None]:
 
 
 def source_places(old: ir.Collection, new: ir.Collection) -> list[int | None]:
-    """Return the places of the same columns."""
+    """Return for each new column the position of the old column that fills it, or None."""
     return [None if one is None else old.columns.index(one) for one in _sources(old, new)]
 
 
@@ -170,7 +170,7 @@ def rounded(old: ir.Collection, new: ir.Collection, rows: Iterable[Row]) -> Iter
 
 
 def _keeps_values(old: ir.Type, new: ir.Type) -> bool:
-    """Return whether a type that fits is the old one, at most with None or with more choices."""
+    """Return whether `new` is the type `old`, apart from allowing None or more choices."""
     before, after = without_none(old), without_none(new)
     if isinstance(before, ir.Plain) and isinstance(after, ir.Plain) and before.choices:
         return before.name == after.name

@@ -26,7 +26,7 @@ def prepare(db: sqlite3.Connection) -> None:
 
 
 def shrink_at_once(db: sqlite3.Connection, path: Path) -> None:
-    """Give back all that the file does not need."""
+    """Return all free pages of the file to the disk."""
     if _is_wasteful(db) and pragma_number(db, "auto_vacuum") != _INCREMENTAL:
         prepare(db)
         db.execute("VACUUM")

@@ -111,7 +111,7 @@ class Store:
         self._syncing: tuple[CommitId, bytes] | None = None
         """The commit that the syncer works on, and its content."""
         self._slow_syncs = 0
-        """A bit for each of the last syncs."""
+        """A bit mask of the last eight syncs, with a 1 for each slow one."""
         self._moving: Moving | None = None
         """The move of the other journal's contents to SQLite, if one is under way."""
         self._unmoved = 0
@@ -121,7 +121,7 @@ class Store:
         """The job that writes the SQLite file anew, or truncates its log.  Meanwhile, the journal
         takes commits."""
         self._is_erasing = False
-        """Whether that is for `erase`."""
+        """Whether the job `_rewriting` serves `erase`."""
         self._was_copied = False
         """Whether a copy has kept SQLite from cutting its log."""
         self._new_tables: Postponed | None = None
@@ -154,7 +154,8 @@ class Store:
         try:
             self._open(content, before, journals)
         except (sqlite3.Error, OSError, StoreError) as fault:
-            # The message first, because closing may free the last space.
+            # Build the error before closing.  Closing may free space, which would hide that the
+            # disk is full.
             error = fault if isinstance(fault, StoreError) else store_error(self.path, fault)
             self._files.close()
             raise error from fault
@@ -292,7 +293,7 @@ class Store:
         return commit, content
 
     def _committed(self, commit: CommitId, content: bytes, sync: Callable[[], float]) -> None:
-        """Wait for the sync of a commit, and then let the commit count."""
+        """Wait for the sync of a commit, and then record the commit as done."""
         try:
             weight = self._count(commit, content, sync())
             self._marker.write(commit)
@@ -312,7 +313,7 @@ class Store:
         return Lent(*files, *self._last), journal.long
 
     def take_back(self, commits: Sequence[Commit], error: int | None) -> None:
-        """Let the commits of the native loop count.  Raise StoreError if one has failed."""
+        """Record the commits of the native loop as done.  Raise StoreError if one has failed."""
         weight = 0
         try:
             for checksum, content, seconds in commits:
@@ -326,7 +327,10 @@ class Store:
         self._make_room(weight)
 
     def _count(self, commit: CommitId, content: bytes, seconds: float) -> int:
-        """Let a synced commit count, whether or not the marker can name it.  Return its weight."""
+        """Record a synced commit as the last one, before the marker names it.
+
+        Return its weight.
+        """
         self._slow_syncs = (self._slow_syncs << 1 | (seconds > SLOW_SYNC)) & 0xFF
         self._last, self._has_unsynced = commit, False
         return self._journal.synced(content)
@@ -348,8 +352,8 @@ class Store:
     def move(self, in_thread: bool = False) -> None:
         """Move the last commit's share of a full journal to SQLite, or raise StoreError.
 
-        Call this when those who wait for the commit have been told.  Otherwise the next one does.
-        A failure `in_thread` is raised by a later call.
+        Call this after the answers that waited for the commit have left.  Otherwise the next commit
+        does this work. A failure `in_thread` is raised by a later call.
         """
         weight, self._unmoved = self._unmoved, 0
         if weight and self._moving is not None:
@@ -387,11 +391,14 @@ class Store:
         return self._must_rewrite or (self._is_rewriting and self._is_erasing)
 
     def _erase_journals(self) -> None:
-        """Take a step towards journals without old bytes.  The other one must be empty."""
+        """Take one step of erasing old bytes from the journals.
+
+        The other journal must be empty.
+        """
         if self._other.must_erase:
             self._other.clear()
         elif self._syncing is not None:
-            self._journal.room = 0  # the commit that is under way changes the journals
+            self._journal.room = 0  # so the commit that is under way switches journals
         elif self._journal.contents:
             self._change_journals()
         else:
@@ -442,7 +449,7 @@ class Store:
         return self._database.open_copy(sizes, COPY_PATIENCE)
 
     def save_as(self, path: Path) -> None:
-        """Copy the store of no running node."""
+        """Copy the store to `path`.  No running node may be using the store."""
         try:
             copy = self.open_copy()
             assert copy is not None

@@ -148,7 +148,8 @@ def _translated(
     """Apply one function to each column."""
     if all(translate is _unchanged for translate in columns):
         return list(map(tuple, rows))
-    by_column = zip(columns, zip(*rows, strict=True), strict=False)  # no rows have no columns
+    # Not strict, because an empty list of rows gives no columns.
+    by_column = zip(columns, zip(*rows, strict=True), strict=False)
     translated = [
         values if translate is _unchanged else map(translate, values)
         for translate, values in by_column
@@ -178,7 +179,7 @@ def quoted(name: str) -> str:
 
 
 def stored_table(collection: ir.Collection, sql_name: str, values: Values | None) -> StoredTable:
-    """Return the SQL table of a durable collection.  Without `values`, it only writes."""
+    """Return the SQL table of a durable collection.  Without `values`, rows cannot be read back."""
     keys = _keys(collection)
     columns = tuple(
         _column(column.type, values, place in keys)
@@ -233,7 +234,7 @@ def row_key(collection: ir.Collection) -> Callable[[Row], object]:
 
 
 def _exact(value: object) -> object:
-    """Return what tells this value from others.  For Python, 1 and True are equal."""
+    """Return a key that tells values apart even if Python finds them equal, as 1 and True."""
     return value if type(value) is str else order_key(value)
 
 
@@ -263,7 +264,7 @@ def _column(type_: ir.Type, values: Values | None, key: bool) -> SqlColumn:
 
 
 def _shape(type_: ir.Type) -> object:
-    """Return which values a type takes as they are: see `shaped` in the engine."""
+    """Return the Python types of the values that need no conversion: see the engine's `shaped`."""
     if isinstance(type_, ir.TupleOf):
         return tuple(map(_shape, type_.items))
     if isinstance(type_, ir.Plain) and type_.of is None and not type_.choices:
@@ -275,7 +276,7 @@ _SHAPES: dict[str, type | None] = {"Address": str, "Any": None}
 _SHAPES |= {one.__name__: one for one in (int, float, str, bytes, bool)}
 _EXACT = [ir.Plain(name) for name in ("int", "float", "str", "Address", "bytes", "bool")]
 _EXACT += [ir.Plain(one.name) for one in TABLE]
-"""Types whose values differ if Python says so."""
+"""The types for which Python's `==` tells all different values apart."""
 
 
 def _unchanged(value: Any) -> Any:

@@ -51,7 +51,10 @@ class BadRows(BloomishError):
 def export_rows(
     path: Path, own: Sequence[ir.Collection], running: ir.Program | None = None
 ) -> Iterator[str]:
-    """Yield a line for each row of a store.  `running` tells the types of format 2."""
+    """Yield a line for each row of a store.
+
+    A store of format 2 lacks its column types, so they are taken from the program `running`.
+    """
     program = saved_program(path)
     if is_format_2(path):
         old = read_format_2(path, running)
@@ -75,7 +78,7 @@ def export_rows(
 
 
 def _feed_digest(program: ir.Program, tables: Tables) -> str:
-    """Return a hash of the rows that the feed tells of, whatever their order."""
+    """Return a hash of the rows in the tables of the change feed, whatever their order."""
     names = program.service.feed if program.service else ()
     texts = (
         json.dumps([name, encode_value(row)]) for name in names for row in tables.get(name, ())
@@ -138,7 +141,10 @@ def import_rows(
 
 
 def _check_hidden(program: ir.Program, rows: Tables) -> None:
-    """Raise BadRows if a program declares what a rollback has hidden.  Only a switch shows it."""
+    """Raise BadRows if a program declares a table or a column that a rollback has hidden.
+
+    Only an upgrade through the log brings hidden data back, and an import does not.
+    """
     declared = {one.name: {c.name for c in one.columns} for one in _tables(program, ())}
     for name, part in hidden_parts(rows).items():
         names = {one.name for one in part.shape.columns}

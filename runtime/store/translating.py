@@ -53,7 +53,7 @@ class Translator:
         return {table: digest for table, _, _, digest in changes}
 
     def in_python(self, joined: bytes, find: Find | None) -> list[SqlChanges]:
-        """Do what `rows` does."""
+        """Do what `rows` does, without the engine."""
         changes = defaultdict[str, tuple[list[Row], list[Row]]](lambda: ([], []))
         for name, (removed, added) in unpack_changes(joined, find):
             changes[name][0].extend(removed)

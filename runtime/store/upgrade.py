@@ -167,7 +167,7 @@ def open_store(
 def converter(
     old: ir.Program, new: ir.Program, values: Values, migrate: Migrate | None, path: Path
 ) -> Callable[[Tables], Tables]:
-    """Return what makes the tables of a new program from those of a store."""
+    """Return the function that converts the tables of a store to those of a new program."""
 
     def convert(tables: Tables) -> Tables:
         past = with_past_version(old, new, tables)
@@ -188,7 +188,7 @@ def finish_rewrite(
     own: Sequence[ir.Collection],
     migrate: Migrate,
 ) -> None:
-    """Write the tables of the NEXT program, because a crash has come before that."""
+    """Finish writing the tables of the NEXT program after a crash has interrupted that."""
     old, text = saved_program(path) or new, saved_note(path, NEXT)
     database = RewritableDatabase(path, address, old, values.with_lattices(old.lattices), own)
     content = database.read()
@@ -262,7 +262,10 @@ def replace_store(
 
 
 def _layout(program: ir.Program) -> list[object]:
-    """Return what the file of a program depends on.  Two columns may exchange their names."""
+    """Return the parts of a program that decide the layout of its file.
+
+    Former names count too, because two columns may swap their names.
+    """
     tables = durable_tables(program).values()
     return [(one.name, one.columns, [c.was for c in one.columns]) for one in tables]
 
@@ -286,7 +289,8 @@ def upgraded(
             problems.append(_gone(before[name], has, "let the old program delete the rows first"))
     _refuse(problems, path)
     if PENDING_CALLS not in after and (lost := list(tables.get(PENDING_CALLS, ()))):
-        log.warning(  # only an older copy of a disk, or a replica that was removed by force
+        # This happens only with an older copy of a disk, or at a replica that was removed by force.
+        log.warning(
             "%s: the log has changed its version, and may lack these free calls: %s\n"
             "  help: repeat them with their keys",
             path,
@@ -338,7 +342,7 @@ def check_upgrade(
 
 
 def _closed_way(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
-    """Yield why a version that has run before is no rollback."""
+    """Yield why the service cannot roll back to `new`, although that version has run before."""
     if has_run(old, new, tables) and (reasons := [*dict.fromkeys(obstacles(new, old))]):
         yield (
             f"this version has run before, but the way back to it is closed: {'; '.join(reasons)}\n"

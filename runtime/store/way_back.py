@@ -41,7 +41,7 @@ def has_run(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
 
 
 def is_rollback(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
-    """Return whether the step from one version to another goes back, on an open way."""
+    """Return whether going from `old` to `new` is a rollback that the way back allows."""
     can_hide = any(one.name == HIDDEN_ROWS for one in new.collections)
     return can_hide and has_run(old, new, tables) and not any(obstacles(new, old))
 
@@ -131,7 +131,7 @@ def _of_references(before: Written, after: Written) -> Iterator[str]:
 
 
 def _of_calls(before: Written, after: Written) -> Iterator[str]:
-    """Yield what the earlier version could not tell of a remembered call, or of its answer."""
+    """Yield the changes that keep the earlier version from recalling a call or its answer."""
     for name in (name for name in before.operations if name in after.operations):
         if before.operations[name].kind not in ("operation", "task"):
             continue

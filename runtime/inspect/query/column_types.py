@@ -71,7 +71,7 @@ def fill(db: sqlite3.Connection, table: ir.Collection, parts: Sequence[Sequence[
 
 
 def storing(type_: ir.Type) -> Callable[[Any], Any] | None:
-    """Return what turns a value into one of SQLite, if it is none yet."""
+    """Return the function that converts a value for SQLite, or None if none is needed."""
     kind = sql_type(type_)
     if kind == "Decimal":
         return decimals.encoded

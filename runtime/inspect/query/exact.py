@@ -176,7 +176,10 @@ class _Exact(Walker[Kind]):
         return self._note(node, Kind.FLOAT if name in _OF_FLOATS else self._unify(chosen))
 
     def _call(self, name: str, node: exp.Expr, kind: Kind, *arguments: exp.Expr) -> exp.Expr:
-        """Replace an expression by a function of `decimals.py`, by default of that expression."""
+        """Replace `node` by a call of a function of `decimals.py`.
+
+        The default argument is `node`.
+        """
         call = exp.Anonymous(this=f"decimal_{name}")
         node.replace(call)
         call.set("expressions", [*arguments] or [node])
@@ -206,7 +209,7 @@ class _Exact(Walker[Kind]):
         return kind
 
     def _give(self, part: exp.Expr, node: exp.Expr) -> None:
-        """Make a Decimal fit for an expression that does not compute with it."""
+        """Convert a Decimal `part` for an expression `node` that does no arithmetic with it."""
         name = node.name.lower() if isinstance(node, exp.Anonymous) else node.key
         if self._of(part) != Kind.DECIMAL or name in _SORTING:
             return
@@ -324,7 +327,7 @@ def _literal(node: exp.Expr) -> Kind:
 
 
 def _is_value(node: exp.Expr) -> bool:
-    """Return whether an `If` or a `Distinct` gives a value, and is no part of CASE or SELECT."""
+    """Return whether an `If` or a `Distinct` is a value, and not syntax of CASE or SELECT."""
     return node.arg_key not in ("ifs", "distinct")
 
 

@@ -28,7 +28,10 @@ def pending_tables(service: Written) -> set[str]:
 
 
 def of_base(service: Written, wanted: Selection, spare: int) -> Selection:
-    """Return the rows of the base from which a selection follows, with up to `spare` writes."""
+    """Return the selection of stored rows that `wanted` needs, before pending writes apply.
+
+    A limit is raised by `spare`, because pending writes may delete that many rows.
+    """
     table, tests, limit = wanted
     if table in service.counters or service.merges(table) or service.set_columns(table):
         tests = tuple(test for test in tests if test.column < service.key_size(table))
@@ -38,7 +41,10 @@ def of_base(service: Written, wanted: Selection, spare: int) -> Selection:
 
 
 def under_pending_keys(service: Written, table: str, unlogged: Sequence[Any]) -> Selection | None:
-    """Return rows of the base that include all that pending writes touch, if the types allow."""
+    """Return a selection of stored rows that covers all keys of the pending writes.
+
+    Return None if the types of the key columns allow no such selection.
+    """
     keys = service.collections[table].columns[: service.key_size(table)]
     tests = tuple(
         Comparison(place, AMONG, frozenset(w[2 + place] for _, w in unlogged if w[0] == table))

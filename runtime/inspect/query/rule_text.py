@@ -87,7 +87,7 @@ def unwrapped(view: ir.Collection, rows: list[Any]) -> tuple[list[ir.Column], li
 
 
 def constant(node: ast.expr, program: ir.Program) -> object:
-    """Return what a part of a text stands for.  If that is no value, no column takes it."""
+    """Evaluate a part of the parsed text.  A result that is not a value fits no column."""
     return _Reader(program).value(node)
 
 

@@ -1,4 +1,4 @@
-"""Walks a query, and knows which columns are in sight.  `typed.py` and `exact.py` build on it."""
+"""Walks a query, and tracks which columns are in scope.  `typed.py` and `exact.py` use it."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Walker(ABC, Generic[T]):
 
     @abstractmethod
     def _recursion(self, table: exp.CTE) -> None:
-        """Enter the columns with which a table of WITH reads itself, if it does."""
+        """Register the columns of a recursive WITH table, so that it can read itself."""
 
     @abstractmethod
     def _compound(self, node: exp.Expr) -> Columns[T]:
@@ -108,7 +108,8 @@ class Walker(ABC, Generic[T]):
 
     def _column(self, node: exp.Column) -> T:
         table, name = node.table.lower(), node.name.lower()
-        is_sorted_by = isinstance(node.parent, exp.Ordered)  # there, the name of a result wins
+        # In ORDER BY, the name of a result column wins over that of a table's column.
+        is_sorted_by = isinstance(node.parent, exp.Ordered)
         for own in reversed(self._in_sight):
             order = sorted(own, key=lambda one: one != _RESULTS) if is_sorted_by else [*own]
             near = [one for source in order if table in ("", source) for one in own[source]]

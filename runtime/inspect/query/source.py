@@ -106,7 +106,11 @@ class Source:
         return self._externals_of(self.program)
 
     def _externals_of(self, program: ir.Program) -> Externals:
-        """Return what a program needs.  What a node or a file names is imported only if ours."""
+        """Return the Python functions and lattices that a program needs.
+
+        Only those of bloomish are imported by the path that a node or a file names.  The user's own
+        must come from `given`.
+        """
 
         def find(declared: ir.FunctionDecl | ir.LatticeDecl) -> Any:
             if declared.path.startswith(("bloomish.programs.", "bloomish.readers.")):
@@ -191,7 +195,8 @@ class Source:
         assert isinstance(size, int)
         if service is None or not more:
             return size
-        # Later writes may have other keys.  Without them, this is still a state of the replica.
+        # Ignore pending writes that arrived later, because their keys were not fetched.  The result
+        # is still a state that the replica had.
         base = _conformed(more[0], self.collections[name].columns, self.values())
         known = {write[0] for write in writes}
         earlier = [write for write in more[1] if write[0] in known]

@@ -228,7 +228,7 @@ def _select_of(table: exp.Table) -> exp.Select | None:
 
 
 def _tests_of(table: exp.Table) -> tuple[list[exp.Expr], set[str]]:
-    """Return the tests in the WHERE of a table, and what may stand before its columns there."""
+    """Return the WHERE conditions of a table's SELECT, and the qualifiers that name the table."""
     if (select := _select_of(table)) is None:
         return [], set()
     joins, where = select.args.get("joins") or (), select.args.get("where")

@@ -26,7 +26,10 @@ from bloomish.runtime.inspect.query.scopes import ANY_COLUMNS, Columns, Walker
 
 
 class Typed(NamedTuple):
-    """The type of an expression.  A `mixed` one can give other values: `coalesce(day, 'never')`."""
+    """The type of an expression.
+
+    A `mixed` expression may also give values of another type, as `coalesce(day, 'never')` does.
+    """
 
     type: ir.Type
     mixed: bool = False
@@ -154,7 +157,7 @@ class Typing(Walker[Typed | None]):
             else:
                 if constant != part and typed.name not in _TEXTS:
                     self._replace(part, constant, typed)
-                elif constant != part:  # `coalesce(name, 0)` gives the number
+                elif constant != part:  # `coalesce(name, 0)` gives the number 0, not a text
                     typed = typed._replace(mixed=True)
         return typed
 
@@ -309,7 +312,7 @@ def _common(types: Sequence[Typed | None]) -> Typed | None:
 
 
 def _are_comparable(one: str, other: str) -> bool:
-    """Return whether SQLite compares these types rightly.  A text may spell any value."""
+    """Return whether SQLite compares these types correctly.  Text compares with any type."""
     names = {one, other}
     return one == other or names <= {*_NUMBERS, "bool"} or not names.isdisjoint(_TEXTS)
 

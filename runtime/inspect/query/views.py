@@ -226,7 +226,10 @@ def _size(cells: Iterable[Any]) -> int:
 def comparison(
     place: int, column: ir.Column, op: str, value: object, values: Values
 ) -> Comparison | None:
-    """Return a test that a column passes wherever a rule finds the comparison true, if any."""
+    """Turn a rule's comparison into a filter on a column, or return None if that is unsafe.
+
+    The filter passes every row for which the rule finds the comparison true.
+    """
     if not isinstance(column.type, ir.Plain) or value is None:
         return None
     if op == AMONG and isinstance(value, frozenset):
@@ -234,7 +237,7 @@ def comparison(
         items = frozenset(one.value for one in tests if one)
         return Comparison(place, op, items) if all(tests) and not has_any(column.type) else None
     if column.type.name == "Any" and (op != "==" or not isinstance(value, str)):
-        return None  # 1 and 1.0 compare as equal, and are two values
+        return None  # 1 and 1.0 compare as equal, but are different values
     try:
         lifted = values.lift(value, column.type)
     except Misfit:

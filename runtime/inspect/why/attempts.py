@@ -40,12 +40,14 @@ class Attempt:
 
     state: State
     assumed: Sequence[int]
-    """The literals that wait for a call or a message, in a state that cannot have one."""
+    """The literals that are assumed to hold, because they read a call or a message that this state
+    cannot have.
+    """
     match: Match | None = None
     """A match of all other literals."""
     derived: list[Derived] = field(default_factory=list)
     stops: list[Stop] = field(default_factory=list)
-    """The first of the matches that got furthest before they failed."""
+    """The first few of the partial matches that got furthest before they failed."""
     more_stops: bool = False
     whole: bool = False
     """Whether all matches were tried."""

@@ -84,7 +84,7 @@ class Call(State):
 
     @property
     def is_due(self) -> bool:
-        """Whether the call may run at all, which only a timer may not."""
+        """Whether the call may run at all.  Only the call of a timer must be due first."""
         due = part(self.name, DUE)
         return self.operation.kind != "timer" or self.first(due, self.args) is not None
 
@@ -211,7 +211,10 @@ class After(State):
             self._write(table, key, writes)
 
     def _blind_drops(self) -> Iterator[Way]:
-        """Yield the keys without a row that the call drops.  An add or a merge then conflicts."""
+        """Yield the call's drops of keys that have no row.
+
+        An add or a merge conflicts with those.
+        """
         call, service = self._call, Written(self.rules.program)
         for one in call.own:
             rule = one.rule

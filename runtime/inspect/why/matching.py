@@ -212,7 +212,7 @@ class Matcher:
 
     @cached_property
     def names_its_group(self) -> bool:
-        """Whether all matches that `start` allows for a row belong to the group of this row."""
+        """Whether a head row fixes its group, so that `start` allows no match of another group."""
         return all(
             isinstance(arg, ir.Aggregate)
             or (place in self.group and isinstance(arg, ir.Const))
@@ -276,9 +276,10 @@ class Matcher:
         return [None, *[OPEN] * (self._width - 1)]
 
     def start(self, pattern: Pattern, exactly: bool = False) -> Match | None:
-        """Return what a pattern says about the variables; None if the head cannot match it.
+        """Return the variable values that a pattern implies; None if the head cannot match it.
 
-        With `exactly`, a greatest or least value must also be that of the match.
+        With `exactly`, the match itself must also supply the value of an aggregate such as `max`,
+        or of a `Max` or `Min` column.
         """
         wanted = []
         for place, (arg, type_) in enumerate(zip(self.rule.args, self.head.types, strict=True)):
@@ -374,7 +375,7 @@ class Matcher:
             event = self.rules.kind(literal.collection) in SOURCES
             return 0 if narrow or event or not args else 1
         name, value = assigned(literal, known) or ("", ir.Wild())
-        if name in later:  # `==` takes 1 for 1.0, but a column does not
+        if name in later:  # `==` treats 1 and 1.0 as equal, but a column does not
             type_ = self.rules.expressions.type(value, self.types)
             return 0 if type_ == self.types.get(name) and not has_any(type_) else 2
         return 0
@@ -506,7 +507,8 @@ class Matcher:
         try:
             yield Derived(self.head.row(values), matches)
         except Misfit as misfit:
-            if None not in values:  # a bottom in a plain column only derives nothing
+            # A lattice's bottom (None) in a plain column derives no row, and is no failure.
+            if None not in values:
                 state.failures.setdefault(self.rule.name, str(misfit))
 
 

@@ -29,7 +29,7 @@ LONGEST_VALUE = 200
 
 
 def key_of(pattern: Pattern) -> Hashable:
-    """Return a value that is equal for equal patterns, or rows, only."""
+    """Return a hashable key that is equal only for equal patterns or rows."""
     return tuple(None if value is OPEN else order_key(value) for value in pattern)
 
 
@@ -130,7 +130,7 @@ class Indexed:
 
 
 class Found:
-    """The different rows of a search, which goes only as far as somebody reads."""
+    """The distinct rows of a lazy search, which runs only as far as somebody reads."""
 
     def __init__(self, search: Callable[[], Iterator[Row]]) -> None:
         self._search = search

@@ -114,7 +114,7 @@ class State:
             derived = one.derive(self, one.matches(self, one.start(pattern)))
             yield from (row for row, _ in derived if fits(row, pattern))
 
-    # ---------------------------------------------------------------- what a past would change
+    # ---------------------------------------------------------------- overridden by recorded states
 
     def read_by(self, atom: ir.Atom) -> State:
         """Return the state that an atom reads.  In Dedalus it can name an earlier tick."""
@@ -129,7 +129,7 @@ class State:
         return self
 
     def before(self, name: str) -> State | None:
-        """Return the state from which a table has kept its rows."""
+        """Return the earlier state from which a table has carried over its rows, if any."""
         return None
 
     def writers(self, name: str, row: Row) -> Iterable[Writer]:
@@ -155,7 +155,7 @@ class State:
         return [(one, states) for one in self.rules.writers(name, "<=", "<+", "<+-", "<~")]
 
     def commands(self, row: Row) -> Iterator[tuple[State, str, Row]]:
-        """Yield the rows with which nodes handed a protocol the command that is in this row."""
+        """Yield the rows by which nodes submitted the command in `row` to a protocol."""
         return iter(())
 
     def losses(self, name: str, pattern: Pattern) -> Iterable[Loss]:

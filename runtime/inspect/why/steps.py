@@ -74,7 +74,7 @@ class Line(NamedTuple):
 
 
 def lines(roots: Iterable[Step], limit: int = LINES) -> list[Line]:
-    """Return trees as about `limit` lines.  What is left out lies deepest."""
+    """Return trees as about `limit` lines.  The deepest steps are left out first."""
     stack = [(0, root, "") for root in reversed(list(roots))]
     queue, opened = deque(root for _, root, _ in reversed(stack)), set()
     count = len(stack)

@@ -31,7 +31,7 @@ class Fact(NamedTuple):
 
     @property
     def key(self) -> Hashable:
-        """A value that is equal for the same fact only."""
+        """A hashable key that is equal only for the same fact."""
         return self.state, self.name, key_of(self.row)
 
 
@@ -51,7 +51,7 @@ def fact_of(state: State, name: str, row: Row) -> Fact:
 
 
 def earlier(fact: Fact) -> Fact | None:
-    """Return the row with the same key that a merge or an add has changed."""
+    """Return the earlier row with the same key, from which a merge or an add made this fact."""
     state, name, row = fact
     before = state.before(name)
     if before is None or not (state.rules.schemas[name].merged or name in state.rules.counters):

@@ -277,7 +277,7 @@ class RunningCluster:
             self._supervise(self._take_in(member, member.client))
 
     async def _take_in(self, member: Member, client: RemoteNode | None) -> None:
-        """Give a replica that has moved its vote back, as `bloomish members replace` does."""
+        """Let a replica that has moved vote again, as `bloomish members replace` does."""
         role = self.roles.of(member.name)
         while client and client is member.client and not self._closing.is_set():
             with suppress(RequestFailed, TimeoutError):

@@ -65,7 +65,8 @@ async def statuses_of(
                     status = await node.status()
                     notice(node.collections)
                     if clock := status.get("clock"):
-                        # A slow answer is no wrong clock: any time since the question is right.
+                        # A slow answer must not look like a wrong clock, so any time between the
+                        # request and now counts as right.
                         nearest = min(max(asked, clock["time"]), time.time())
                         clock["ahead_of_client"] = clock["time"] - nearest
                     if traffic:
@@ -106,7 +107,7 @@ async def ready_replicas(file: ClusterFile) -> dict[str, dict[str, Any]]:
 
 
 def _as_told(message: str, cure: str) -> NoAnswer:
-    """Return the reason in a message of a node.  That is one text, which may end with a cure."""
+    """Split the error message of a node into the reason and the cure.  `cure` is the default."""
     why, _, own = message.partition(HELP)
     return NoAnswer(why, own or cure)
 

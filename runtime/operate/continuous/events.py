@@ -24,7 +24,7 @@ from bloomish.runtime.operate.continuous.folder import Event, Segment
 _SIGNS = (EDIT.encode(), SET_BACK.encode())
 """An entry without these bytes has no command of an operator."""
 INSTANT = 0.001
-"""An edit is listed this many seconds before its clock."""
+"""An edit is listed this many seconds before the timestamp of its command."""
 
 
 def rounds_in(batch: Any) -> Iterator[tuple[int, list[Command]]]:

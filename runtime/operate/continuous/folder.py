@@ -134,11 +134,11 @@ class Index:
         return found
 
     def reach(self, copy: Copy) -> float:
-        """Return the last moment that a copy and its chain give."""
+        """Return the latest moment that can be restored from a copy and its chain."""
         return max([copy.time, *(one.until for one in self.chain(copy))])
 
     def leads_to(self, copy: Copy, event: Event) -> bool:
-        """Return whether a copy and its chain give the state just before an event."""
+        """Return whether a copy and its chain can restore the state just before an event."""
         return (
             copy.cluster == event.cluster
             and (copy.slot, copy.rank) <= (event.slot, event.rank)
@@ -296,7 +296,7 @@ class Folder:
         self._saved = content
 
     def prune(self, oldest: float) -> None:
-        """Remove what no moment from this one on needs.  The newest copy always stays."""
+        """Remove the files that no restore to `oldest` or later needs.  The newest copy stays."""
         index, gone = self.index, list[Copy | Segment]()
         while len(index.copies) > 1 and index.copies[1].time <= oldest:
             gone.append(index.copies.pop(0))

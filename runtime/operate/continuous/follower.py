@@ -68,7 +68,7 @@ class Follower:
             self._go_on_after(old)
 
     def roll(self) -> None:
-        """Let the next entries begin a file, so that the earlier ones can be pruned apart."""
+        """Begin a new file for the next entries, so that older ones can be pruned separately."""
         if self.segment and self.segment.size:
             self._go_on_after(self.segment)
 

@@ -1,8 +1,8 @@
 """Chooses the full copy and the entries that lead to a moment.
 
-The state *at* a time has each round of the log whose agreed time is not later.  A call has the
-clock of its start, and is acknowledged after all rounds before it.  So that state has every call
-that was acknowledged by then, and none that began afterwards.
+The state *at* a time has each round of the log whose agreed time is not later.  A call is stamped
+with the time of its start, and is acknowledged after all rounds before it.  So that state has every
+call that was acknowledged by then, and none that began afterwards.
 """
 
 from __future__ import annotations
@@ -53,7 +53,10 @@ def listed_events(index: Index) -> list[Event]:
 
 @dataclass(frozen=True)
 class Moment:
-    """A copy, and where its chain ends: at the time `until`, before an event, or with its end."""
+    """A point to restore: a full copy, and how far to follow its chain.
+
+    The chain is followed up to the time `until`, up to the event `before`, or else to its end.
+    """
 
     folder: Folder
     copy: Copy
@@ -64,9 +67,9 @@ class Moment:
     def chosen(
         folder: Folder, until: float | None = None, before: int | None = None, file: str = ""
     ) -> Moment:
-        """Return the way to a time, to the event with a number, or else to the newest moment.
+        """Return the moment at the time `until`, before the event number `before`, or the newest.
 
-        It begins at the latest copy that fits, or at the one in `file`.
+        The restore begins at the latest full copy that fits, or at the copy in `file`.
         """
         index = folder.index
         copies = [one for one in index.copies if file in ("", one.file)]

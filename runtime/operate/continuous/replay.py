@@ -61,7 +61,7 @@ _OWN_CALLS = (PENDING_CALLS, f"{SERVING}.bundle")
 def advance(
     path: Path, moment: Moment, newest: Version, progress: Callable[[str], None] = lambda text: None
 ) -> None:
-    """Apply the entries up to a moment to a private copy of its full copy.
+    """Bring the store at `path`, a private duplicate of the full copy, up to a moment.
 
     `newest` is the version of the new cluster.  It lends its Python functions to earlier ones.
     """

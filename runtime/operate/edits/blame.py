@@ -53,9 +53,10 @@ def curing_tables(service: Written, invariant: str) -> set[str]:
 
 
 def grouping_columns(service: Written, invariant: str) -> dict[str, tuple[int, ...]]:
-    """Return columns of each table below an invariant, such that only equal rows need each other.
+    """Return the columns by which to group the rows of each table that an invariant reads.
 
-    For "the postings of an entry sum to zero", that is the entry.  Return nothing if none is found.
+    Only rows with equal values in these columns need each other.  For "the postings of an entry sum
+    to zero", the column is the entry.  Return an empty dict if there are no such columns.
     """
     marks = [object() for _ in service.collections[invariant].columns]
     for rule in service.rules_below([invariant]):

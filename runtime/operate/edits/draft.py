@@ -30,7 +30,7 @@ class Draft:
         self._pairs: dict[str, dict[object, Pair]] = {}
 
     def key(self, table: str, row: Sequence[object]) -> object:
-        """Return what is equal for the rows of one key."""
+        """Return a hashable value that is equal for rows with the same key."""
         return order_key(tuple(row[: self._service.key_size(table)]))
 
     def cell(self, table: str, place: int, value: object) -> object:
@@ -55,7 +55,7 @@ class Draft:
         )
 
     def place(self, table: str, column: str) -> int:
-        """Return the place of a column, in whose name case may differ, or raise BloomishError."""
+        """Return the position of a column by name, ignoring case, or raise BloomishError."""
         names = [one.name for one in self._service.collections[table].columns]
         similar = [one for one in names if one.lower() == column.lower()]
         name = similar[0] if len(similar) == 1 else column
@@ -103,7 +103,7 @@ class Draft:
             pairs[key] = pairs.get(key, (row, None))[0], None
 
     def add(self, table: str, rows: Iterable[Row]) -> None:
-        """Add rows whose keys have none.  Raise BloomishError if two have the same key."""
+        """Add rows whose keys are free.  Raise BloomishError if two have the same key."""
         for row in rows:
             pairs, key = self._pairs.setdefault(table, {}), self.key(table, row)
             old, other = pairs.get(key, (None, None))
@@ -112,7 +112,7 @@ class Draft:
             pairs[key] = old, row
 
     async def insert(self, table: str, rows: Sequence[Row]) -> None:
-        """Add rows.  Raise BloomishError if the key of one has another row."""
+        """Add rows.  Raise BloomishError if a different row already has one of their keys."""
         present = await self.under_keys(table, rows)
         for row in rows:
             if order_key(other := present.get(self.key(table, row), row)) != order_key(row):
@@ -141,7 +141,7 @@ class Draft:
         ]
 
     def fingerprint(self) -> str:
-        """Return a short text that other changes do not have."""
+        """Return a short hash of the changes."""
         return blake2b(pack(self.changes()), digest_size=6).hexdigest()
 
 

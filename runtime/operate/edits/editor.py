@@ -120,7 +120,7 @@ class Editor:
         return Editor(node, source, Written(source.program), str(version), patience)
 
     def table(self, name: str) -> str:
-        """Return the name of a table, in which case may differ, or raise BloomishError."""
+        """Return the declared name of a table, ignoring case, or raise BloomishError."""
         tables = self.service.tables
         found = [one for one in tables if one == name] or [
             one for one in tables if one.lower() == name.lower()

@@ -162,7 +162,9 @@ class Load:
         self.total = sum(len(one.rows) for one in files)
         self.loaded = self.skipped = 0
         self._grouped: list[str] = []
-        """The invariants for which the rows were regrouped.  Their order is that of the last."""
+        """The invariants for which the rows were regrouped.  The last one decides the present order
+        of the rows.
+        """
 
     async def into(self, editor: Editor, group: int | None = None) -> None:
         """Load the rows into one log; with groups, those that belong there."""

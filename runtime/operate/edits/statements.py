@@ -126,7 +126,7 @@ async def _change(draft: Draft, tree: exp.Expr) -> None:
 async def _answer(
     draft: Draft, tree: exp.Expr, query: exp.Expr, columns: Sequence[ir.Column], numbered: str = ""
 ) -> tuple[list[Sequence[Any]], list[Row]]:
-    """Return the rows of a query, and those of the table that it sees with a number in each."""
+    """Return the rows of a query, and the rows of the table `numbered`, each with its number."""
     for column, value in zip(columns, query.expressions, strict=False):
         if sql_type(column.type) == "Decimal" and value.is_number:  # SQLite would round it
             value.replace(exp.Literal.string(value.sql()))
@@ -159,7 +159,7 @@ async def _answer(
 
 
 def _check_copies(parts: Sequence[exp.Expr], select: Select, found: Sequence[list[Row]]) -> None:
-    """Raise BloomishError if these parts read a value whose type an `Any` column would not get."""
+    """Raise BloomishError if SQL would change the type of a value on its way to an `Any` column."""
     names = {one.name.lower() for part in parts for one in part.find_all(exp.Column, exp.Star)}
     for wanted, rows in zip(select.needed, found, strict=True):
         for at, column in enumerate(select.tables[wanted.collection].columns):

@@ -26,7 +26,10 @@ def _replicas(declared: Roles) -> list[list[str]]:
 
 
 def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
-    """Return an address for each node.  Replicas are apart, and leaders and nodes are spread."""
+    """Return an address for each node.
+
+    The replicas of a log get different machines.  Leaders, and nodes in general, are spread out.
+    """
     for machine in machines:
         if not HOST.fullmatch(machine) or machines.count(machine) > 1:
             raise BloomishError(
@@ -52,7 +55,7 @@ def placed(declared: Roles, machines: Sequence[str]) -> dict[str, HostPort]:
 
 
 def crowded(declared: Roles, nodes: Mapping[str, HostPort]) -> Iterator[str]:
-    """Yield which replicas and leaders share a machine.  A trial on loopback is left alone."""
+    """Yield a warning for replicas or leaders that share a machine, except on loopback."""
     machines = {host for host, _ in nodes.values()}
     if all(map(_is_loopback, machines)):
         return

@@ -22,7 +22,8 @@ def fill(
     `quoted` are values that the caller has already written in the format of the template.
     """
     for value in values.values():
-        if not PLAIN.fullmatch(str(value)):  # each format would quote it in another way
+        # Such a value needs quotes, and each file format quotes differently.
+        if not PLAIN.fullmatch(str(value)):
             raise BloomishError(
                 f"{value!r} cannot be written into {template}\n"
                 "  help: use names and folders without spaces and special characters"

@@ -59,7 +59,7 @@ def _package_files() -> dict[str, bytes]:
 
 def requirements() -> list[str]:
     """Return the dependencies, including the extras for the API and the console."""
-    if (PACKAGE / "runtime").is_symlink():  # those of the installation may be out of date
+    if (PACKAGE / "runtime").is_symlink():  # In a clone, the installed metadata may be out of date.
         project = tomllib.loads((PACKAGE.parent / "pyproject.toml").read_text("utf-8"))["project"]
         return [*project["dependencies"], *project["optional-dependencies"]["api"]]
     listed = (one.removesuffix('; extra == "api"') for one in metadata.requires("bloomish") or ())
