@@ -22,7 +22,9 @@ from bloomish.runtime.evaluate.evaluator import Row, TickFailed
 from bloomish.runtime.evaluate.reference.evaluator import ReferenceEvaluator
 
 ROUNDS = 300
-"""How many sets of calls are tried.  The first has none, and the last has five of each function."""
+"""How many sets of calls are tried.  The first set is empty, and the last has five calls of each
+function.
+"""
 Pools = Mapping[str, Sequence[Any]]
 """Values of each plain type."""
 PLAIN: Pools = {
@@ -94,7 +96,10 @@ def _pools(shown: Sequence[Called]) -> Pools:
 
 
 def _calls(called: Called, values: Values, pools: Pools, seed: int) -> list[Row]:
-    """Return some calls that return.  Functions with the same parameters get the same arguments."""
+    """Return some calls that do not raise.
+
+    Functions with the same parameters get the same arguments.
+    """
     declared, chance, rows = called.declared, Random(seed), []
     function = with_records(called.python, declared.params, values.declared)
     for _ in range(min(seed, max(1, seed * 10 // ROUNDS - 4))):

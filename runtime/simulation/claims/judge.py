@@ -25,14 +25,14 @@ REMEMBERED = 4_096
 
 
 class Verdict(NamedTuple):
-    """The rows of the invariants and assumptions that have any, and the next tables of claims."""
+    """The violated invariants and assumptions with their rows, and the claims' next tables."""
 
     violated: Tables
     tables: Mapping[str, Rows]
 
 
 def loadable(source: Compiled) -> Compiled:
-    """Return a program all of whose tables can be loaded, because they are durable."""
+    """Return the program with all its tables made durable, so that their rows can be loaded."""
     collections = source.program.collections
     durable = tuple(replace(one, durable=one.durable or one.kind == "table") for one in collections)
     return replace(source, program=replace(source.program, collections=durable))
@@ -104,7 +104,7 @@ class Judge:
         return tuple(rows.items())
 
     def _lost(self, crash: Crashed, before: Mapping[str, Rows]) -> Iterable[tuple[str, Rows]]:
-        """Yield the tables that a crash takes back, and the rows that a lost disk had."""
+        """Yield the tables that a crash resets, and the rows that a lost disk had."""
         role = next(role for role, nodes in self._rosters.items() if crash.node in nodes)
         durable = {one.name for one in self._programs[role].program.collections if one.durable}
         for observed in self._observed.values():

@@ -33,7 +33,10 @@ class Crashed(NamedTuple):
 
 
 class ObservingEvaluator(ReferenceEvaluator):
-    """The reference evaluator of a node of a role.  The engine does not show its next tables."""
+    """The reference evaluator of one node, which records what the claims observe.
+
+    The engine cannot serve here, because it does not expose the tables of the next tick.
+    """
 
     def __init__(
         self,

@@ -110,8 +110,8 @@ class Batch:
         replaces = rule.op == "<+-" and (role, rule.name) not in self._waiting
         is_delayed = rule.op in ("<+", "<+-") and self.declared[role][rule.head].kind != "table"
         head = self.place(role, rule.head)
-        # A table whose changes depend on its own rows depends on its history.  Only rounds give it
-        # the result of a batch.
+        # A table whose changes depend on its own rows depends on its history.  It has the result of
+        # a batch only if it is computed in rounds.
         is_circle = rule.op == "<+" and head not in self.promised and self._feeds(role, rule)
         return rule.op == "<-" or replaces or is_delayed or is_circle or is_volatile(rule)
 
@@ -148,7 +148,7 @@ class Batch:
         return {role: self._in_one_tick(role, one) for role, one in self.before.items()}
 
     def _in_one_tick(self, role: str, program: ir.Program) -> ir.Program:
-        """Return the rules that a batch can know, with a way out and back in for each `<+`.
+        """Return the rules that a batch can evaluate.  Each `<+` feeds the next attempt instead.
 
         An early attempt may have two rows for one key, so only lattices keep their keys.
         """

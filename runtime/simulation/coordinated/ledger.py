@@ -47,7 +47,7 @@ class Ledger:
         self._senders: dict[Message, list[tuple[Shadow, Entry]]] = defaultdict(list)
         self._possible = set(behind_seals or ())
         self._unknown: set[str] = set()
-        """The wires of which some rows were sent without an entry."""
+        """The wire names of the channels on which some rows were sent without a journal entry."""
         self._repeated: set[str] = set()
         for shadow in shadows.values():
             self._enter(shadow, behind_seals is not None)
@@ -73,7 +73,7 @@ class Ledger:
                 self._repeated.add(wire_of(channel))
 
     def _read(self, message: Message) -> tuple[Shadow, ir.Collection] | None:
-        """Return the receiver of a message and its collection, if rules are seen to read it."""
+        """Return the receiver of a message and its collection, or None if it cannot be judged."""
         shadow = self._shadows.get(message.receiver)
         if shadow is None or not shadow.follows:
             return None

@@ -40,7 +40,7 @@ def load_judged(spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1) -
 
 
 def coordinated_and_judged(target: Checkable, spec: TargetSpec) -> SimulatedCluster:
-    """Return the same for a cluster or a program that is in memory."""
+    """Do what `load_judged` does, for a cluster or a program that is in memory."""
     found = runnable(target, spec)
     return judged(target, found.deployed, verdicts_of(found), spec)
 

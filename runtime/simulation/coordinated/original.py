@@ -148,7 +148,7 @@ class ChangedRole:
 
     @cached_property
     def _read_instead(self) -> Mapping[str, set[str]]:
-        """For each channel, input and timer that a rule reads: the collections in its place."""
+        """For each channel, input and timer: the collections that the new rules read instead."""
         found = {name: set[str]() for rule in self.before.rules for name in _reads(rule)}
         for old, new in self._pairs:
             for one, other in zip(self._atoms(old), self._atoms(new), strict=False):
@@ -168,7 +168,8 @@ class ChangedRole:
         found = {}
         for name, others in self._read_instead.items():
             width = len(self.declared[name].columns)
-            # No rule may be left that reads the rows, because the log forwards them itself.
+            # The log may forward the rows itself.  Then no rule is left that reads them, so look
+            # for the log's own collection, too.
             unread = {f"{log}ordered_{name.replace('.', '_')}" for log in self.logs}
             others = others | (unread & self.declared_after.keys())
             alike = (
@@ -241,7 +242,7 @@ class ChangedRole:
 
     @cached_property
     def gets_all_sealed_rows(self) -> bool:
-        """Whether the role asks again for the rows of each sealed channel that get lost."""
+        """Whether the role requests lost rows again, on each of its sealed channels."""
         return all(self._read_instead[name] & self._seals.keys() for name in self.sealed)
 
     @cached_property
@@ -273,7 +274,7 @@ class ChangedRole:
 
     @cached_property
     def meeting_the_time(self) -> Set[str]:
-        """The collections whose rows meet an agreed time in their own tick."""
+        """The collections whose rows are joined with the agreed time in the tick that has them."""
         timed = _downstream(self.before, {old.head for old, _ in self._agreed}, "<=")
         agreed = {old.name for old, _ in self._agreed}
         meeting = (one for one in self.before.rules if one.name in agreed or _reads(one) & timed)
@@ -308,7 +309,9 @@ class ChangedRole:
 
     @cached_property
     def in_step(self) -> ir.Program:
-        """The original without the rules of `left_out`.  A crash leaves it what it leaves the node.
+        """The original without the rules of `left_out`.
+
+        It has the durable tables of the real node.
 
         A table that only the coordinated program stores survives, as it may in the original if the
         node only pauses.
@@ -328,7 +331,7 @@ class ChangedRole:
 
     @cached_property
     def decoder(self) -> ir.Program:
-        """The inserted rules that make rows of delivered commands.  All else is an input."""
+        """The inserted rules that turn delivered commands into rows.  All they read is an input."""
         delivered = {log + DELIVER for log in self.logs}
         stand_ins = set(self.of_logs.values())
         between = _downstream(self.after, delivered, "<=") - delivered

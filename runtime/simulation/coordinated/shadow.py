@@ -76,7 +76,9 @@ class Shadow:
         self._applied_on_disk: dict[str, int] = {}
         self._unsaved: list[Tick] = []
         self._own_events: dict[Event, bool | None] = {}
-        """Its events since the last comparison.  Skipped ones have the flag of `missed`."""
+        """The shadow's events since the last comparison.  An event that a snapshot has skipped maps
+        to the flag described at `missed`, and any other to None.
+        """
         self._their_events: set[Event] = set()
         self._states = [name for name in role.states if name not in role.left_out]
         self._events = role.events - role.left_out
@@ -206,7 +208,7 @@ class Shadow:
         return any(one.what == "given" and one.message in messages for one in self.journal.entries)
 
     def _decoded(self, commands: Iterable[tuple[str, Row]]) -> dict[str, list[Row]]:
-        """Return the rows that the rules of this node get of some commands, each with its log."""
+        """Return the rows into which this node decodes some commands.  Each comes with its log."""
         role = self.role
         if self._decoder is None:
             self._decoder = self.make(role.decoder, role.externals_after)

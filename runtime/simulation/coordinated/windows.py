@@ -5,7 +5,8 @@
 - A waiting rule never emits a row that the batch lacks.
 - When the input has ended, nothing of the batch is missing, whichever nodes were killed.
 
-Tables that are reclaimed are exempt.  What reads them is not.
+Tables that are reclaimed are exempt from these checks.  The collections that read such tables are
+not.
 """
 
 from __future__ import annotations
@@ -103,7 +104,7 @@ class _Follower:
 
 
 def _covered(end: EndInput, refusing: dict[str, str]) -> dict[str, int | None]:
-    """Return the inputs that refuse their rows behind an end, each with the place of its time."""
+    """Return the inputs that refuse rows after an end, each with the index of its time column."""
     if end.watermark is None:
         return {} if end.key else dict.fromkeys(refusing)
     return {name: place for name, place in end.watermark.covered.items() if name in refusing}

@@ -139,7 +139,8 @@ class JudgedWorld(ServiceWorld):
             if self.now - start >= PATIENCE:
                 return lasting
             self.run(self.now + pause, last_tick - self.ticks)
-            pause = min(2 * pause, 2 * SECOND + SECOND // 7)  # out of step with timers
+            # An odd length keeps the pauses out of step with the timers.
+            pause = min(2 * pause, 2 * SECOND + SECOND // 7)
         return []
 
     def _compared(self) -> Iterator[Shadow]:

@@ -68,7 +68,9 @@ def cost_notes(service: Compiled, plan: Plan) -> dict[str, list[str]]:
 
 
 def calls_alone(program: ir.Program) -> ir.Program:
-    """Return the rules of a replica that run calls and keep scratches.  Planning all takes long.
+    """Return only those rules of a replica that run calls or maintain scratches.
+
+    Planning all rules would take long.
 
     The events that the protocol gives them become inputs, so their plans stay the same.
     """
@@ -92,7 +94,7 @@ def calls_alone(program: ir.Program) -> ir.Program:
 
 
 class _Listed(NamedTuple):
-    """A value from one of the many rows of a table that a step has found."""
+    """A value that a step has read while it went through many rows of a table."""
 
     table: str
     step: int
@@ -195,7 +197,7 @@ class _Reads:
                     self._listed[planned.head, column] = listed[value.value[1]].table
 
     def _lists(self, planned: RulePlan, step: AtomStep) -> bool:
-        """Return whether a step finds stored rows that neither a key, a bound nor a stop limits."""
+        """Return whether a step scans a growing table without a key, a bound or an early stop."""
         needs_each_row = bool(step.binds) or planned.aggregate is not None
         if step.access in (PRIMARY, DELTA) or step.order is not None or not needs_each_row:
             return False

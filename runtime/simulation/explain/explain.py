@@ -75,7 +75,9 @@ class Explainer:
         found = {name: self._plain(one) for name, one in written.operations.items()}
         names = [name for name in self._ordered() if not written.operations[name].ordered]
         for name in counted("classing", names):
-            decision(self.prover, name)  # a remembered plan must not change what the budget buys
+            # Decide first, outside the budget, so that a cached plan does not change what the
+            # budget pays for.
+            decision(self.prover, name)
         budget = self._budget(EXAMPLE_STEPS)
         for done, name in enumerate(counted("explaining", names)):
             found[name] = self._with_obstacle(found[name], partial(budget.share, len(names) - done))
@@ -128,7 +130,11 @@ class Explainer:
         return plain
 
     def _prover_of(self, name: str) -> Prover:
-        """Return the prover that leaves out a bound with escrow, which never needs the order."""
+        """Return the prover for an operation.
+
+        If the operation lowers a counter with escrow, the prover ignores that counter's bound,
+        because escrow keeps the bound without ordering.
+        """
         lowered = self.prover.lowers(name, asked_for(self.prover.written))
         return self.prover.with_escrow() if lowered else self.prover
 

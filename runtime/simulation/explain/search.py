@@ -56,7 +56,7 @@ def _roomy(example: Example) -> Example:
     The solver may not know a total, and then picks a capacity that no row fits into.
     """
     ints = sorted(one for one in _values(_flat(example)) if type(one) is int)
-    for number in ints:  # in two passes, so that no two numbers meet
+    for number in ints:  # two passes, so that no new number collides with an old one
         example = _renamed(example, number, complex(number))
     for rank, number in enumerate(ints, ROWS):
         example = _renamed(example, complex(number), rank)
@@ -71,7 +71,10 @@ def _numbers(machine: Machine) -> list[int]:
 
 
 def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
-    """Repeat a call with new values for one argument until it is refused; yield the last two."""
+    """Repeat a call with new values for one argument until it is refused.
+
+    Yield the last two calls as an example.
+    """
     limit = max((n for n in _numbers(machine) if n <= REPEATS), default=0) + 3
     start = _rows(state)
     for place, value in enumerate(call.args):

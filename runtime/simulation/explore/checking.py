@@ -64,7 +64,9 @@ FLAGGED: Word = "needs coordination"
 STATES = 3_000
 """The most states that are explored for all green verdicts; half as many beside a race search."""
 FIRST_TICKS, RACE_TICKS, MOST_TICKS = 300, 70, 4_000
-"""The ticks of the search for all races: for any program, for each collection, and at most."""
+"""The budget of ticks for the race search: a base amount, an amount for each collection, and the
+maximum.
+"""
 STATES_OF_INPUT = 150
 """The most states that are explored for one input."""
 RULES = 400
@@ -149,7 +151,7 @@ def _with_races(report: Report, clusters: Sequence[SimulatedCluster]) -> tuple[R
 
 
 def _with_causes(verdict: Verdict, race: Race, report: Report) -> Verdict:
-    """Let a verdict also name the key races elsewhere that have rejected a row in its race."""
+    """Add to a verdict the key races in other collections that rejected a row in its race."""
     new = (one for one in report.points if one.id in race.points and one not in verdict.points)
     flags = (Flag(point, (*point.entry, Hop(verdict.collection))) for point in new)
     return replace(verdict, flags=(*verdict.flags, *flags))
@@ -370,7 +372,7 @@ def _two_schedules(witness: Witness) -> Counterexample:
 
 
 def _end(run: WitnessSchedule, node: str, own: str, others: str) -> str:
-    """Return how a run ends, from the rows that only this run has, and only the other one."""
+    """Describe how a run ends.  Only this run has the rows `own`; only the other has `others`."""
     ends = [f"{one} stops at a key conflict" for one in run.stopped]
     if node not in run.stopped:
         ends.append(f"{node} has {own}" if own else f"{node} lacks {others}")

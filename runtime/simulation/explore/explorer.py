@@ -55,7 +55,7 @@ MOST_FOR_SUBSETS = 6
 SMALL_SUBSET = 2
 """Then only subsets up to this size are tried, and all messages together."""
 SAMPLE_LENGTH = 300
-"""The most moves of such a schedule."""
+"""The most moves of a schedule that `_sample_ends` follows to its end."""
 
 Parcels = tuple[int | Batch, ...]
 """What a node may take now: single messages, and the first batches of its queues."""
@@ -95,7 +95,8 @@ class Explorer:
         self.footprints = MessageFootprints(lambda message: self.messages[message].receiver)
         timers = list(timers_of(cluster))
         self.timers = tuple(registry.number(node, name, (1,)) for node, name, _ in timers)
-        self.space.bounded.update(  # if the firings were counted, the states would never end
+        # Every firing has the same number, or there would be infinitely many states.
+        self.space.bounded.update(
             f"every firing of {name} has the number 1" for _, name, is_read in timers if is_read
         )
         self.volatile = any(node.volatile for node in nodes)

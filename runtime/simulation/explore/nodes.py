@@ -494,8 +494,8 @@ def _observed_collections(
 ) -> tuple[list[str], list[str]]:
     """Return the collections that make up the outcome of a run.
 
-    Of the first ones, the rows at the end count.  Of the second ones, all rows during the run
-    count: they are events that no rule reads and no output hands over.
+    For the collections in the first list, the rows at the end count.  For those in the second list,
+    all rows during the run count: they are events that no rule reads and no output hands over.
     """
     read = {
         part.collection for rule in program.rules for part in rule.body if isinstance(part, ir.Atom)

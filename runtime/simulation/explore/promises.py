@@ -26,7 +26,8 @@ from bloomish.runtime.simulation.world.workload import (
 def can_keep_promises(cluster: SimulatedCluster) -> bool:
     """Return whether rows that are made up can keep what the programs rely on.
 
-    They cannot play the other side of a protocol, and nobody can say when a group is complete.
+    Made-up rows cannot play the other side of a protocol, and cannot know when a sealed group is
+    complete.
     """
     for member in cluster.members:
         if any(guard.sealed for guard in member.program.guards):
@@ -34,7 +35,7 @@ def can_keep_promises(cluster: SimulatedCluster) -> bool:
         kinds = {c.name: c.kind for c in member.program.collections}
         for one in member.program.assumptions:
             if one.kind in ("converged", "ghost"):
-                continue  # it says what should follow, not what clients do
+                continue  # this states a result, and assumes nothing about clients
             if one.kind == "sealed" or kinds[one.collection] not in ("table", "input", "channel"):
                 return False
     return not any(

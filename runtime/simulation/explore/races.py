@@ -69,13 +69,14 @@ SIZES = (2, 4, 6, 3, 8)
 INPUTS = 40
 """The most random inputs that one search tries."""
 MOVES_PER_TICK = 8
-"""So many moves whose ticks are remembered take about as long as one new tick."""
+"""This many moves with cached ticks take about as long as one new tick."""
 SPARE = 300
-"""The ticks that a search may take beyond its limit, to make the races that it has found small."""
+"""The extra ticks that a search may take beyond its limit, to shrink the races that it has found.
+"""
 DELIVERY = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
 """The kinds of points of order that only a fault can show."""
 REMOVING = (PointKind.OVERWRITE.value, PointKind.DELETE_RACE.value)
-"""Those that only a run can show in which a row is replaced, rejected or deleted."""
+"""The kinds of points of order that a run shows only if it replaces, rejects or deletes a row."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +120,7 @@ class Runs:
     ends: Sequence[ExploredOutcome]
 
     def witness(self, wanted: frozenset[NodeCollection]) -> Witness | None:
-        """Return two runs after which one of these collections differs: the plainest, if any."""
+        """Return the simplest two runs after which one of these collections differs, if any."""
         parts = [part_of(end.content, wanted) for end in self.ends]
         for number, end in enumerate(self.ends):
             if parts[number] != parts[0]:
@@ -224,7 +225,7 @@ class RaceSearch:
         return [*found, *self._races(goals, min(ticks // 3, ticks - self.ticks))]
 
     def _with_points(self, races: Sequence[Race], ticks: int) -> list[Race]:
-        """Replace each race that shows no point of order by one that does, if that is short."""
+        """Replace each race that shows no point of order by one that does, unless too long."""
         bare = {race.collection: race.length for race in races if not race.points}
         goals = (one for one in self._of_verdicts if one.collection in bare and one.points)
         found = self._races([replace(goal, needs_a_point=True) for goal in goals], ticks)
@@ -241,7 +242,7 @@ class RaceSearch:
         return [*self._tried([*self._of_verdicts], trials, ticks)]
 
     def _goal_of(self, point: Point) -> Goal:
-        """Return the goal to tell apart what the rule of a point derives."""
+        """Return the goal to find two runs in which a point's rule derives different rows."""
         heads = list(heads_of(point, self.part))
         wanted = receivers({c.wire or c.name for _, c in heads if c.kind == "channel"}, self.part)
         wanted = wanted or frozenset((node, head.name) for node, head in heads)
@@ -252,7 +253,8 @@ class RaceSearch:
             points = (point for point in goal.points if point.kind == kind.value)
             return (head for point in points for head in heads_of(point, self.whole))
 
-        # A loss tells nodes apart only if there are several.  A sender that repeats has to crash.
+        # A lost message can make nodes differ only if there are several nodes.  A sender that
+        # repeats its message must also crash for the message to be lost.
         sent_once = list(heads(PointKind.SENT_ONCE)) if len(self.part.members) > 1 else []
         repeating = {node.name for node in self._nodes[0] if node.has_standing_sends}
         return Faults(
@@ -270,7 +272,8 @@ class RaceSearch:
         def drawn() -> Iterator[Trial]:
             for seed in range(INPUTS):
                 inserts = meeting_inserts(self.part, seed, SIZES[seed % len(SIZES)])
-                # Two orders explain more than a message that arrives twice, so these come first.
+                # Two different orders explain a race better than a duplicated message, so the first
+                # trials have no duplicates.
                 is_early = seed < len(SIZES) and limit - self.ticks > ticks * 2 // 3
                 styles = TIDY if is_early else TIDY + NOISY
                 is_doubled = seed > len(SIZES) and seed % 4 == 2
@@ -344,7 +347,7 @@ class RaceSearch:
         return Runs(trial, walker, inserts, ends)
 
     def _shrunk(self, runs: Runs, goal: Goal, limit: int) -> Runs:
-        """Return runs that differ, too, with as few rows as possible, each inserted once."""
+        """Shrink the input to few rows, each inserted once, as long as its runs still differ."""
         found = [runs]
 
         def differ(trial: Trial) -> bool:
@@ -441,7 +444,7 @@ class RaceSearch:
                 program = self.whole.member(node).program
                 if point.kind in REMOVING:
                     has_happened &= any(_removes(point, node, head, run) for run in (first, second))
-                if point.kind == PointKind.OVERWRITE.value:  # the old row may keep a new one out
+                if point.kind == PointKind.OVERWRITE.value:  # the old row may prevent a new one
                     reads_it = head.name in _feeding(program, point.rule)
                     has_happened |= reads_it and _compete(head, one[0] | other[0])
                 # On a cycle, the difference may last only in a table that the rule reads.
@@ -454,9 +457,10 @@ class RaceSearch:
         return False
 
     def _takes_part(self, point: Point, witness: Witness) -> bool:
-        """Return whether two runs would not differ as they do without the rule of a point.
+        """Return whether the rule of a point is needed for the difference between two runs.
 
-        Only a rule that shares its head can have had no part in what happened to that head.
+        This is tested only if other rules fill the same head.  The only rule of a head always
+        counts.
         """
         if (nodes := self._without(point)) is None:
             return True
@@ -533,7 +537,8 @@ def _cycle(program: ir.Program, rule: str, head: str) -> set[str]:
 def _brief(schedule: WitnessSchedule, run: Replayed, keeps_idle: bool) -> WitnessSchedule:
     """Leave out the ticks that change nothing, and all but the first sending of each message.
 
-    Without `keeps_idle`, a tick in which a node finishes an earlier one is part of that one.
+    Without `keeps_idle`, a tick that only continues the work of an earlier tick is merged into that
+    earlier tick.
     """
     ticks: list[WitnessTick] = []
     known: set[tuple[str, str, Row]] = set()

@@ -29,7 +29,8 @@ class ExplorationLimits:
     losses: int = 0
     """The most messages of a schedule that get lost, because a sender dies or the network is cut.
 
-    Rows from outside and those of durable channels arrive.  What a node keeps sending does, too.
+    Rows from outside and those of durable channels arrive.  So do the rows that a node keeps
+    sending.
     """
     idle: int = 2
     """The most ticks without any arrival, for programs that read the clock or the tick number."""

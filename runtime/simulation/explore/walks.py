@@ -23,7 +23,9 @@ from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert
 
 MOVES, ROUNDS = 150, 8
-"""A run is given up if so many moves do not empty the network, or so many rounds change a node."""
+"""A run is given up if the network is not empty after MOVES moves, or if nodes still change after
+ROUNDS rounds.
+"""
 PATIENCE = 30
 """How many rounds must change nothing, if rules read a clock, a tick number or a random number."""
 
@@ -45,7 +47,7 @@ class Style:
     is_impatient: bool = False
     """Whether the timers of a node fire after each row from outside."""
     silence: int | None = None
-    """After the first rest, each node hears nothing for so many ticks, and its timers fire."""
+    """After the first rest, each node hears nothing for this many ticks, and its timers fire."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -260,7 +262,7 @@ class Walker(Explorer):
                     self._deliver(style, NO_FAULTS, chance)
 
     def _view(self, state: int) -> object:
-        """Return what must stay the same at rest.  Clocks and tick numbers never do."""
+        """Return what must not change at rest: the state without clocks and tick numbers."""
         if self._is_timeless:
             return self.space.states[state].locals
         return part_of(content_of(self.space, state), self._watched)
@@ -268,7 +270,7 @@ class Walker(Explorer):
     def stays(self, end: ExploredOutcome, wanted: Collection[NodeCollection]) -> bool:
         """Return whether these collections keep their rows after the end of a walk.
 
-        A round without a change does not prove this if rules wait for a time, or throw dice.
+        A round without a change does not prove this if rules wait for a time, or read `random()`.
         """
         self._at, chance = end.state, random.Random(0)
         try:

@@ -144,7 +144,8 @@ class Witness:
     def at(self, node: str, with_inputs: bool = False) -> Witness:
         """Return only the differences at one node, and the ticks that can have led to them.
 
-        If a message comes in one run only, the ticks of its sender in the other run say why.
+        If a message arrives in only one run, the other run keeps the ticks of its sender, because
+        these show why the message was not sent.
         """
         kept = self.inserts if with_inputs else ()
         first, second = (

@@ -27,7 +27,7 @@ class TickContent(Generic[Mark]):
         return self.marked(collection, at)
 
     def marked(self, collection: str, at: int | None = None) -> Mapping[Row, Mark]:
-        """Return the same rows with their marks."""
+        """Return the rows of a collection with their marks."""
         if at is None or at == self.time:
             return self.content.get(collection, {})
         return self.earlier[at].marked(collection) if at < self.time else {}
@@ -35,7 +35,7 @@ class TickContent(Generic[Mark]):
     def by(
         self, collection: str, at: int | None, columns: tuple[int, ...]
     ) -> Mapping[Any, Sequence[Row]]:
-        """Return the same rows, by their values in some columns."""
+        """Return the rows of a collection, by their values in some columns."""
         if at is not None and at != self.time:
             return self.earlier[at].by(collection, None, columns) if at < self.time else {}
         index = self._indexes.get((collection, columns))

@@ -248,7 +248,7 @@ class EveryRun:
     def _matched(
         self, rule: CompiledRule, match: RuleMatch, tick: Tick, unless: frozenset[str] = frozenset()
     ) -> int:
-        """Return a literal for: the body matches; do not ask for the rows of `unless`."""
+        """Return a literal that is true if the body matches.  Atoms of `unless` are ignored."""
         parts = [
             tick.marked(atom.collection, atom.at)[row]
             for atom, row in zip(rule.positive, match.rows, strict=True)

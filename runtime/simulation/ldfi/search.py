@@ -129,7 +129,8 @@ class Attack:
     def idle_rules(self, fired: set[str]) -> tuple[IdleRule, ...]:
         """Return the user's rules that fire in no run.
 
-        The search delivers messages itself, so the rules for that fire if anything is sent.
+        The search delivers messages itself.  So a generated rule that would deliver a message
+        counts as fired if such a message is sent.
         """
         program = self.code.program
         sent = {rule.head for rule in program.rules if rule.name in fired}

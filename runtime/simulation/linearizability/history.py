@@ -128,7 +128,7 @@ class ClientOperation:
     @property
     def echoes(self) -> bool:
         """Whether this is an update whose answer only repeats its value."""
-        same_type = type(self.answer) is type(self.value)  # Python takes a refusal, False, for 0
+        same_type = type(self.answer) is type(self.value)  # for Python, the refusal False equals 0
         return self.f != "read" and same_type and self.answer == self.value
 
 
@@ -202,7 +202,7 @@ def parse_history(lines: Iterable[str], name: str = "history") -> History:
 
 
 def _injects_faults(fields: Mapping[str, Any], clients: Container[int | str]) -> bool:
-    """Return whether an event is one of Jepsen's nemesis, or of a process that only informs."""
+    """Return whether an event comes from Jepsen's nemesis, or is an `info` of a non-client."""
     process = fields.get("process")
     if not isinstance(process, str) or process in clients:
         return False

@@ -64,9 +64,10 @@ def records(lines: Iterable[str], name: str) -> Iterator[Record]:
 
 
 def _numbered(forms: Iterable[Record]) -> Iterator[Record]:
-    """Yield records that have an `index`: their order counts, and not their times.
+    """Yield the records with an added `index`, so that their order counts, and not their times.
 
-    Lines say which event came first.  So a record that shares a line counts as the next line.
+    Line numbers decide which event came first.  So a record that shares a line with the previous
+    record gets the next line number.
     """
     last = 0
     for index, (line, fields) in enumerate(forms):

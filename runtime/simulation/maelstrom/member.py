@@ -24,7 +24,7 @@ LOOK_AGAIN = 0.05
 
 
 class Member:
-    """A node.  `receive` takes each message from Maelstrom, and `write` gets each one for it.
+    """A node.  `receive` takes the messages from Maelstrom, and `write` sends one to Maelstrom.
 
     The node answers `init` as soon as it can serve clients, and after `ready_within` seconds in any
     case.  Messages that come before the program is loaded wait.

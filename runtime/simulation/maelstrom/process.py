@@ -41,7 +41,8 @@ async def serve(spec: TargetSpec, evaluator: str = "auto", seed: int = 0) -> int
     if running.done():
         running.result()  # raises what went wrong
     failure = await ended
-    while member.busy and not failure:  # as after `echo ... | bloomish maelstrom`
+    # Finish the open requests after the input has ended, as in `echo ... | bloomish maelstrom`.
+    while member.busy and not failure:
         await asyncio.sleep(0.01)
     output.flush()
     return 1 if failure else 0

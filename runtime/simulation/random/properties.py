@@ -47,7 +47,8 @@ def run_until_quiet(world: World, ticks: int) -> bool:
         now = (world.fingerprint(), len(world.violations))
         if now == before:
             return True
-        if before is not None:  # or else each pause might end just when a repeated row arrives
+        # Vary the pause.  Otherwise each pause might end just when a repeated row arrives.
+        if before is not None:
             pause += SECOND // 7
         before = now
     return False

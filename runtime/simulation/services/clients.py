@@ -313,7 +313,8 @@ class Clients:
             self._world.insert(node, f"{SERVING}.failed_attempt", errors)
 
         if 0 < declared.attempts <= MOST_ATTEMPTS and self._is_doomed(key):
-            return fail(max(1, declared.attempts - 1))  # no run lasts for the pauses of all
+            # Fail many attempts at once, because no run is long enough for the pauses between them.
+            return fail(max(1, declared.attempts - 1))
         row, last = (row, self._inventor.value(schema.types[-1])) if declared.function else row
         try:
             args = schema.row((*row, last))

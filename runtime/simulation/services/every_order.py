@@ -67,7 +67,7 @@ def every_order(
 ) -> Orders:
     """Try all orders of the calls, with timers and tasks between them.
 
-    Those of `free` that are in `escrow` need only be free while there is enough of each counter.
+    An operation in both `free` and `escrow` must be free only while each counter has enough left.
     """
     found, pairs, plenty = Orders(calls), Pairs(machine), Pairs(machine.unbounded())
     early = [(plenty if c.operation in escrow else pairs, c) for c in calls if c.operation in free]
@@ -113,7 +113,7 @@ def every_order(
 def _failures(
     machine: Machine, inventor: Inventor, name: str, states: Sequence[State]
 ) -> list[str]:
-    """Return why the calls of an operation or a query fail, unless one of them has an effect."""
+    """Return why the calls of an operation or a query fail; nothing if one call has an effect."""
     calls = [(state, call) for state in states for call in inventor.tries(name, state)]
     outcomes = [(call, machine.run(state, replace(call, id="a call"))) for state, call in calls]
     if any(one.kind == "ok" and (one.rows or one.writes) for _, one in outcomes):

@@ -25,7 +25,7 @@ class Finding(NamedTuple):
 
 
 def same_rows(one: tuple[Row, ...], other: tuple[Row, ...]) -> bool:
-    """Return whether two answers are equal, and not only to Python, as 1 and True are.
+    """Return whether two answers are equal.  Unlike in Python, 1 and True differ here.
 
     In a column of `Any`, a client cannot tell a set from a sorted tuple.
     """

@@ -1,4 +1,4 @@
-"""Invents calls that reach success.
+"""Invents calls that are likely to succeed.
 
 Random arguments seldom name a seat that is held, together with its holder.  So arguments come from
 the rows that the rules compare them with, from other values in the tables, and from earlier calls.

@@ -25,9 +25,11 @@ from bloomish.targets.spec import TargetSpec
 
 JOURNAL, _KEPT = "torture.journal", "torture.kept"
 TURN, RAN, SKIPPED, BUNDLED, RESULT = "turn", "ran", "skipped", "bundled", "result"
-"""What the log has done at a position."""
+"""The kinds of journal records that say what the log has done at a position."""
 VIEWED, PENDING = "viewed", "pending"
-"""A query or an early call has read the view, in which these calls were pending."""
+"""Two kinds of journal records.  VIEWED: a query or an early call has read the replica's state.
+PENDING: a call was pending in that state.
+"""
 
 _POSITION, _TIME, _KIND, _ROW, _ID = map(ir.Var, ("position", "time", "kind", "row", "id"))
 _ANY = ir.Wild()

@@ -156,7 +156,7 @@ class _Replay:
         self.findings.append(Finding(promise, text))
 
     def early(self, state: State, call: Call) -> Outcome:
-        """Return the outcome of a call that a replica may have answered by older stale rows."""
+        """Return the outcome of a call that may have read old rows of stale tables."""
         outcome = self.machine.run(state, call)
         if call.operation in self.history.free and self.machine.stale_tables(call.operation):
             others = (self.machine.run(state, call, seen) for seen in reversed(self._versions))
@@ -295,7 +295,10 @@ class _Replay:
     # ---------------------------------------------------------------- what clients see
 
     def _seen_by(self, exchange: Exchange) -> set[str] | None:
-        """Return the ids of the calls on which an answer rests; None if it may be an old one."""
+        """Return the ids of the calls that an answer has seen.
+
+        Return None if the answer may be the remembered answer of an earlier attempt.
+        """
         if exchange.sight is not None:
             return self._logged(exchange.sight.position) | {c.id for c in exchange.sight.pending}
         runs = self.runs.get(exchange.call.id, [])
@@ -360,7 +363,8 @@ class _Replay:
                 rows = None
                 if first and first.answer and len(done) == 1:
                     rows, end = first.answer.rows, 2 * (first.end or 0)
-                    if self.machine.declared[call.operation].late:  # until it is in the log
+                    # A late call may take effect until the log has it.
+                    if self.machine.declared[call.operation].late:
                         end = max(end, 2 * self.history.reached.get(done[0].position, NEVER))
                 outcome: OperationOutcome = "open" if end is None else "ok"
                 yield ClientOperation(

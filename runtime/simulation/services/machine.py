@@ -399,7 +399,10 @@ class Machine:
                     yield from ((table, place, text) for text in texts)
 
     def _prefix(self, rule: ir.Rule, place: int, passed: tuple[str, ...] = ()) -> str | None:
-        """Return the text before the id with which a rule fills a column; None without an id."""
+        """Return the prefix that a rule puts before the call's id in a column.
+
+        Return None if the rule does not fill that column with the id.
+        """
         ids = self._ids(rule, passed)
         match rule.args[place]:
             case ir.Binary("+", ir.Const(str(text)), id_) if id_ in ids:
@@ -410,7 +413,7 @@ class Machine:
         return ids.get(rule.args[place])
 
     def _ids(self, rule: ir.Rule, passed: tuple[str, ...]) -> dict[ir.HeadArg, str]:
-        """Return what holds the id in the body of a rule, each with the text before the id."""
+        """Return the expressions in a rule's body that hold the call's id, each with its prefix."""
         ids: dict[ir.HeadArg, str] = {}
         for operation in (one for one in self.operations.values() if rule.name in one.rules):
             others = self.owned - {*operation.rules}
@@ -427,7 +430,7 @@ class Machine:
         return ids
 
     def _keeps(self, rule: ir.Rule, place: int) -> bool:
-        """Return whether a rule fills a column only with a value that the column has."""
+        """Return whether a rule fills a column only with a value that the column already has."""
         table, value = self._table_of(rule), rule.args[place]
         if self._prefix(rule, place) is not None:
             return False

@@ -38,7 +38,7 @@ class Pairs:
         return "" if commute else f"the order of {free} and {other} changes the tables"
 
     def _run(self, start: State, state: State, call: Call) -> Outcome:
-        """Run a call that has read its stale tables at the start."""
+        """Run a call in `state`, but let it read its stale tables in the state `start`."""
         reads_stale = start != state and self._machine.stale_tables(call.operation)
         return self.run(state, call, start) if reads_stale else self.run(state, call)
 

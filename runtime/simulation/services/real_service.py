@@ -36,7 +36,7 @@ APPLIED, PENDING = f"{SERVING}.order.log.applied", f"{SERVING}.pending_call"
 
 
 class RealAttempts(Attempts):
-    """Attempts that remember the name of the last request, which is a query's in the journal."""
+    """Attempts that remember the id of the last request, by which the journal names a query."""
 
     request = ""
     is_over = False

@@ -148,7 +148,7 @@ class Replicas:
                 self._check_rights(node, tables)
 
     def _check_rights(self, node: str, tables: Mapping[str, list[Any]]) -> None:
-        """Find too many rights, even if no client happens to use them all."""
+        """Report escrow rights that exceed their counter, even if no client uses them all."""
         spare = {(name, *row[:-1]): row[-1] for name in self.machine.escrow for row in tables[name]}
         for key, (holder, _), _, amount in self.rows(node, "valid_right"):
             spare[key] = spare.get(key, 0) - amount

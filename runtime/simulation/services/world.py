@@ -67,7 +67,7 @@ class ServiceWorld(World):
     def invent(self, each: int, seconds: float, edits: int = 0) -> None:
         """Let clients call for about this long: on average `each` times for each operation.
 
-        Meanwhile, an operator makes so many `edits`.
+        Meanwhile, an operator makes `edits` edits.
         """
         for clients in self.services:
             from bloomish.runtime.simulation.services.edits import Operator  # as above

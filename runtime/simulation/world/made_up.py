@@ -66,7 +66,7 @@ def made_up(kind: ir.Type, plain: PlainValues, carriers: Mapping[str, ir.Type]) 
 def drawn_values(
     nodes: Sequence[str], constants: Collection[object], chance: random.Random, number: int
 ) -> PlainValues:
-    """Draw from few values, so that rows often have some in common.  `number` counts the rows."""
+    """Draw from few values, so that rows often share some.  `number` is the number of the row."""
 
     def draw(name: ir.PlainName) -> object:
         known = constants_of_type(name, constants)
@@ -96,7 +96,7 @@ def near_values(
     chance: random.Random,
     numbers: Sequence[int],
 ) -> PlainValues:
-    """Draw from the constants and the `numbers`, or from two values of another type."""
+    """Draw from the constants, or else from `numbers`.  Most other types get one of two values."""
 
     def draw(name: ir.PlainName) -> object:
         known = constants_of_type(name, constants)

@@ -67,8 +67,9 @@ def judging_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
 def premises(rule: ir.Rule) -> Sequence[ir.Literal] | None:
     """Return the part of a body that must hold before the rule can find a violation.
 
-    The rest says what is wrong: a row that is missing or, if none is, a condition.  Return None if
-    the rule has neither.  Then each of its collections is a premise.
+    The rest of the body says what is wrong: it is a negated atom or, if the rule has none, a
+    condition.  Return None if the rule has neither.  Then each collection that it reads is a
+    premise.
     """
     atoms = [_without_expressions(part) for part in rule.body if is_positive(part)]
     negates = any(isinstance(part, ir.Atom) and part.negated for part in rule.body)
@@ -82,7 +83,7 @@ def premises(rule: ir.Rule) -> Sequence[ir.Literal] | None:
 
 
 def _without_expressions(atom: ir.Atom) -> ir.Atom:
-    """Return an atom that matches whatever the rule would have to compute."""
+    """Return the atom with a wildcard in place of each computed argument."""
     simple = (ir.Var, ir.Const)
     return replace(
         atom, args=tuple(arg if isinstance(arg, simple) else ir.Wild() for arg in atom.args)

@@ -171,7 +171,10 @@ def _as_simulated(program: ir.Program) -> ir.Program:
 
 @once_per_program
 def _as_node(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
-    """Return the same with the rules of a real node.  No real node runs a Dedalus program."""
+    """Return a program with its probes and the rules of a real node.
+
+    No real node runs a Dedalus program.
+    """
     if program.notation == "dedalus":
         return _as_simulated(program), SuspendedViews()
     return rules_of_node(with_probes(program))

@@ -140,7 +140,8 @@ class SimulatedNode:
     def _commit(self, is_due: bool) -> Frames:
         """Sync if the core says so, and return the acknowledgements.
 
-        What is recoverable from peers waits for that.  So a crash loses as much of it as it can.
+        Writes that are recoverable from peers wait for the next sync.  So a crash loses as many of
+        them as it could on a real node.
         """
         core, disk = self.core, self._disk
         is_first = self._has_disk and disk.is_new

@@ -22,7 +22,7 @@ def stated(program: ir.Program) -> frozenset[str]:
 
 
 def read_only_by(program: ir.Program, names: Iterable[str]) -> frozenset[str]:
-    """Return these collections, and all that no other collection depends on."""
+    """Return the collections `names`, and those that are read only by them, directly or not."""
     readers: dict[str, set[str]] = {}
     for rule in program.rules:
         for part in rule.body:

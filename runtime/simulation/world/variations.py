@@ -34,7 +34,7 @@ FAR = 100
 
 
 class Draft(NamedTuple):
-    """A row, as the source of the values of each column."""
+    """A row that is not made yet: for each column, the function that supplies its values."""
 
     maker: RowMaker
     columns: tuple[PlainValues, ...]
@@ -123,7 +123,10 @@ class Variations:
         return take
 
     def _new(self, number: int) -> PlainValues:
-        """Take a value that the input hardly has yet.  Each number gives another one."""
+        """Take a value that the input is unlikely to have yet.
+
+        Each `number` gives a different one.
+        """
         number += 1 + len(self._drafts)
 
         def take(name: ir.PlainName) -> object:

@@ -84,7 +84,8 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
         moments = (chance.randrange(horizon) for _ in count())
         marks = [*_watermarks(cluster, times, 2 * rows, moments)]
     ends = end_of_input_inserts(cluster, inserts, horizon)
-    if cluster.batch is not None:  # a node that was down gets its end again, so that all is judged
+    # Repeat the ends for nodes that were down, so that all results can be judged.
+    if cluster.batch is not None:
         ends += [replace(one, time=2 * horizon + 1) for one in ends]
     inserts = sorted([*inserts, *marks], key=lambda one: (one.time, one.node, one.collection))
     return [*inserts, *ends]
@@ -93,7 +94,7 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
 def _in_streams(
     cluster: SimulatedCluster, inserts: Iterable[Insert], times: RisingTimes
 ) -> Iterator[Insert]:
-    """Give each row of a stream a time that fits its moment.
+    """Give each row of a stream an event time that fits the moment of its insertion.
 
     An int column that identifies the rows of some collection gets the number of the row.
     """
