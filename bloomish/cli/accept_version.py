@@ -18,7 +18,7 @@ REQUEST, RULES, MISSING = (
     f"{SERVING}.{name}" for name in ("acceptance_request", "rules_mark", "missing_migration")
 )
 POLL = 0.1
-"""Seconds between two looks at the log."""
+"""Seconds between two polls of the log."""
 
 
 @click.command("accept-version")
@@ -35,7 +35,7 @@ def accept_version(cluster_file: str, patience: float) -> int:
     migrated rows. The acceptance holds only for this version of the rules. To accept all later
     versions, too, write `retire_migrations("name")` in the service.
 
-    Exit status: 0 if nothing is left to accept, 1 if that did not happen in time.
+    Exit status: 0 if nothing is left to accept, 1 if --patience ran out first.
     """
     change = asyncio.wait_for(_run(ClusterFile.read(cluster_file)), patience)
     return run_change(change, patience)
@@ -49,7 +49,7 @@ async def _run(file: ClusterFile) -> None:
 
 
 async def _accept(file: ClusterFile, name: str) -> list[str]:
-    """Let the log of a replica accept its version.  Return the migrations that this lacks."""
+    """Make a replica's log accept its version.  Return the migrations that the version lacks."""
     async with as_operator(name, cluster=file.path) as node:
         if REQUEST not in node.collections:  # the rules of an older release do not warn
             return []

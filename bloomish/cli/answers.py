@@ -149,7 +149,7 @@ def _write_csv(answer: QueryResult, exact: bool, heading: bool = True) -> None:
 
 
 def _exact_writer(column: ir.Column) -> Callable[[Any], Any]:
-    """Return the function that turns a cell into what is read back as the same value."""
+    """Return the function that writes a cell so that it is read back as the same value."""
     if not holds_json(column):
         return _exact_cell
     is_optional = may_be_empty(column)
@@ -158,7 +158,7 @@ def _exact_writer(column: ir.Column) -> Callable[[Any], Any]:
 
 def _exact_cell(cell: Any) -> Any:
     if isinstance(cell, Decimal) and is_ambiguous(text := _text(cell)):
-        return f"{text}0"  # 1.234 could be a thousand times as much
+        return f"{text}0"  # a reader might take 1.234 for 1234
     if isinstance(cell, dict) and [*cell] == ["bytes"]:
         return f"\\x{cell['bytes']}"
     return cell

@@ -127,8 +127,9 @@ def check(
     views never take a row back, and which ones depend on chance or on when they run.
 
     Exit status: 0 if nothing needs coordination, 1 if something does. With --against, it is 1 if
-    the upgrade would be refused or called off, break old clients, give due work another key, or
-    leave rows that violate a new invariant. The report also says whether the way back stays open.
+    the upgrade would be refused or called off, break old clients, change the key of a task that is
+    due, or leave rows that violate a new invariant. The report also says whether a rollback stays
+    possible.
     """
     if against is not None:
         if witness or page is not None or dialect or more:

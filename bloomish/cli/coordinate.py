@@ -116,7 +116,7 @@ def coordinate(
 
 
 def _without_refuted(coordinated: Coordinated, target: Target) -> Coordinated:
-    """Refuse what the schedules of `check` refute, so that the two commands never disagree."""
+    """Refuse a result that the schedules of `check` refute, so that both commands agree."""
     if coordinated.after.status:
         return coordinated
     result = coordinated.deployed.deployment if coordinated.plan.insertions else target

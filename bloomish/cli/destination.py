@@ -22,7 +22,7 @@ PATIENCE = 600.0
 def destination(
     file: ClusterFile, names: Sequence[str], data: str | None, send: bool
 ) -> Iterator[tuple[dict[str, Path], Callable[[str], None]]]:
-    """Yield the path of each store, and what to call with the cluster's identity afterwards."""
+    """Yield the stores' paths, and a function to call afterwards with the new identity."""
     if send == (data is not None):
         raise click.UsageError("Give either --data or --send.")
 

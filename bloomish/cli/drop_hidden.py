@@ -39,7 +39,7 @@ def drop_hidden(
     visible columns of such a table stay. If the later version comes back, it finds the table empty,
     and the columns with their defaults.
 
-    Exit status: 0 if they are dropped, 1 if that did not happen in time.
+    Exit status: 0 if the hidden data is dropped, 1 if --patience ran out first.
     """
     if bool(tables) == drops_all:
         raise click.UsageError("Name some tables, or write --all.")

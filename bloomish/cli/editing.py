@@ -20,7 +20,7 @@ PATIENCE = click.option(
 
 
 def why_not_done(fault: RequestFailed) -> str:
-    """Return why the log has not answered an edit, or why that has failed."""
+    """Return why an edit got no answer from the log, or why it has failed."""
     text = str(fault).replace(f"{EDIT}: ", "")
     if isinstance(fault, OutcomeUnknown):
         text = f"the last change may or may not take effect: {text}"

@@ -169,9 +169,9 @@ def explore(
     A service gets invented calls, --rows for each operation. One machine runs them in each order.
     In each state, each free call must give the same result before and after any other call.
 
-    Exit status: 0 if all schedules end alike (with an inserted log: all that decide the same log)
-    and no invariant is violated, 1 if not, 3 if --states was reached first, or if nothing put the
-    program or one of its invariants to the test.
+    Exit status: 0 if all schedules end alike and no invariant is violated, 1 if not. With an
+    inserted log, only schedules that decide the same log are compared. The status is 3 if --states
+    was reached first, or if nothing put the program or one of its invariants to the test.
     """
     if protocol and not target.coordinate:
         raise BloomishError("--protocol needs --coordinate, which inserts the protocol to explore")

@@ -1,4 +1,4 @@
-"""`bloomish found`: begins a new cluster whose replicas wait for that."""
+"""`bloomish found`: starts a new cluster whose replicas wait to be founded."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.statuses import answering, as_operator
 
 POLL = 0.3
-"""Seconds between two looks at the replicas."""
+"""Seconds between two polls of the replicas."""
 
 
 @click.command("give-up")
@@ -35,7 +35,7 @@ def give_up(position: int, cluster_file: str, patience: float) -> int:
     finished the command, it takes effect. A replica that is still running the command promises at
     its next pause, or after a restart.
 
-    Exit status: 0 if the log has gone on, 1 if that did not happen in time.
+    Exit status: 0 if the log has gone on, 1 if --patience ran out first.
     """
     try:
         asyncio.run(_run(ClusterFile.read(cluster_file), position, patience))

@@ -47,7 +47,7 @@ from bloomish.targets.spec import TargetSpec
 STATUS = {CERTIFIED: 0, COUNTEREXAMPLE: 1}
 STOPPED = 3
 NUMBERED = "one node numbers all"
-"""What guards the program of a sequencer."""
+"""The text by which the guard of a sequencer is recognised."""
 SEQUENCER = "a log of several nodes is kept by one of them here, which numbers and repeats"
 
 

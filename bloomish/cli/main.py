@@ -178,7 +178,7 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
 
     filter_streams()
     sys.setrecursionlimit(3_000)  # several calls for each level of the deepest expression
-    gc.set_threshold(50_000)  # imports make many objects that stay, so collecting is in vain
+    gc.set_threshold(50_000)  # imports create many lasting objects, so a collection finds little
     status = run(arguments)
     try:
         sys.stdout.flush()  # only a command that has failed leaves output in the buffer

@@ -38,7 +38,7 @@ from bloomish.runtime.node.status.health import foreign_disk_cure, snapshot_text
 from bloomish.runtime.operate.cluster.statuses import as_operator
 
 POLL = 0.1
-"""Seconds between two looks at the members."""
+"""Seconds between two polls of the members."""
 
 START = 5.0
 """Seconds that a node may take to start, before a person is asked whether it runs."""
@@ -84,7 +84,7 @@ def members(action: str, name: str, cluster_file: str, patience: float, force: b
     makes progress. Both return when the node has its vote. To be removed, a replica of a service
     must be running, because it first brings its free calls into the log.
 
-    Exit status: 0 if the members are as you want them, 1 if that did not happen in time.
+    Exit status: 0 if the members are as you want them, 1 if --patience ran out first.
     """
     if (action == "list") == bool(name):
         raise BloomishError(f"`{action}` takes {'no name' if name else 'the name of a node'}")
@@ -273,10 +273,11 @@ async def _add(
 async def _catch_up(
     log: _Log, node: RemoteNode, name: str, teachers: list[str], advances: Callable[[], None]
 ) -> None:
-    """Wait until a node follows the log closely.  As a member, it counts towards the majority.
+    """Wait until a node has caught up with the log, before it counts towards the majority.
 
-    It needs no `teachers` if the members know its name.  A node of an earlier release cannot
-    follow without being a member, and neither can one with another version of the program.
+    `teachers` are the members from which it learns.  It needs none if the members know its name.  A
+    node of an earlier release cannot follow without being a member, and neither can one with
+    another version of the program.
     """
     goal, since, furthest = (await log.state())["slot"], time.monotonic(), 0
 
@@ -308,7 +309,7 @@ async def _catch_up(
 
 
 async def _may_spend_old_rights(node: RemoteNode) -> bool:
-    """Return whether a replica of a service with escrow has not drained."""
+    """Return whether a replica may still spend escrow rights, because it has not drained."""
     escrowed, *signs = (f"{SERVING}.{name}" for name in ("escrowed", "early_allowed", "ahead"))
     if escrowed not in node.collections or not await node.contents(escrowed):
         return False
@@ -317,7 +318,8 @@ async def _may_spend_old_rights(node: RemoteNode) -> bool:
 
 async def _check_disk(file: ClusterFile, log: _Log, name: str) -> None:
     """Refuse a disk that must not vote, even if it has the name of the member's own disk."""
-    async with as_operator(name, cluster=file.path) as node:  # anew: by now it knows its identity
+    # Connect again, because by now the node knows its identity.
+    async with as_operator(name, cluster=file.path) as node:
         if node.origin.is_foreign_to(log.node.origin):
             cure = foreign_disk_cure(name)
             raise BloomishError(f"{name} has a disk of another cluster\n  help: {cure}")

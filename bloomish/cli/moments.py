@@ -37,7 +37,10 @@ class Time(click.ParamType[float]):
 
 
 def chosen_source(backup: Path, until: float | None, before: int | None) -> Path | Moment:
-    """Return what to restore.  A full copy inside a folder may be where a moment begins."""
+    """Return what to restore: a backup file, or a moment of a continuous backup.
+
+    If `backup` is a full copy inside such a folder, the moment is replayed from that copy.
+    """
     if backup.is_dir():
         return Moment.chosen(_folder(backup), until, before)
     if until is None and before is None:

@@ -24,7 +24,7 @@ from bloomish.runtime.node.step import event_loop
 from bloomish.runtime.store.shapes import UpgradeRefused
 
 WAY_BACK = "  help: if you have just gone back to this version, apply the newer version again"
-"""The last line of a node whose version does not fit its data.  Supervisors show that line."""
+"""The last line that a node prints if its version does not fit its data.  Supervisors show it."""
 
 
 class HostPortType(click.ParamType[HostPort]):

@@ -37,7 +37,7 @@ def read_trace(file: Path) -> list[Record]:
 
 
 def is_of_library(records: Sequence[Record]) -> bool:
-    """Return whether a trace names a module of bloomish, and so no file of anybody else."""
+    """Return whether a trace names a module of bloomish, and so loads no foreign code."""
     first = next((one.target for one in records if isinstance(one, RunRecord)), "")
     text = (_SPEC.fullmatch(first) or ("", ""))[1]
     return bool(re.fullmatch(r"bloomish\.programs(\.(?![pP][yY]\b)\w+)+(:\w+)?", text))

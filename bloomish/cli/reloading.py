@@ -1,7 +1,7 @@
 """`bloomish run --reload`: starts each saved version of a program in place of the one before.
 
 Each version runs as a plain `bloomish run` on the same data, so a reload is an ordinary upgrade.
-Python cannot forget a module, so even the look at a new version has a process of its own.
+Python cannot forget a module, so even the check of a new version runs in a separate process.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ class _Reloader:
         self.ended.set()
 
     def _changed(self) -> list[str]:
-        """Return the files that were saved, once the editor has finished with them."""
+        """Return the files that were saved, once the editor has finished writing them."""
         now = _stamps(self.stamps)
         if now == self.stamps or self.ended.wait(LOOK) or now != _stamps(now):
             return []
@@ -96,7 +96,7 @@ class _Reloader:
         return [name for name, stamp in now.items() if stamp != before[name]]
 
     def _try_version(self) -> None:
-        """Start the saved version, unless it does not load or cannot have the data."""
+        """Start the saved version, unless it does not load or does not fit the stored data."""
         files, problem, is_refusal = self._inspect()
         self.stamps = _stamps(files) | self.stamps
         if self.ended.is_set():

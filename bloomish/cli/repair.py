@@ -16,7 +16,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.statuses import answering, as_operator
 
 POLL = 0.1
-"""Seconds between two looks at a replica."""
+"""Seconds between two polls of a replica."""
 
 
 @click.command()
@@ -34,7 +34,8 @@ def repair(giver: str, cluster_file: str, patience: float) -> int:
     must be up. They load a snapshot of the chosen replica, and save their own differing rows in a
     file in their data folders. The cluster keeps running.
 
-    Exit status: 0 if all members have its rows, 1 if that did not happen in time.
+    Exit status: 0 if all members have the rows of the chosen replica, 1 if --patience ran out
+    first.
     """
     return run_change(_run(ClusterFile.read(cluster_file), giver, patience), patience)
 

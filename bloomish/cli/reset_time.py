@@ -21,7 +21,7 @@ SET_TIME_BACK, SETBACKS, GROUPS = (
     f"{SERVING}.{name}" for name in ("set_time_back", "setbacks", "groups")
 )
 POLL = 0.1
-"""Seconds between two looks at the log."""
+"""Seconds between two polls of the log."""
 
 Clocks = Mapping[str, Mapping[str, Any]]
 """What the status of each node says under `clock`."""
@@ -41,7 +41,7 @@ def reset_time(cluster_file: str, patience: float) -> int:
     command refuses while a replica's clock differs from this machine's. The service keeps running,
     and its `now()` goes back once. Times that its tables hold stay as they are.
 
-    Exit status: 0 if no agreed time is ahead any more, 1 if that did not happen in time.
+    Exit status: 0 if no agreed time is ahead any more, 1 if --patience ran out first.
     """
     return run_change(_run(ClusterFile.read(cluster_file), patience), patience)
 
@@ -80,7 +80,7 @@ async def _services(file: ClusterFile) -> list[Clocks]:
 
 
 async def _reset(file: ClusterFile, clocks: Clocks) -> None:
-    """Give all groups of a service the same setback, because commits carry times between them."""
+    """Set the time of all groups back by the same amount, because commits carry times across."""
     ahead = {name: (one["agreed"] or 0.0) - one["time"] for name, one in clocks.items()}
     total = max(
         one["set_back"] + (ahead[name] if ahead[name] > NOTICED else 0.0)

@@ -75,9 +75,9 @@ def restore(
     list more or fewer than the lost cluster had. Move each store to the machine of its replica,
     and start the nodes.
 
-    The new cluster has a new identity, so it refuses the old replicas and their clients. Fencing
-    tokens continue above all that the lost cluster can have given. Tasks keep their keys, so a
-    provider recognises work that the lost cluster has begun.
+    The new cluster has a new identity, so it refuses the old replicas and their clients. New
+    fencing tokens are greater than any that the lost cluster can have issued. Tasks keep their
+    keys, so a provider recognises work that the lost cluster has begun.
 
     BACKUP may also be the store of a stopped replica, the output of `bloomish data export`, or a
     folder of `bloomish backup --follow`. A folder gives its newest moment, unless you choose one.

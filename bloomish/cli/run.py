@@ -212,7 +212,7 @@ def run(
         tls=tls,
         restart=restart,
         report=output.message,
-        log_rows=True,  # for the developer, who has written them
+        log_rows=True,  # the developer may see their own rows
         launcher=launcher,
     )
     session = _Session(declared, parsed, marks, watched, seconds, until_quiet, output, web)

@@ -53,7 +53,7 @@ def print_plan(parts: Parts, form: str) -> None:
 
 
 def _print_services(parts: Parts, thorough: bool, quietly: bool) -> list[Explained]:
-    """Return the reports.  Unless `quietly`, print the classes before the search for fixes."""
+    """Return the reports.  Unless `quietly`, print the classes before searching for fixes."""
     services: list[Explained] = []
     for explainer in parts.explainers(thorough):
         classes = _with_progress(explainer.classes)

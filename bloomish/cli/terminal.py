@@ -1,4 +1,4 @@
-"""Standard output and standard error, on which a user's text cannot steer the terminal."""
+"""Wraps standard output and standard error, so that users' text cannot control the terminal."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class _Filtered(io.TextIOWrapper):
             write_through=True,
         )
         self.original = original
-        # click would write past a stream that calls itself ASCII, so `write` does the escaping.
+        # click would bypass a stream whose encoding is ASCII, so `write` does the escaping instead.
         self._wants_ascii = ascii_only and bool(os.environ.get("PYTHONIOENCODING"))
 
     def write(self, text: str, /) -> int:

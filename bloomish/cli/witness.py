@@ -57,7 +57,7 @@ class Backed:
 def check_with_witness(
     target: str, replicas: int, explain: bool, form: str, states: int, page: Path | None
 ) -> int:
-    """Print the report and its executions; return 1 if a verdict is refuted or asks for more."""
+    """Print the report and its executions.  Return 1 if a verdict is refuted or flagged."""
     loaded = load(target)
     report, races = check_with_races(loaded, replicas, explain)
     found = [_or_race(one, races) for one in back(report, clusters(loaded), states)]
@@ -92,7 +92,7 @@ def _write(page: Path, text: str) -> None:
 
 
 def _or_race(one: Backed, races: Sequence[Race]) -> Backed:
-    """Give a point the race of the report, if that lies deeper than the explorer has come."""
+    """If the explorer has found no witness for a point, use a race from the report instead."""
     known = (race.witness for race in races if one.point in race.points)
     witness = one.searched.witness or next(known, None)
     return replace(one, searched=replace(one.searched, witness=witness))

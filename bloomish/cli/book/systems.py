@@ -1,4 +1,4 @@
-"""The systems of the book: one folder each, found by looking."""
+"""The systems of the book.  Each has a folder, and they are found by listing the folders."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """`bloomish demo`: a shop that pays only where it must, and carts whose replicas disagree.
 
-`shop.py` and `programs.py` have the other stories.  This is that of the carts:
+`shop.py` and `programs.py` have the other stories.  This file has the story of the carts:
 
 A cart that changes quantities in place runs on six processes, and its replicas disagree. `check`
 names the rule to blame, and two schedules of the same two messages show it. With coordination

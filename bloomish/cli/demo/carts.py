@@ -106,7 +106,7 @@ async def run_cart(
 ) -> Outcome:
     """Run six processes from start to rest, and return what the replicas hold then."""
     outcome = Outcome(cart, sum(map(len, actions.values())))
-    # One of the carts is there to show what goes wrong, so nobody needs a warning about it.
+    # One cart is meant to go wrong, so the warning about missing coordination is turned off.
     launching = launch(cart.target, coordinate=cart.coordinate, evaluator=evaluator, check=False)
     async with launching as cluster, AsyncExitStack() as stack:
         nodes = {

@@ -1,4 +1,4 @@
-"""A shop on three replicas: what each operation pays, and what goes on while the network is cut."""
+"""A shop on three replicas: what each operation costs, and what works during a partition."""
 
 from __future__ import annotations
 

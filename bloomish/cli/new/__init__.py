@@ -35,7 +35,7 @@ def new(folder: Path) -> None:
         raise BloomishError(f"{folder} is not empty\n  help: choose a new name, or an empty folder")
     title = name.title().replace("_", "")
     if keyword.iskeyword(title) or title in ("Cluster", "Decimal", "Key", "Service"):
-        title += "App"  # the file imports that name
+        title += "App"  # avoid keywords, and names that the generated file imports
     folder.mkdir(parents=True, exist_ok=True)
     for source in sorted(TEMPLATE.glob("*.txt")):
         text = source.read_text(encoding="utf-8")
