@@ -116,7 +116,7 @@ bench: .venv/for-bench build/stream-peers
 check: .venv/for-check
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
-	$(BIN)/mypy -p bloomish
+	$(BIN)/mypy -p bloomish -p website.playing
 
 site: .venv/for-site
 	@NO_MKDOCS_2_WARNING=1 $(BIN)/python -m mkdocs build --quiet --config-file website/mkdocs.yml

@@ -38,6 +38,7 @@ ARCHIVES = {
         "bloomish.analysis",
         "bloomish.runtime",
         "bloomish.programs",
+        "website.playing",
         "msgpack",
     ),
     "networkx": (

@@ -21,8 +21,8 @@ import bloomish
 from bloomish import BloomishError
 from bloomish.cli.book.systems import CHAPTERS, System, cluster_of, find_system, systems
 from bloomish.programs.book.lib.changed import changed_text
-from bloomish.runtime.simulation.story.calls import played_service
-from bloomish.runtime.simulation.story.scene import Scene, picture, play_text, scene
+from website.playing.calls import played_service
+from website.playing.scene import Scene, picture, play_text, scene
 from website.titles import title
 
 PACKAGE = "bloomish.programs."

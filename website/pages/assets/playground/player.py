@@ -20,10 +20,10 @@ from bloomish.analysis.load import load_target
 from bloomish.ir.errors import BloomishError, ProgramError
 from bloomish.ir.nodes import Span
 from bloomish.runtime.simulation.story.play import Played
-from bloomish.runtime.simulation.story.scene import Scene, picture, play_text, scene
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
+from website.playing.scene import Scene, picture, play_text, scene
 
 if TYPE_CHECKING:
     from bloomish.analysis.inference import Inference
@@ -61,7 +61,7 @@ def draw(asked: Mapping[str, Any]) -> dict[str, Any]:
 
 def serve(asked: Mapping[str, Any]) -> dict[str, Any]:
     """Play calls of a service."""
-    from bloomish.runtime.simulation.story.calls import played_service  # it takes seconds to load
+    from website.playing.calls import played_service  # it takes seconds to load
 
     (PROGRAMS / SERVICE).write_text(asked["program"], encoding="utf-8")
     linecache.clearcache()

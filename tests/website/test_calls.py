@@ -3,8 +3,8 @@
 import pytest
 
 from bloomish import BloomishError
-from bloomish.runtime.simulation.story.calls import played_service
 from tests.pages import ROOT
+from website.playing.calls import played_service
 
 FOLDER = ROOT / "website/service"
 TARGET = str(FOLDER / "cinema.py")

@@ -8,7 +8,7 @@ import pytest
 
 from bloomish.cli.book.systems import cluster_of, find_system
 from bloomish.cli.main import run
-from bloomish.runtime.simulation.story.scene import play_text, scene
+from website.playing.scene import play_text, scene
 
 WORDS = """
 0.3  speaker-0  speak("Hello ")
