@@ -52,7 +52,7 @@ class Coordinated:
 
     @property
     def runs(self) -> bool:
-        """Whether `--coordinate` runs it: nothing is flagged, or only for a missing proof."""
+        """Whether `--coordinate` runs the result: all that is flagged only lacks a proof."""
         return sum(v.word == FLAGGED for v in self.after.verdicts) == len(self.plan.not_proved)
 
     @property

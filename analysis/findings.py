@@ -38,7 +38,7 @@ current value, or it deletes.
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """A rule from which on rows may be taken back, although they only grew before.
+    """The first rule on a path that may take rows back, although its inputs only grow.
 
     `what` says why. `gate` has the columns of the group that must be complete to avoid this.
     """

@@ -3,7 +3,8 @@
 A ghost may read everything, but nothing except other ghosts may read it.  So the other collections
 have the same rows with and without the ghosts, and their verdicts hold for the whole program.
 
-A key conflict in a ghost would reject rows for all.  So if a ghost can have one, all ghosts stay.
+A key conflict in a ghost would reject an arriving row for all collections.  So if a ghost can have
+a conflict, all ghosts stay.
 """
 
 from __future__ import annotations

@@ -36,7 +36,10 @@ STAGED = ("<+", "<-", "<+-")
 
 
 class System(Graph):
-    """The graph of what a check judges: no ghosts, finished windows, and no frame rules."""
+    """The graph that a check judges.
+
+    It has no ghosts and no frame rules, and its windows count as finished.
+    """
 
     def __init__(self, target: Target, given: frozenset[str] = frozenset()) -> None:
         self.implicit: dict[str, dict[int, ir.Lattice | None] | None] = {}

@@ -3,7 +3,7 @@
 All collections start at the best mode that their declaration allows. The inference rules are then
 applied to every rule of the program until no mode gets worse. Collections that depend on each other
 are settled together, in the order of their dependencies. Modes only get worse and the transfer
-rules are monotone, so this ends, and with the best modes that fit.
+rules are monotone, so the process ends. It finds the best modes that fit.
 """
 
 from __future__ import annotations
@@ -121,7 +121,10 @@ def _fills_a_log(unit: Unit, logs: frozenset[str]) -> bool:
 
 
 class Evaluation:
-    """Evaluates the rules of a program, but none again while all modes that it has read stay."""
+    """Evaluates the rules of a program.
+
+    A rule is evaluated again only if a mode that it has read has changed.
+    """
 
     def __init__(self, known: Known, modes: Watched) -> None:
         self._known = known

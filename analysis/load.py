@@ -88,8 +88,8 @@ def planned(found: Coordinated, spec: TargetSpec) -> tuple[CompiledCluster, tupl
 def missing_coordination(target: Target) -> str:
     """Return a warning if a target runs without the coordination that it needs, else "".
 
-    A cluster waits for this at its start.  So only collections with a point of order are judged,
-    and the answer is remembered.  A coordinated target was judged when its plan was made.
+    The start of a cluster waits for this check.  So only collections with a point of order are
+    judged, and the answer is remembered.  A coordinated target was judged when its plan was made.
     """
     if all(one.program.service for one in target.programs):
         return ""

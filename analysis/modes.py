@@ -37,7 +37,7 @@ class Mode(Enum):
 
 
 def label_of(word: str) -> str:
-    """Return how a mode is printed.  JSON and `ask` keep the word that releases have had."""
+    """Return how a mode is printed.  JSON and `ask` keep the older word, for compatibility."""
     return "Retract" if word == Mode.FLUX.word else word
 
 

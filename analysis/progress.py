@@ -1,4 +1,4 @@
-"""Tells whoever waits for a long check how far it is."""
+"""Reports the progress of a long check."""
 
 from __future__ import annotations
 

@@ -88,7 +88,10 @@ def remembered_data(question: str, find_out: Callable[[], Any]) -> Any:
 
 
 def remembered_object(question: str, find_out: Callable[[], T]) -> T:
-    """Return the answer to a question, which pickle can write, and which nobody may change."""
+    """Return the answer to a question, and cache it as a pickle.
+
+    The caller must not change the answer, because it is shared.
+    """
     file = _file_named(question, suffix=".pickle")
     return _once(file, find_out, _object, _pickled) if _is_private(file.parent) else find_out()
 
@@ -111,7 +114,10 @@ def _once(
     read: Callable[[bytes], T | None],
     written: Callable[[T], bytes],
 ) -> T:
-    """Return what a file holds, or find it out.  Nodes that start together wait for the first."""
+    """Return what a file holds, or compute it.
+
+    If nodes start together, one computes it while the others wait.
+    """
 
     def known() -> T | None:
         return read(file.read_bytes()) if file.exists() else None
@@ -181,7 +187,8 @@ def _write(file: Path, content: bytes) -> None:
     with NamedTemporaryFile(dir=file.parent, delete=False) as draft:
         draft.write(content)
     Path(draft.name).replace(file)
-    if file.name.startswith("0"):  # for one file in 16, because there may be thousands
+    # Clean up after one write in 16, because the folder may have thousands of files.
+    if file.name.startswith("0"):
         _forget_old(file.parent, file.suffix)
 
 

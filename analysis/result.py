@@ -122,7 +122,7 @@ class Point:
 
     @property
     def reason(self) -> str:
-        """What is known: what goes wrong if runs have shown it, and else what is not proved."""
+        """What goes wrong, if runs have shown it; otherwise, what is not proved."""
         is_open = self.missing and self.counterexample is None and not self.guards
         return f"not proved that {self.missing}" if is_open else self.why
 
@@ -167,7 +167,8 @@ class Assumption:
 class ProofStep:
     """A step of a proof.  It concludes a `fact` about some collections.
 
-    `premises` are the numbers of earlier steps, from 1.  `questions` counts those to the solver.
+    `premises` are the numbers of earlier steps, from 1.  `questions` counts the questions to the
+    solver.
     """
 
     fact: str

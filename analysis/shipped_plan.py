@@ -1,7 +1,7 @@
 """The coordinated form of the shared state, which comes with the package.
 
 It is the same for all users, and finding it would delay each first `join` by many seconds.
-`python -m tests.programs.shared_plan` writes the file, and a test holds it to the rules.
+`python -m tests.programs.shared_plan` writes the file, and a test checks that it matches the rules.
 """
 
 from __future__ import annotations

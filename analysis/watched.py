@@ -1,7 +1,7 @@
-"""Modes that note which of them are read.
+"""A mapping of modes that records which of them are read.
 
-The inference evaluates each rule several times.  It can skip that if nothing has changed that the
-last evaluation has read.
+The inference evaluates each rule several times.  It can skip an evaluation if none of the modes
+that the last one read has changed.
 """
 
 from __future__ import annotations

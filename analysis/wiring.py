@@ -196,17 +196,20 @@ class Graph:
 
     @cached_property
     def checkers(self) -> dict[str, RuleChecker]:
-        """What knows the types in the rules of each role."""
+        """The type checker of each role."""
         return {name: RuleChecker(role.program) for name, role in self.roles.items()}
 
     def downstream(
         self, ids: Iterable[str], through: Callable[[Unit], bool] = lambda unit: True
     ) -> frozenset[str]:
-        """Return some collections, and all that depend on them `through` certain rules."""
+        """Return `ids`, and all collections that depend on them by rules that `through` accepts."""
         return frozenset(reach(ids, lambda id: (u.head for u in self.readers[id] if through(u))))
 
     def upstream(self, ids: Iterable[str], past: Callable[[str], bool]) -> list[str]:
-        """Return some collections and what feeds them, the nearest first, going `past` some."""
+        """Return `ids` and the collections that feed them, the nearest first.
+
+        The search goes on behind a collection only if `past` accepts it.
+        """
         return reach(
             ids, lambda id: (use.node for u in self.producers[id] if past(id) for use in u.uses)
         )

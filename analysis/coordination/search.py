@@ -80,7 +80,7 @@ class Strategy:
 
 @dataclass(frozen=True, slots=True, order=True)
 class Score:
-    """How far an attempt is from needing nothing: less is better, the first field decides."""
+    """The cost of an attempt.  Less is better, and the fields are compared in order."""
 
     flagged_rules: int
     rules_in_logs_or_commits: int
@@ -93,7 +93,7 @@ class Analysed:
     deployed: CompiledCluster
     inference: Inference
     report: Report
-    """Has the verdicts that count for the search."""
+    """The report with only those verdicts that count for the search."""
     whole: Report
 
 
@@ -167,7 +167,8 @@ def best_attempt(start: Analysed, request: Request) -> Attempt:
     best = _with_logs_at_last(start, request)
     clocks = (mentions(unit.rule, ir.Now, ir.Random) for unit in start.inference.system.units)
     if best.unguarded and request.mechanism in (None, "consensus", "local order") and any(clocks):
-        # Stamps change the commands that a log stores, so only a plan that needs them has them.
+        # Time stamps change the commands that a log stores.  So they are added only to a plan that
+        # fails without them.
         stamped = _with_logs_at_last(start, replace(request, agreed=True))
         best = min(stamped, best, key=attrgetter("score"))
     best.insertions[:0] = rewrites
@@ -197,8 +198,9 @@ def _best_of_all(start: Analysed, request: Request) -> Attempt:
 def _with_coarser_seals(start: Analysed, request: Request, last: Attempt) -> Iterator[Attempt]:
     """Yield attempts with larger and larger parts, as long as each is better than the last.
 
-    An attempt does not count if more streams end for good: a stream that ends day by day goes on.
-    Only a final output needs that, because no log can keep its promise.
+    An attempt is rejected if it ends more streams as a whole, because such a stream can never go
+    on, unlike one that ends day by day.  The exception is a final output, whose promise no log can
+    keep.
     """
     columns: frozenset[str] = frozenset()
     while last.too_fine - columns:
@@ -221,7 +223,8 @@ def attempt(start: Analysed, request: Request, strategy: Strategy) -> Attempt:
     for point in (one for one in state.unguarded if (one.role, one.rule) in given_up):
         why = request.refused[point.role, point.rule] or f"{IN_A_STREAM}: {point.why}"
         state.refusals[point.role, point.rule] = Refusal(point.id, point.rule, point.span, why)
-    best, inserted = start, 0  # what the result falls back to if too much stays flagged
+    # The state to fall back to, if the later insertions leave too much flagged.
+    best, inserted = start, 0
     while points := [p for p in state.unguarded if (p.role, p.rule) not in given_up]:
         now = state.result
         forced = "consensus" if strategy.only_logs else request.mechanism
@@ -270,8 +273,9 @@ def _is_replaced(insertion: Insertion, result: Analysed) -> bool:
 def _helps(before: Analysed, after: Analysed, points: Sequence[Point]) -> bool:
     """Return whether an insertion settles one of its points, and adds none.
 
-    What does not help is not inserted.  A rule below a point may have a point of its own, which
-    shows only when the first one is settled.  That one is not added.
+    An insertion that does not help is dropped.  A rule that depends on a point may have a point of
+    its own, which shows only once the first point is settled.  Such a point does not count as
+    added.
     """
     flagged = _flagged(after.report)
     known = _flagged(before.report)
@@ -300,7 +304,8 @@ def _affected(report: Report) -> int:
 def _passes(start: Analysed, request: Request, strategy: Strategy) -> dict[Mechanism, Pass]:
     """Return the pass that inserts each mechanism, from the cheapest to the dearest.
 
-    One pass inserts both kinds of order.  It gives a single node and shards a local one.
+    One pass inserts both shared logs and local orders.  It gives a local order to shards, and to a
+    role with a single node.
     """
     plain = frozenset(
         label_of(one)

@@ -1,8 +1,9 @@
 """Chooses the waits for windows and rounds, and says in a plan what they do.
 
 `analysis/streams` inserts them.  A program with a watermark always gets its waits, before any other
-mechanism.  Rounds wait for the end of all input.  So they replace an order, whose results depend on
-timing, only if the program has no input or says when it ends.  Else they are a last resort.
+mechanism.  Rounds wait for the end of all input.  So rounds replace a log, whose results depend on
+timing, only if the program has no input or says when its input ends.  Otherwise rounds are a last
+resort.
 """
 
 from __future__ import annotations
@@ -85,7 +86,10 @@ def _left(attempt: Attempt) -> tuple[int, int]:
 def _forms(
     start: Analysed, insert: Callable[[CompiledCluster], Waiting | None]
 ) -> Iterator[tuple[Waiting, list[Name]]]:
-    """Yield the program with its waits: as it is, and with invariants in place of inner keys."""
+    """Yield the program with its waits, and the keys that were turned into invariants.
+
+    The first form keeps all keys.  The second has invariants in place of the inner keys.
+    """
     if waiting := insert(start.deployed):
         yield waiting, []
         deployed, keys = with_checked_keys(start.deployed, waiting)
@@ -100,7 +104,7 @@ def _after(
     search: Search,
     keys: list[Name],
 ) -> Attempt:
-    """Return the attempt that begins with some waits."""
+    """Return the best attempt that starts from the program with the waits of `waiting`."""
     feeding = (*waiting.feeding, *(wait.stated for wait in waiting.waits))
     refused = {(one.role, one.rule.name): "" for one in feeding}
     refused |= {(one.role, one.rule.name): why for one, why in waiting.hindrances.items()}

@@ -108,7 +108,8 @@ def columns_of(entry: ir.Collection) -> Columns:
 def keeping_rows_apart(columns: tuple[ir.Column, ...]) -> tuple[ir.Column, ...]:
     """Return the columns of a view that holds rows of a channel or an input.
 
-    These keep all their rows.  A view merges lattices, unless the rows have different keys.
+    A channel or an input keeps each row apart, but a view merges the lattice values of rows with
+    equal keys.  So the view's plain columns become its key, where that is possible.
     """
     plain = [not isinstance(column.type, ir.Lattice) for column in columns]
     keyed = any(column.key for column in columns)
@@ -141,7 +142,7 @@ def insert(
     rules: Iterable[ir.Rule],
     origin: str,
 ) -> CompiledCluster:
-    """Add rules to a role's program, and those of the collections that it does not have yet.
+    """Add rules to a role's program, with any of `collections` that it does not have yet.
 
     Rules are named after their heads, and numbered, as in a class body.
     """

@@ -1,4 +1,4 @@
-"""Fixes that are data: they are applied to the program before anyone reads them.
+"""Fixes as data, so that each one can be tried on the program before it is shown to the user.
 
 - `edits.py` applies declarations and rules that are new, or replace those of the same name.
 - `declarations.py` makes edits that declare a collection differently.

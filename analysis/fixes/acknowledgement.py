@@ -4,8 +4,9 @@
     ack(to, here, k) <~ st(_, k, _) & peers(to)
     acked(who, k) <= ack(_, who, k)
 
-If `have` gets a second row with the same `k`, it is never sent.  So `ack` and `acked` get the
-missing column, all rules that fill them take it from `st`, and all others ignore it.
+If `have` gets a second row with the same `k`, that row is never sent.  So the fix adds the missing
+column to `ack` and `acked`.  The rules that fill them take the column from `st`, and all other
+rules ignore it.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from bloomish.ir.walk import variables_of
 def acknowledge_whole_row(system: System, unit: Unit) -> Iterator[Fix]:
     """Yield fixes for a rule that sends rows until they are acknowledged.
 
-    The first one only adds the receiver, which is enough if the rest of the row follows from a key.
+    The first fix only adds the receiver, which is enough if the rest of the row follows from a key.
     """
     for negative in unit.negatives:
         missing = [

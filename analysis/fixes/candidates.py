@@ -1,6 +1,6 @@
-"""Proposes edits that may settle a point of order, those that keep the meaning first.
+"""Proposes edits that may settle a point of order.  Edits that keep the meaning come first.
 
-Whether an edit helps is not decided here: `tried.py` applies it and looks.
+Whether an edit helps is not decided here: `tried.py` applies it and checks the program again.
 """
 
 from __future__ import annotations
@@ -62,8 +62,8 @@ def drop_keys(system: System, ids: Sequence[str]) -> Fix:
 def _declare_lattices(system: System, unit: Unit) -> Iterator[Fix]:
     """Yield fixes that declare plain columns as lattices if their values only rise.
 
-    The first one changes the columns from the origin of the values to this rule.  The second one
-    also changes all columns to which they are copied from here.
+    The first fix changes the columns between the origin of the values and this rule.  The second
+    fix also changes all columns to which the values are copied from here.
     """
     here: dict[Place, ir.Lattice] = {}
     for column in range(len(system.nodes[unit.head].columns)):
@@ -77,7 +77,10 @@ def _declare_lattices(system: System, unit: Unit) -> Iterator[Fix]:
 def _find_rising(
     system: System, place: Place, found: dict[Place, ir.Lattice], above: frozenset[Place]
 ) -> ir.Lattice | None:
-    """Return the lattice whose values a column holds, and add it if it is declared as plain."""
+    """Return the lattice whose values a column holds.
+
+    If the column is declared as plain, also add it to `found`.
+    """
     id, number = place
     column = system.nodes[id].columns[number]
     if isinstance(column.type, ir.Lattice):
@@ -134,7 +137,7 @@ def _copies(system: System, places: Mapping[Place, ir.Lattice]) -> dict[Place, i
 
 
 def _is_rising(system: System, place: Place, places: Mapping[Place, ir.Lattice]) -> bool:
-    """Return whether a column holds nothing else but values that rise in these columns."""
+    """Return whether a column gets only rising values, if the columns `places` are lattices."""
     id, number = place
     for unit in system.producers[id]:
         arg = unit.rule.args[number]

@@ -1,4 +1,7 @@
-"""Fixes that let a rule only add: it merges all rows, asks what stays true, or keeps deletions."""
+"""Fixes that make a rule monotone.
+
+The new rule merges all rows, tests a condition that stays true, or stores its deletions.
+"""
 
 from __future__ import annotations
 
@@ -52,7 +55,7 @@ def compare_for_good(unit: Unit) -> Iterator[Fix]:
 
 
 def keep_deletions(system: System, unit: Unit) -> Iterator[Fix]:
-    """Yield the fix that stores what a message deletes, so that it may come before the row."""
+    """Yield the fix that stores each deletion, so that a deletion may arrive before its row."""
     table = system.nodes[unit.head].collection
     own = ir.Atom(table.name, tuple(arg for arg in unit.rule.args if isinstance(arg, ir.Var)))
     if unit.op != "<-" or len(own.args) < len(table.columns) or is_refilled(system, unit.head):

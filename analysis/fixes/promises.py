@@ -1,6 +1,7 @@
 """Fixes that tell `check` what the user knows about the data: unique ids, or numbers from 0 on.
 
-They keep the meaning if this is true, so their text begins or ends with an "if".
+Such a fix keeps the program's meaning only if the statement is true, so its text begins or ends
+with an "if".
 """
 
 from __future__ import annotations
@@ -19,8 +20,8 @@ from bloomish.ir.walk import mentions, variables_of
 def declare_key(system: System, unit: Unit) -> Iterator[Fix]:
     """Yield fixes for a rule that treats a part of a row as if it were the whole row.
 
-    Such a rule negates this part, stores one row for it, or looks it up.  If this part is the key,
-    there is only one such row, and nothing is left out.
+    Such a rule negates some columns of a row, stores one row for them, or looks a row up by them.
+    If these columns are the key, only one row has these values, so the rule misses nothing.
     """
     places = dict.fromkeys(
         place
@@ -51,7 +52,7 @@ def _is_updated(system: System, id: str) -> bool:
 def state_value(system: System, unit: Unit) -> Iterator[Fix]:
     """Yield fixes for a rule that looks into a lattice value as if it never grew.
 
-    It does not grow if a message always comes with the same value.
+    The value does not grow if its messages always carry the same value.
     """
     tests = (part for part in unit.body if not isinstance(part, ir.Atom))
     tested = frozenset[str]().union(*map(variables_of, tests))
@@ -89,7 +90,7 @@ def _origin(system: System, id: str, place: int) -> tuple[str, int]:
 def _is_computed(system: System, id: str, place: int) -> bool:
     """Return whether a rule computes the values of a column from others, such as with a function.
 
-    Nobody can tell from such a rule which columns determine them.
+    Such a rule does not show which columns determine the values.
     """
     id, place = _origin(system, id, place)
     args = [unit.rule.args[place] for unit in system.producers[id]]
@@ -99,8 +100,8 @@ def _is_computed(system: System, id: str, place: int) -> bool:
 
 
 def _parts(system: System, unit: Unit) -> Iterator[frozenset[str]]:
-    """Yield names of variables that stand for a whole row."""
-    # If rows are replaced, a key is meant to have several of them, one after the other.
+    """Yield each set of variables that a rule uses as if they identified a whole row."""
+    # If rules replace rows, a key is meant to have several rows, one after the other.
     replaced = any(other.op in ("<-", "<+-") for other in system.producers[unit.head])
     guards = [use for use in unit.negatives if not (replaced and use.node == unit.head)]
     yield _names(arg for use in guards for arg in use.atom.args)
@@ -110,7 +111,8 @@ def _parts(system: System, unit: Unit) -> Iterator[frozenset[str]]:
         yield from (_names(use.atom.args) for use in unit.positives)
     steps = (reader for reader in system.readers[unit.head] if reader.op == "<+-" != unit.op)
     for use in (use for step in steps for use in step.positives if use.node == unit.head):
-        looked_up = zip(unit.rule.args, use.atom.args, strict=True)  # as by a cursor
+        # A lookup, such as that of a cursor.
+        looked_up = zip(unit.rule.args, use.atom.args, strict=True)
         yield _names(own for own, arg in looked_up if not isinstance(arg, ir.Wild))
 
 
@@ -128,8 +130,8 @@ def _sources(
 ) -> Iterator[tuple[str, frozenset[int]]]:
     """Yield collections where these columns could be the key, with the places of the columns.
 
-    The collection where the rows are made comes first, because its user knows if they are unique.
-    `copies` have their rows from this collection, so they are no source of it.
+    The collection where the rows originate comes first, because its user knows whether they are
+    unique.  The collections in `copies` get their rows from this one, so they are not its sources.
     """
     node = system.nodes[id]
     if node.kind in ("table", "scratch", "channel") and len(system.producers[id]) == 1:
@@ -162,7 +164,10 @@ def _with_key(system: System, id: str, count: int) -> Fix:
 
 
 def _assuming(system: System, role: str, id: str, keys: frozenset[int]) -> Fix:
-    """Return the fix for a key whose columns do not come first, or that several nodes must keep."""
+    """Return the fix that states a key with `assume("fd", ...)`.
+
+    That is needed if the key's columns do not come first, or if the key must hold across nodes.
+    """
     node = system.nodes[id]
     first = 1 if node.kind == "channel" else 0
     names = [column.name for column in node.columns]

@@ -1,4 +1,4 @@
-"""Adds fixes to a report that have been tried: with their edits, the point of order is gone.
+"""Adds tried fixes to a report: fixes whose edits are shown to remove the point of order.
 
 A fix that has been tried stands first, unless it changes what the program does.  If it keeps the
 meaning whatever the data is, general advice to rewrite the rule is left out.
@@ -57,10 +57,10 @@ def with_tried_fixes(report: Report, target: ir.Program | ir.Deployment) -> Repo
 def _without_keys(
     system: System, report: Report, tries: Iterator[int]
 ) -> Iterator[tuple[str, Fix]]:
-    """Yield each key race that is gone without a `Key`, with that fix.
+    """Yield each key race that disappears if a `Key` is dropped, with that fix.
 
     Rows that no longer compete in one collection may do so in the next.  So if it does not help to
-    drop one key, those of all key races are dropped together.
+    drop one key, the keys of all key races are dropped together.
     """
     races: dict[str, list[Point]] = {}
     for point in report.unguarded:
@@ -70,7 +70,10 @@ def _without_keys(
 
     @cache
     def left(heads: tuple[str, ...]) -> set[tuple[str, str, str]]:
-        """Return the points that are left without these keys, or all if a new one comes up."""
+        """Return the points that are left without these keys.
+
+        If dropping the keys adds a new point, return all the original points.
+        """
         edited = (
             _edited(system, drop_keys(system, heads)) if next(tries, None) is not None else None
         )
@@ -89,7 +92,10 @@ def _without_keys(
 
 
 def _delivers(system: System, point: Point, fix: Fix, tries: Iterator[int]) -> bool:
-    """Return whether a crash can then lose no row of the rule.  Proofs know no crashes."""
+    """Return whether, with the fix, a crash can lose no row of the rule.
+
+    This is checked separately, because the proofs do not model crashes.
+    """
     after = _edited(system, fix) if next(tries, None) is not None else None
     if after is None:
         return False
@@ -102,7 +108,8 @@ def _found(
 ) -> list[Fix]:
     """Return the fixes that settle a point, or else the pairs of fixes that do so together.
 
-    Of those that rely on the data, and of those that edit the same parts, only the first counts.
+    Only the first fix that relies on the data counts.  The same holds for fixes that edit the same
+    parts.
     """
     proposed = [*dict.fromkeys(candidates(system, point))]
     pairs = [
@@ -147,12 +154,13 @@ def _edited(system: System, fix: Fix) -> Inference | None:
 
 
 def settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
-    """Return whether the point is then gone, and no other one comes up."""
+    """Return whether a fix removes the point, and adds no other point."""
     after, settled = _edited(system, fix), _kind(point)
     if after is None:
         return False
     evidence = Evidence(after.system, report.replicas)
-    for one in after.conclusions:  # this saves most questions to the solver
+    # Reject the fix early where possible, which saves most questions to the solver.
+    for one in after.conclusions:
         if settled in {(one.unit.role, one.unit.rule.name, f.kind.value) for f in one.findings}:
             may_be_proved = one.unit.op == "<~" or (fix.promises and len(fix.edits) == 1)
             if not (may_be_proved and evidence.mode(one.unit.head)):

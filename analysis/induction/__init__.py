@@ -16,6 +16,6 @@ From the bottom up:
 - `prover` asks the questions, or `lemmas` if the claims name their premises.
 - `result`, `report` and `picture` give the answers.
 
-Every axiom must be true of every real step.  What has no translation becomes a symbol without
-axioms, which may stand for any rows.  So a gap loses proofs, and never makes a wrong one.
+Every axiom must be true of every real step.  A construct without a translation becomes a symbol
+without axioms, which may stand for any rows.  So a gap loses proofs, and never makes a wrong one.
 """

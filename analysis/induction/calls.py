@@ -1,8 +1,8 @@
-"""Functions that `calls` shows to contracts.
+"""The functions that claims expose with `calls`, so that contracts can constrain them.
 
 Such a function is a symbol, of which the prover knows only that equal arguments give equal results.
-Its relation has the calls that a step is sure to make, and contracts speak of that relation.  So a
-contract says nothing about arguments for which the function fails.
+A relation holds the calls that a step is sure to make, and contracts are statements about that
+relation.  So a contract says nothing about arguments for which the function fails.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class Calls:
             self.relations[name] = SymbolicRows(tuple(layout), relations.theory.over(key), {})
 
     def call(self, python: Callable[..., Any], arguments: Sequence[Value]) -> Call | None:
-        """Return the call of a function, or None if no contract can speak of it."""
+        """Return the call of a function, or None if the claims do not expose the function."""
         if (name := self._names.get(python)) is None:
             return None
         relation, theory = self.relations[name], self._values.theory

@@ -46,7 +46,9 @@ DROP_STEPS = 400_000
 
 
 class Size(NamedTuple):
-    """The bounds of one search: the nodes, and the values of each sort with an order, or without.
+    """The bounds of one search: the number of nodes, and of values in each sort.
+
+    Sorts with an order and sorts without one have separate bounds.
 
     Further roles and constants raise these numbers.
     """
@@ -68,7 +70,7 @@ class Size(NamedTuple):
 
 
 class Search:
-    """The solver for one step with bounds, and for some premises.  Goals come and go."""
+    """The solver for one bounded step and its premises.  Goals are added and removed in turn."""
 
     def __init__(self, transition: Transition, premises: Sequence[Term]) -> None:
         self.transition = transition

@@ -64,7 +64,7 @@ class Expressions:
         self._is_python = False
         """Whether the expressions are the body of a function."""
         self._divisors: dict[Term, int] = {}
-        """The quotients to which nothing has been added."""
+        """The quotients to which nothing has been added yet, each with its divisor."""
 
     def maybe(self) -> Expressions:
         """Return a translator for expressions that the evaluator may never compute."""
@@ -128,7 +128,10 @@ class Expressions:
         raise Untranslatable(f"`{expr_text(expr)}`")
 
     def _unconverted(self, value: Value, type_: ir.Type) -> Value:
-        """Return a value that is read as a type, unless that may change it, as 1 to 1.0."""
+        """Return a value that is read as `type_`.
+
+        Raise Untranslatable if the conversion may change the value, such as 1 to 1.0.
+        """
         values = self._values
         if values.type_of(value) == type_:
             return value
@@ -175,7 +178,8 @@ class Expressions:
         if op in (">", ">="):
             return values.less(right, left, op == ">=")
         if is_loose and (self._is_python or all(map(self._may_be_number, (left, right)))):
-            raise Untranslatable("`==` on values of type Any")  # 1 == 1.0, but they are two values
+            # 1 == 1.0 holds, but they are different values.
+            raise Untranslatable("`==` on values of type Any")
         return values.same(left, right) if op == "==" else not_(values.same(left, right))
 
     def _may_be_number(self, value: Value) -> bool:
@@ -183,7 +187,7 @@ class Expressions:
         return not isinstance(value, list) and self._values.kind(value) not in ("str", "bool")
 
     def _has_loose_equality(self, value: Value) -> bool:
-        """Return whether `==` may hold between a value and another one.
+        """Return whether `==` may hold between this value and a different one, as in `1 == 1.0`.
 
         Rules compare the items of tuples as values, but Python compares them with `==`.
         """
@@ -196,8 +200,9 @@ class Expressions:
     def _may_round(self, quotient: Term, other: Value) -> bool:
         """Return whether rounding may change how the sum of a quotient and an int compares.
 
-        Take `x / c + k`, with `x` and `k * c` below 2**50.  It is an int, and then exact, or at
-        least `1 / c` away from each int.  Its two roundings together are less than half of that.
+        Take `x / c + k`, with `x` and `k * c` below 2**50.  The result is either an int, and then
+        exact, or at least `1 / c` away from each int.  Its two rounding errors together are less
+        than half of that distance.
         """
         if quotient not in self._divisors or not isinstance(other, Constant):
             return True

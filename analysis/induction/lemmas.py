@@ -1,8 +1,9 @@
 """Proves claims whose invariants name their premises.
 
-A question with all invariants of a large proof is too much for the solver.  So a lemma gets only
-those that it names, and it is proved if they are.  Premises before a step may form circles, because
-the induction is over steps.  Premises in the same state may not, which `guidance.py` checks.
+A question with all invariants of a large proof is too much for the solver.  So a lemma may use only
+the invariants that it names, and counts as proved if these are proved too.  Premises before a step
+may form circles, because the induction is over steps.  Premises in the same state may not, which
+`guidance.py` checks.
 """
 
 from __future__ import annotations
@@ -24,12 +25,15 @@ LEMMA_ATTEMPTS = (
 )
 FOR_STEPS = Stage(LEMMA_ATTEMPTS, (), 0)
 FOR_STATES = Stage(sorted(LEMMA_ATTEMPTS, key=lambda one: one.focused), (), 0)
-"""Lemmas follow from laws that steps seldom need, such as the law that any two quorums
-intersect."""
+"""The stage for a lemma that follows from others in the same state.  Such a lemma uses laws that
+steps seldom need, such as the law that any two quorums intersect."""
 
 
 class LemmaProver(Prover):
-    """An invariant that is no lemma may use all invariants, before the step."""
+    """Proves each lemma from its premises.
+
+    An invariant that is not a lemma may assume that all invariants held before the step.
+    """
 
     attempts = (*LEMMA_ATTEMPTS, *ATTEMPTS)
 
@@ -66,7 +70,7 @@ class LemmaProver(Prover):
         """Return why one invariant does not follow from its premises, or None if it does."""
         premises = self._premises(name)
         if premises.is_implied:
-            state = self._transition(Step("start"))  # its state "before" is any state
+            state = self._transition(Step("start"))  # the state before this step is arbitrary
             known = [state.holds[one] for one in (*premises.after, *self._claims.assumptions)]
             known = [*state.given, *known]
             if self._refutes(state, not_(state.holds[name]), known, FOR_STATES):

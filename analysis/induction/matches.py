@@ -1,7 +1,7 @@
 """The rows that one rule derives, as a formula.
 
-If a condition has no translation, any part of the other matches may pass it.  If a column of the
-head has none, it may get any value.  In the worst case, the rule may derive any rows.
+If a condition has no translation, any subset of the matches may pass it.  If a column of the head
+has no translation, it may get any value.  In the worst case, the rule may derive any rows.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ def _lacks_bottom(column: Column) -> bool:
 
 
 def _pattern(expr: ir.Expr | None, variable: ir.Expr) -> Hashable:
-    """Return a tuple of constants and of one variable, without the name of that variable."""
+    """Return the shape of a tuple of constants and `variable`, ignoring the variable's name."""
     match expr:
         case ir.Var() if expr == variable:
             return "variable"
@@ -103,7 +103,8 @@ class Matches:
         self._missing: list[str] = []
         """The features without a translation that may exclude a match."""
         self._boxes: list[tuple[Term, Term]] = []
-        """Terms that stand for computed ints, and the formulas that say so."""
+        """Terms that stand for computed ints, each with the formula that equates it with its
+        int."""
         self._has_hidden_rows = False
 
     def rows(self, layout: Layout, also: Sequence[ir.Literal] = ()) -> Rows:
@@ -128,14 +129,15 @@ class Matches:
         self._missing.append(str(missing))
 
     def _done(self, values: Sequence[Value]) -> Rows:
-        """Return the matches so far with these values, and begin anew."""
+        """Return the matches so far as rows with these values, and reset the state."""
         variables, theory = self._variables, self._theory
         unknown = [theory.gap(variables, "Bool", self._gap(one)) for one in self._missing]
         test = and_(*self._tests, *unknown)
         for box, meaning in self._boxes:
             symbol = box.text.lstrip("(").split()[0]
             theory.know(every(variables, implies(test, meaning)), (symbol, True))
-        # A tick in which a call fails is no step.  A failing call of the claims stops no run.
+        # A tick in which a call fails does not count as a step, so a node's calls have returned.
+        # That does not hold for the claims, whose failing calls stop no run.
         for returned in self._expressions.returned if self._here is not None else ():
             results = uses_in(returned.text) - {
                 (one.text, s) for one in variables for s in (True, False)
@@ -205,13 +207,13 @@ class Matches:
         """Return the value of an argument, if it is known and can stand in a predicate."""
         try:
             return self._values.fit(self._expressions.maybe().value(arg, self._bound), shape)
-        except (Untranslatable, KeyError):  # the second one is for variables without a value
+        except (Untranslatable, KeyError):  # KeyError: a variable is not bound yet
             return None
 
     def _row(
         self, atom: ir.Atom, variables: list[Term]
     ) -> tuple[Term, list[tuple[ir.Expr, Value]]]:
-        """Return that an atom has a row, and the arguments that must still match its columns."""
+        """Return the formula that an atom has a row, and the arguments that must still match."""
         if atom.at is not None:
             raise Untranslatable("`at`")
         relation = self._read(atom.collection)
@@ -278,7 +280,7 @@ class Matches:
             return self._values.fit(value, column.shape, self._box)
         if isinstance(value, Listed):
             return Listed([self._values.fit(one, column.shape, self._box) for one in value.items])
-        self._values.contains(value, self._values.fresh(column.shape))  # it must fit
+        self._values.contains(value, self._values.fresh(column.shape))  # raises if it does not fit
         return value
 
     def _listed(self, value: Listed | ListedMap, column: Column) -> ListedMap:
@@ -372,7 +374,7 @@ class Matches:
             shape: Shape = [one.sort for one in counted]
             return replace(column, form="set", shape=shape), Listed([list(counted)])
         if self._values.is_any(value := self._stored(value, column)) and arg.name in ("min", "max"):
-            raise Untranslatable("the order of Any")  # they pass over None
+            raise Untranslatable("the order of Any")  # `min_` and `max_` skip None
         compared = terms_in(value)
         if arg.by is not None:
             compared = [*terms_in(self._expressions.value(arg.by, self._bound)), *compared]

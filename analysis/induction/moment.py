@@ -34,7 +34,7 @@ class Moment:
         self._next: dict[str, SymbolicRows] = {}
 
     def share(self, other: Moment, names: list[str]) -> None:
-        """Take the collections that are the same in another moment from there."""
+        """Reuse the translations of the collections `names` from another moment."""
         self._now |= {name: other.now(name) for name in names}
 
     def scratches(self) -> dict[str, SymbolicRows]:

@@ -4,8 +4,8 @@ Each such type is one sort.  Fields, elements and sizes are functions on that so
 same in every rule, at every node, and in the claims.  No law says that two values with the same
 parts are one value, so proofs cannot use that.
 
-A theory with bounds has too few values for all tuples.  It does without the laws that need them,
-which is safe, because the evaluator replays each counterexample.
+A theory with bounds has too few values for all tuples.  It leaves out the laws that need all
+tuples.  That is safe, because the evaluator replays each counterexample.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ from bloomish.analysis.logic.formulas import (
 )
 
 TAGS = {"bool": -1, "int": -2, "float": -3, "str": -4}
-"""No value has two of these kinds.  The tag of a tuple is its length."""
+"""A tag for each kind of value in an `Any`.  No value has two kinds.  The tag of a tuple is its
+length."""
 
 
 class Opaque:
@@ -52,7 +53,10 @@ class Opaque:
     def _constructed(
         self, key: Hashable, terms: Sequence[Term], parts: Sequence[Function], sort: Sort
     ) -> Term:
-        """Return the value that is made of some terms, and of which `parts` return them again."""
+        """Return the value that is built from `terms`.
+
+        The functions `parts` give the terms back.
+        """
         theory, sorts = self._theory, [one.sort for one in terms]
         make = self._symbol(key, sorts, sort)
         if theory.bounds is None and theory.first_time(("opaque", key, sort, *sorts)):
@@ -101,7 +105,7 @@ class Opaque:
         return self._constructed(key, [term], [self._reader(term.sort)], self._sorts.any)
 
     def read(self, term: Term, sort: Sort) -> Term:
-        """Return an `Any` as a value of a sort.  If it is none, the tick fails."""
+        """Return an `Any` as a value of a sort.  If it has another type, the tick fails."""
         if sort == NODE:
             self._node_places[self._places.get(term)] = None
         return self._reader(sort)(term)
@@ -130,10 +134,10 @@ class Opaque:
         return self._size_symbol(container.sort)(container)
 
     def state_quorum_law(self, sort: Sort) -> None:
-        """State that two sets of nodes meet, if together they are larger than a list of members.
+        """State that two sets of nodes intersect if together they outnumber a list of members.
 
-        Otherwise one has a node that no member names.  A member names at most one node, by the item
-        that rules read as an address.
+        The exception is that one of the sets has a node that no member names.  A member names at
+        most one node, by the item that rules read as an address.
         """
         theory, any_ = self._theory, self._sorts.any
         for place in self._node_places:

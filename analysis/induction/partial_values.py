@@ -136,7 +136,7 @@ class PartialValues:
         )
 
     def _known(self, parts: Iterable[tuple[str, Value]]) -> str:
-        """Return in brackets those parts of a value that the solver has chosen."""
+        """Return, in parentheses, the parts of a value that the solver has chosen."""
         texts = [f"{name}={text}" for name, one in parts if (text := self.text(one)) != OPEN]
         return f"({', '.join(texts)})" if texts else ""
 

@@ -1,4 +1,7 @@
-"""The answers of the prover as a page.  A counterexample is a picture of the cluster, twice."""
+"""The answers of the prover as a web page.
+
+A counterexample shows the cluster before and after the step.
+"""
 
 from __future__ import annotations
 

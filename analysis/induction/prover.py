@@ -26,7 +26,7 @@ from bloomish.notation.cluster import CompiledCluster
 
 
 class Attempt(NamedTuple):
-    """One try to prove a goal.  Several short ones with other seeds beat a long one."""
+    """One try to prove a goal.  Several short tries with different seeds beat one long try."""
 
     focused: bool
     steps: int
@@ -39,11 +39,12 @@ class Stage(NamedTuple):
     sizes: Sequence[Size]
     """The new bounds of this stage."""
     largest: int
-    """Bounds that make larger formulas wait for a later stage."""
+    """The largest formula that this stage searches.  Bounds with larger formulas wait for a later
+    stage."""
 
 
 class StepGoal(NamedTuple):
-    """A goal of a step, and its number there."""
+    """A goal of a step, and its index among the goals of that step."""
 
     step: Step
     number: int
@@ -182,15 +183,16 @@ class Prover:
     ) -> bool:
         """Return whether it is proved that a step keeps an invariant, if it keeps all of `held`.
 
-        An invariant needs no proof for steps if the others imply it in every state.  It then joins
-        `implied`, and no later one may follow from it in this way, because that could be a circle.
+        An invariant needs no proof for steps if the others imply it in every state.  It is then
+        added to `implied`.  No later invariant may be derived from it in this way, because that
+        reasoning could be circular.
         """
         name, transition = question.goal.invariant, self._transition(question.step)
         if name in implied:
             return True
         if self._refutes(transition, question.goal.violated, transition.premises(held), stage):
             return True
-        state = self._transition(Step("start"))  # its state "before" is any state
+        state = self._transition(Step("start"))  # the state before this step is arbitrary
         others = [one for one in held if one != name and one not in implied]
         premises = [
             *state.given,
@@ -201,7 +203,7 @@ class Prover:
         return name in implied
 
     def _was_proved(self, question: StepGoal, stages: Sequence[Stage]) -> bool:
-        """Return whether the cache has a proof from a later stage.  Then a search would be vain."""
+        """Return whether the cache has a proof from a later stage, so that no search is needed."""
         transition = self._transition(question.step)
         goal, premises = question.goal.violated, transition.premises(self._claims.invariants)
         return any(self._refutes(transition, goal, premises, one, recall) for one in stages)

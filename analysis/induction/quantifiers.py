@@ -18,9 +18,9 @@ Tree: TypeAlias = "str | list[Tree]"
 def every(variables: Sequence[Term], body: Term, asked: Sequence[Term] = ()) -> Term:
     """Return a universal formula, in which both cases of each bool are spelled out.
 
-    The solver instantiates it where it has all rows of the premise, as a rule fires.  Left to
-    itself, it also works backwards, and invents ever more rows.  It also waits until it has met
-    the terms `asked`.
+    The solver instantiates the formula only once it has all rows of the premise, just as a rule
+    fires.  Without that trigger, the solver would also work backwards, and invent ever more rows.
+    The terms `asked` are added to the trigger.
     """
     others = [one for one in variables if one.sort != "Bool"]
     premises = [*_premises(parsed(body.text)), *(parsed(one.text) for one in asked)]
@@ -83,7 +83,7 @@ def parsed(text: str) -> Tree:
 
 
 def with_demanded(formula: Term, holds: bool, names: Mapping[str, str]) -> Term:
-    """Return a formula that must have this truth value, with other names for what it demands."""
+    """Rename the predicates that must be true for a formula to have the truth value `holds`."""
     return Term(_text(_renamed(parsed(formula.text), holds, names)))
 
 

@@ -183,7 +183,7 @@ class Relations:
     ) -> Cell:
         """Return the merge of a chain: it is one of the given values, and none of them is better.
 
-        A chain without directions is just one of the values.
+        If the column has no directions in `rising`, the result is any one of the values.
         """
         theory, key = self.theory, self.key_of(layout)
         symbols = [theory.over(key, sort) for sort in sorts_in(column.shape)]
@@ -214,7 +214,7 @@ class Relations:
         given: Sequence[tuple[Case, Value]],
         remote: bool,
     ) -> Cell:
-        """Return the merge of containers: it has just their keys, each with its best value."""
+        """Return the merge of containers: it has exactly their keys, each with its best value."""
         theory, opaque, key = self.theory, self.values.opaque, self.key_of(layout)
         (sort,) = sorts_in(column.shape)
         merge, laws, sources = theory.over(key, sort), [], []

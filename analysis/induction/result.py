@@ -95,7 +95,7 @@ class Scene:
 
 @dataclass(frozen=True)
 class InvariantResult:
-    """The answer for one invariant.  Unless it is proved, `step` and `rule` are to blame."""
+    """The answer for one invariant.  If it is not proved, `step` and `rule` say where it fails."""
 
     invariant: str
     word: Word

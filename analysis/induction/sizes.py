@@ -159,7 +159,10 @@ class Sizes:
         yield implies(compare(">", one.size, apply("+", other.size, ONE, sort="Int")), two)
 
     def _intersection(self, family: Family, other_family: Family, roster: Family) -> None:
-        """State that two sets meet if they are too large for a roster, or else have a stranger."""
+        """State that two sets intersect if their sizes add up to more than the roster's size.
+
+        The exception is that one of them has a node outside the roster.
+        """
         one, other = self._any_of(family), self._any_of(other_family)
         node = self._theory.variables([NODE])
         stranger = and_(or_(one.has(node), other.has(node)), not_(roster.member(*node)))

@@ -40,7 +40,7 @@ Places = dict[str, list[str]]
 def sketch(
     transition: Transition, rows: Rows, premises: Sequence[Term], is_step: bool = True
 ) -> Scene | None:
-    """Return a step, or a state, that seems to derive one of these rows; None without a guess."""
+    """Return a step, or a state, that seems to derive one of these rows; None if none is found."""
     theory = transition.theory
     if any(symbol in theory.gaps for symbol, _ in uses_in(rows.test.text)):
         return None  # the rule of the claims has no translation, so it may match in any state
@@ -57,7 +57,10 @@ def sketch(
 def _wishes(
     transition: Transition, nodes: Sequence[Term], question: Sequence[Term]
 ) -> Iterator[list[Term]]:
-    """Yield formulas that make a sketch smaller.  In each list, the first possible one counts."""
+    """Yield lists of formulas that make a sketch smaller.
+
+    From each list, the first formula that can be satisfied is used.
+    """
     yield [and_(*_ints_between(transition, low, high)) for low, high in INT_RANGES]
     yield [and_(*_only_nodes(transition, nodes[: size + 1])) for size in range(len(nodes))]
     symbols = {symbol for one in question for symbol, _ in uses_in(one.text)}

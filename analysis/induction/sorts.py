@@ -65,7 +65,8 @@ def sorts_in(shape: Shape) -> list[Sort]:
 class Sorts:
     """What the translations of all steps of a cluster must agree on.
 
-    A translation may find out more.  Then `version` changes, and that translation is void.
+    A translation may unify sorts or hide a column.  Then `version` changes, and the translation
+    must be done again.
     """
 
     def __init__(self, opaque: Set[ir.Type] = frozenset()) -> None:
@@ -198,7 +199,7 @@ class Sorts:
         return len({value for other, value in self._constants if self._root(other) == sort})
 
     def hide(self, column: Column) -> None:
-        """Hide a lattice column that may hold a bottom, which the translation does not have."""
+        """Hide a lattice column that may hold a bottom, which the translation cannot express."""
         if column.place not in self._hidden:
             self._hidden.add(column.place)
             self.version += 1
@@ -236,7 +237,11 @@ class Sorts:
         return isinstance(type_, ir.Plain) and type_.name in (*ORDERED, "Address", "Any")
 
     def _is_map(self, type_: ir.Type) -> bool:
-        """Return whether a type is a map of chains.  A map drops False, and takes 1 for True."""
+        """Return whether a type is a map of chains that can be translated.
+
+        `Bool` values are excluded, because a map drops False.  So are keys of `Any`, because a map
+        treats 1 and True as one key.
+        """
         match type_:
             case ir.Lattice("MapUnion", (key, ir.Lattice(name) as value)):
                 return name != "Bool" and not has_any(key) and self._is_chain(value)
@@ -254,5 +259,5 @@ class Sorts:
 
 
 def _is_set(type_: ir.Type) -> bool:
-    """Return whether a type is a set with exact methods.  With `Any`, they take 1 for True."""
+    """Return whether a type is a set without `Any`.  A set of `Any` treats 1 and True as equal."""
     return isinstance(type_, ir.Lattice) and type_.name == "SetUnion" and not has_any(type_)

@@ -61,7 +61,7 @@ def infer_sorts(system: System) -> list[Gap]:
         version = system.sorts.version
         try:
             transitions = [Transition(system, step, whole=True) for step in steps_of(system)]
-        except Untranslatable:  # a column was hidden after others had taken over its layout
+        except Untranslatable:  # a column was hidden after its layout was already in use
             if version == system.sorts.version:
                 raise
             continue
@@ -70,7 +70,10 @@ def infer_sorts(system: System) -> list[Gap]:
 
 
 class Transition:
-    """The formulas of a step.  With `whole`, also the rules on which no claim depends are read."""
+    """The formulas of a step.
+
+    With `whole`, it also translates the rules on which no claim depends.
+    """
 
     def __init__(
         self,
@@ -246,7 +249,8 @@ class Transition:
     def _synced(self, tick: Moment, observed: Observed, name: str) -> SymbolicRows:
         """Return a regained table as it is on disk after the tick.
 
-        Any tick may end with a sync.  It must, if it changes a durable table that is not regained.
+        Any tick may end with a sync.  A tick must sync if it changes a durable table that is not
+        regained.
         """
         part, relations = self.system.roles[self.step.role], self.relations
         syncs = self.theory.function((), "Bool", key="syncs")
@@ -269,7 +273,7 @@ class Transition:
         return relations.union(part.layout(name), parts)
 
     def _is_within(self, one: SymbolicRows, other: SymbolicRows) -> Term:
-        """Return that each row of a relation is in another one, but for its hidden columns."""
+        """Return the formula that each row of `one` is in `other`, ignoring hidden columns."""
         key, values = self.relations.key_of(one.layout), self.relations.values
         same = (
             TRUE

@@ -102,8 +102,9 @@ class Part:
     def event_layout(self, name: str) -> Layout:
         """Return the columns of a collection, for a history in which rows do not merge.
 
-        Messages may merge on their way.  Only with a single chain, the result is one of them.
-        A single container is shown as it was sent, and is merged when it arrives.
+        Messages may merge on their way.  The merged value is one of the sent values only if the
+        collection has a single chain column.  A single container is shown as it was sent, and is
+        merged when it arrives.
         """
         layout = self.layout(name)
         lattices = [one.form for one in layout if one.form != "plain"]

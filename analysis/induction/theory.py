@@ -35,7 +35,7 @@ from bloomish.analysis.logic.formulas import (
 
 @dataclass(frozen=True)
 class Axiom:
-    """A true formula, which is added to each question that has all of the axiom's uses."""
+    """A true formula.  It is added to each question in which all of its `uses` occur."""
 
     formula: Term
     uses: frozenset[Use]
@@ -91,7 +91,8 @@ class StepTheory(Theory):
         self.ranks: dict[Sort, Function] = {}
         self.variable_sorts: dict[str, Sort] = {}
         self._demanded: dict[str, str] = {}
-        """For a defined predicate, the one that stands for it where a formula demands it."""
+        """Maps each defined predicate to its twin, which replaces it wherever a formula needs it to
+        be true.  See `defined`."""
 
     def variable(self, sort: Sort = "Real") -> Term:
         """Return a new variable, and remember its sort."""
@@ -113,8 +114,9 @@ class StepTheory(Theory):
         """Return a new predicate that holds in exactly these cases.  `like` are new variables.
 
         Each case implies the predicate.  The converse makes the solver invent a row for each `_`.
-        That is useless for what it has just derived, and may never end.  So a second predicate with
-        the same meaning gets the converse, and stands wherever a formula demands the first.
+        That is useless for a row that the solver has just derived, and may never end.  So a second
+        predicate with the same meaning gets the converse, and stands wherever a formula needs the
+        first to be true.
 
         A focused question derives a `lazy` predicate only for the terms that it asks about.
         """
@@ -136,7 +138,7 @@ class StepTheory(Theory):
         return has
 
     def _demanding(self, formula: Term, holds: bool) -> Term:
-        """Return a formula that must have this truth value, with the predicates that it demands."""
+        """Replace each predicate by its twin where the truth value `holds` needs it to be true."""
         return with_demanded(formula, holds, self._demanded)
 
     def over(self, arguments: Sequence[Term], result: Sort = "Bool") -> Function:

@@ -188,7 +188,7 @@ class Values:
         return self.opaque.as_any(value)
 
     def same(self, left: Value, right: Value) -> Term:
-        """Return `equal`, also between an `Any` and a value to whose type nothing is converted."""
+        """Return `equal`, extended to compare an `Any` with a value that needs no conversion."""
         if self.is_any(left) != self.is_any(right):
             if self._is_exact(left) and self._is_exact(right):
                 return equal(*terms_in(self.fit([left, right], [self.sorts.any] * 2)))
@@ -282,7 +282,7 @@ class Values:
         return compare(symbol, first, second)
 
     def in_order(self, pairs: Sequence[tuple[Value, Value]], or_equal: bool) -> Term:
-        """Return that the first pair with a difference has its lesser value on the left."""
+        """Return the lexicographic `<` of the pairs' left and right sides; `<=` with `or_equal`."""
         if not pairs:
             return TRUE if or_equal else FALSE
         result = self.less(*pairs[-1], or_equal)

@@ -9,7 +9,7 @@ from functools import cache
 from pathlib import Path
 
 CACHE_BYTES = 4_000_000
-"""A file of this size is started anew."""
+"""A file that reaches this size is started anew."""
 
 
 class AnswerFile:

@@ -79,7 +79,7 @@ class Clause(NamedTuple):
         return [self.row[i].term for i in places]
 
     def some(self, own: Sequence[Term] = (), given: Sequence[Term] = ()) -> Term:
-        """Return that there is a match in which the clause's `own` terms equal the `given` ones.
+        """Return the formula for a match in which the clause's `own` terms equal the `given` ones.
 
         The given terms must not contain variables of this clause.
         """
@@ -131,7 +131,7 @@ class Encoder:
     scope = Scope
     whole: Sort = "Real"
     lean = True
-    """Whether to save variables and axioms, and to know more aggregates."""
+    """Whether to use fewer variables and axioms, and to translate more kinds of aggregates."""
 
     def __init__(self, nodes: Mapping[str, Sequence[str]] = {}) -> None:
         self.theory, self.nodes = Theory(), nodes
@@ -286,7 +286,10 @@ class Encoder:
         sort: Sort,
         least: bool,
     ) -> Function:
-        """Return the best value of each group: it bounds each match, and some match has it."""
+        """Return the best value of each group, as a function.
+
+        No match has a better value, and some match has this value.
+        """
         best = self.theory.function((x.sort for x in xs), sort)
         for clause, group, value in matches:
             bounds = compare("<=" if least else ">=", best(*group), value)
@@ -346,7 +349,8 @@ class Encoder:
                 holds[place] = rows.condition
                 found = zip(literal.args, rows.row, collection.columns, strict=True)
                 given += ((place, arg, value, column.type) for arg, value, column in found)
-        # A variable gets the value about which most is known.
+        # If several columns bind a variable, prefer the one with a specific type that is never
+        # None.
         for _, arg, value, _ in sorted(
             given, key=lambda g: (g[2].type == ANY, g[2].bottom != FALSE)
         ):
@@ -493,7 +497,8 @@ class Encoder:
             for one in reversed(operands):  # first the best `by`, then the best value among these
                 least = arg.name.endswith("min")
                 key = (matches.condition, one.term, least, *matches.variables, *group)
-                if not self.lean or key not in self._bests:  # `max_` and `argmax` share it
+                # `max_` and `argmax` share the function.
+                if not self.lean or key not in self._bests:
                     found = [(matches, group, one.term)]
                     self._bests[key] = self._best(found, xs, one.term.sort, least)
                 best = self._bests[key](*group)
@@ -503,7 +508,9 @@ class Encoder:
         if not operands or arg.name in ("sum", "avg"):
             element = [*matches.variables, *element]
         if all(term.sort == "Bool" for term in element):
-            element.append(number(0))  # each real must name a set of its own, so there must be many
+            # Each real number must name a different set, so there must be infinitely many possible
+            # elements.
+            element.append(number(0))
         bag = theory.function((x.sort for x in xs), "Real")
         ws = theory.variables(term.sort for term in element)
         member = theory.unknown("in", [bag(*xs), *ws], "Bool")
@@ -538,7 +545,7 @@ class Encoder:
         return Value(result(bag(*group), *group), type_)
 
     def _rank(self, matches: Clause, value: Term, *per: Term) -> Value:
-        """Return how many different values of the matches with the same `per` are less."""
+        """Return the rank of `value`: the number of distinct lesser values with the same `per`."""
         if value.sort == "Bool":
             raise Unsupported("it uses `index` on bools")
         theory = self.theory
@@ -553,11 +560,14 @@ class Encoder:
     def bound_count(
         self, rule: ir.Rule, place: int, counted: Clause, size: Term, limits: Sequence[Clause]
     ) -> None:
-        """Let a client state bounds on the `size` of a group.  `limits` has ints of the group."""
+        """Let a subclass bound the `size` of a group.
+
+        `limits` has the group's ints that may be bounds.
+        """
 
 
 def _limits(rule: ir.Rule, value: ir.Expr | None) -> Iterator[ir.Expr]:
-    """Yield the variables of which a condition says that they are no less than a value."""
+    """Yield each variable `x` for which the rule has a condition such as `value <= x`."""
     tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
     for test in (one for whole in tests for one in conjuncts(whole)):
         if isinstance(test, ir.Binary) and test.op in ("<", "<=", ">", ">="):

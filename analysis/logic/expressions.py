@@ -177,7 +177,10 @@ class Scope:
         return unknown_value if unknown_value.type == ANY else unknown_value._replace(bottom=bottom)
 
     def arithmetic(self, op: str, left: Value, right: Value) -> Value | None:
-        """Return what is known of a result: `+`, `-` and scaling by a constant keep the order."""
+        """Return what is known of an arithmetic result, or None.
+
+        `+`, `-` and scaling by a constant keep the order.
+        """
         theory, adds = self.values.theory, op in ("+", "-")
         if op == "*" and is_positive_number(left.term):
             left, right = right, left
@@ -204,7 +207,11 @@ class Scope:
     def _method(
         self, name: str, receiver: ir.Expr, args: Sequence[ir.Expr], result: ir.Type
     ) -> Value:
-        """Return the result of a method: exact for a few, rising if marked so, else unknown."""
+        """Return the result of a method.
+
+        A few methods are exact.  Any other is an unknown function, which is monotone if the method
+        is marked so.
+        """
         values, declared = self.values, self._type(receiver)
         own, given = self.value(receiver), [*map(self.value, args)]
         if own.type == carrier(declared) and isinstance(declared, ir.Lattice):

@@ -85,7 +85,8 @@ def _itself(scope: Scope, node: ir.HeadArg | ir.Literal) -> Term:
                 return FALSE if op in ("-", "*") else zero
             if op == "-" and types <= _TIMES:
                 return FALSE
-            # With a finite constant, only a divisor of zero can fail; `inf - inf` is no number.
+            # `inf - inf` is not a number, so an operation on floats may fail.  With a finite
+            # constant, only a divisor of zero can fail.
             if op in ("+", "-") and types <= {INT, FLOAT} and INT in types:
                 return FALSE
             if op in ("+", "-") and types == {FLOAT} and any(map(_is_finite, parts(node))):

@@ -63,7 +63,7 @@ def or_(*parts: Term) -> Term:
 
 
 def some_of(parts: Iterable[Term]) -> Term:
-    """Return `or_` of parts, of which those after a true one are never made."""
+    """Return `or_` of parts.  The iterable is not read past the first part that is true."""
     return _connect("or", FALSE, TRUE, parts)
 
 

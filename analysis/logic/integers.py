@@ -28,7 +28,7 @@ ZERO = number(0, "Int")
 
 
 class OptionalValues(Values):
-    """Values in which a `T | None` of an ordered T has the number that it has as an `Any`."""
+    """Values in which `T | None`, for an ordered T, is numbered in the same way as `Any`."""
 
     @property
     def none(self) -> Term:
@@ -70,10 +70,12 @@ class OptionalValues(Values):
 
 
 class ExampleValues(OptionalValues):
-    """Values for finding examples, and never for proofs: as an `Any`, all types share numbers.
+    """Values for finding examples, and never for proofs.
 
-    The solver finds no model for the axioms of a one-to-one function.  Here None is 0, and the
-    numbers from 0 on make room for it.
+    Values of different types may have the same number as an `Any`.
+
+    The solver finds no model for the axioms of a one-to-one function.  So here None is 0, and the
+    numbers from 0 on are shifted up to make room for it.
     """
 
     def __init__(self, theory: Theory, whole: Sort) -> None:
@@ -100,7 +102,7 @@ class IntegerScope(Scope):
     def value(self, expr: ir.Expr) -> Value:
         """Return the value of an expression.
 
-        Both ways to put a prefix before a text are equal, and no size is negative.
+        The two ways to put a prefix before a text give equal terms, and no size is negative.
         """
         if isinstance(expr, ir.Size) and not isinstance(expr.of, str):
             if getattr(self._type(expr.of), "name", "") in ("str", "bytes", "List", "MapUnion"):
@@ -152,7 +154,10 @@ class IntegerEncoder(Encoder):
         self.values = (ExampleValues if for_examples else OptionalValues)(self.theory, self.whole)
 
     def each(self, scope: Scope, literal: ir.Each) -> Clause:
-        """Return the items of `each`.  Those of a list have their type, and one for each place."""
+        """Return the items of `each`.
+
+        The items of a list have its item type, and each index has one item.
+        """
         values, source = self.values, literal.source
         numbered = source if isinstance(source, ir.Method) and source.name == ENUMERATED else None
         whole = scope.value(numbered.receiver if numbered else source)

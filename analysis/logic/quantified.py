@@ -80,7 +80,10 @@ class ModelSearch:
         self._solver.pop(self._solver.num_scopes() - before)
 
     def add(self, script: str, steps: int) -> bool:
-        """Add the formulas of a script if some model satisfies them, too.  Return whether so."""
+        """Add the formulas of a script if some model satisfies them, too.
+
+        Return whether one does.
+        """
         self._solver.push()
         self._solver.add(self._parser.from_string(script))
         if (model := self._found(steps)) is None:
@@ -100,7 +103,7 @@ class ModelSearch:
 
 
 class PartialSearch(ModelSearch):
-    """Finds models of the instances that triggers give.  They need not satisfy other instances."""
+    """Finds partial models, which satisfy only the instances of quantifiers that triggers give."""
 
     def __init__(self, script: str) -> None:
         super().__init__(script)

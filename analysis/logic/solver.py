@@ -38,7 +38,8 @@ def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> 
     script = theory.script((*theory.axioms, goal))
     digest = blake2b(f"{rlimit} {search}\n{script}".encode(), digest_size=16).hexdigest()
     known = answer_file(cache_folder() / f"answers-{solver_version()}.txt", _ANSWER)
-    if not solver_version() and known.get(digest) is None:  # the playground has only answers
+    # The playground has no solver, only cached answers.
+    if not solver_version() and known.get(digest) is None:
         return Answer("no solver")
     line = known.answer(digest, lambda: "{} {}".format(*run(script, rlimit, search)[0]))
     result, steps = line.split()

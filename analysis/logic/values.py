@@ -7,7 +7,7 @@ or int.  The numbers of `Any`, `T | None` and lists keep the order in which aggr
 
 Any other lattice value is the number of a set of *atoms*, and merging is the union of these sets.
 The atoms of a set are its elements.  Those of a map are its keys, each with an atom of its value.
-Every lattice has such atoms: take for a value all values that are not above it.
+Every lattice has such atoms: the atoms of `x` can be all values that are not at or above `x`.
 """
 
 from __future__ import annotations
@@ -54,7 +54,8 @@ class Unsupported(Exception):
 class Value(NamedTuple):
     """A value of a type that `carrier` returns.  While `bottom` holds, the value is None.
 
-    A set or map that a rule builds knows its `atoms`, and such a tuple or map its `items`.
+    If a rule builds a set or a map, `atoms` gives its atoms.  If a rule builds a tuple or a map,
+    `items` has its items.
     """
 
     term: Term
@@ -106,7 +107,8 @@ def _inside(type_: ir.Type) -> ir.Type:
 def parts(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
     """Return the arguments of a `SetUnion` or `MapUnion` with ordered elements or keys, or ().
 
-    Bools do not count: each real must name a value of its own, so there must be many.
+    Bools do not count.  Each real number must name a different set or map, so there must be
+    infinitely many possible elements.
     """
     if isinstance(type_, ir.Lattice) and type_.name == name and is_ordered(type_.args[0]):
         return type_.args if type_.args[0] != BOOL else ()
@@ -119,7 +121,7 @@ class Values:
     def __init__(self, theory: Theory, whole: Sort) -> None:
         self.theory, self.whole = theory, whole
         self.marks: set[ir.LatticeDecl] = set()
-        """The user's lattices of which an axiom says that a marked method is monotone."""
+        """The user's lattices whose `monotone` marks some axiom relies on."""
         self._totals: list[tuple[Callable[..., Term], Sequence[Sort]]] = []
 
     def sort(self, type_: ir.Type) -> Sort:
@@ -212,7 +214,7 @@ class Values:
         """Return the result of an unknown function.  With `bottom`, the result may be None."""
         key = (name, type_, *(arg.type for arg in args))
         terms = [term for arg in args for term in self.terms(arg)]
-        # The flags of all arguments have fixed places, so that one key means one function.
+        # Add to the key which arguments can be None, so that one key always means one function.
         key += tuple(arg.bottom == FALSE for arg in args)
         for place, arg in enumerate(args):
             if isinstance(arg.type, ir.Lattice) and self.theory.first_time((key, place)):
@@ -301,7 +303,7 @@ class Values:
     def total(self, name: Hashable, bag: Term, sorts: Sequence[Sort]) -> Term:
         """Return the "size" of a finite set of tuples, or the "sum" of their last items, ints.
 
-        Any other name is a sum that is rounded.
+        Any other `name` stands for a sum with rounding.
         """
         theory = self.theory
         total = theory.function(["Real"], self.whole, (name, *sorts))

@@ -1,4 +1,7 @@
-"""Stops z3 if it works on without counting its steps, which is rare.  That only loses a proof."""
+"""Stops z3 if it keeps working without counting steps, which is rare.
+
+Stopping it only loses a proof.
+"""
 
 from __future__ import annotations
 

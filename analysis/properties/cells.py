@@ -27,18 +27,19 @@ class Cell:
     name: str
     use: Use
     is_whole: bool
-    """Whether the rule gives less for the parts of the value than for their merge."""
+    """Whether the rule derives less from the value's parts, one by one, than from the merged
+    value."""
     blame: str = ""
     """Why the rule may derive less from a greater value; "" if it is monotone."""
     tested: bool = False
-    """Whether the blame is on a condition."""
+    """Whether `blame` is about a condition of the rule."""
 
 
 class Typing:
     """The cells of one rule.
 
-    Lattice columns of `constant` collections never change, so they are no cells.  Neither are those
-    that `fixed` names for a collection: there, the other columns determine the value.
+    Lattice columns of `constant` collections never change, so they are no cells.  Neither are the
+    columns that `fixed` returns, whose values the other columns determine.
     """
 
     def __init__(

@@ -122,7 +122,7 @@ class Dependencies:
     def agreed(
         self, first: Unit, second: Unit, start: Iterable[int], level: Level
     ) -> frozenset[int]:
-        """Return the columns in which rows of two rules are equal if they are in `start`.
+        """Return the columns in which rows of two rules must agree if they agree in `start`.
 
         Both rules may copy a value from rows in which these columns determine it:
 
@@ -184,7 +184,10 @@ class Dependencies:
         return frozenset(determined) | self._stated(unit.head, start)
 
     def _ranked(self, unit: Unit, start: frozenset[int], known: frozenset[str]) -> set[int]:
-        """Return the columns that follow in a tick because a rank and its value name each other."""
+        """Return the columns that are determined within a tick, as a rank determines its value.
+
+        The value also determines its rank.
+        """
         found, level = set(), Level.TICK
         for i, rank in unit.aggregates:
             if rank.name != "index" or rank.value is None:
@@ -200,7 +203,7 @@ class Dependencies:
         return found
 
     def _one_node(self, first: Unit, second: Unit, start: Iterable[int]) -> bool:
-        """Return whether rows of two rules come from one node if they are equal in `start`."""
+        """Return whether rows of two rules that agree in the columns `start` come from one node."""
         by_address = any(
             isinstance(item, ir.Here) and isinstance(rival, ir.Here)
             for i in start
@@ -212,8 +215,8 @@ class Dependencies:
     def _same_groups(self, unit: Unit, level: Level, settled: frozenset[int]) -> bool:
         """Return whether an aggregate has one value per group among all rows of this level.
 
-        In one tick it always has. Over a run it has if nothing in the rule changes, from tick to
-        tick or from node to node.
+        Within one tick, that is always so. Over a run, it is so if nothing in the rule changes from
+        tick to tick or from node to node.
         """
         if level is Level.TICK:
             return True
@@ -274,7 +277,7 @@ class Dependencies:
         }
 
     def _from_each(self, part: ir.Each, names: set[str], level: Level) -> Iterable[str]:
-        """Return the variables of a value in a map that is known, at a key that is known."""
+        """Return the variables that `each` binds to a map's value, if the map and key are known."""
         fixed = all(self._is_known(one, names, level) for one in (part.source, part.items[0]))
         return _names_in(part.items[1]) if fixed and len(part.items) == 2 else ()
 
@@ -290,7 +293,7 @@ class _Matching:
         self.equal: set[tuple[str, str]] = set()
 
     def equate(self, one: ir.HeadArg, other: ir.HeadArg) -> None:
-        """Take two terms for equal, and so the items of tuples."""
+        """Record that two terms are equal. For tuples, record that their items are equal."""
         for item, rival in _item_pairs(one, other):
             if isinstance(item, ir.Var) and isinstance(rival, ir.Var):
                 self.equal.add((item.name, rival.name))
@@ -347,7 +350,7 @@ def _items(term: ir.HeadArg) -> Iterator[ir.HeadArg]:
 
 
 def _item_pairs(one: ir.HeadArg, other: ir.HeadArg) -> Iterator[tuple[ir.HeadArg, ir.HeadArg]]:
-    """Yield what stands at the same place in two terms; tuples of equal length are taken apart."""
+    """Yield the corresponding parts of two terms; tuples of equal length pair item by item."""
     if (
         isinstance(one, ir.TupleExpr)
         and isinstance(other, ir.TupleExpr)

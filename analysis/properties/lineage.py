@@ -1,7 +1,7 @@
 """Lineage: whether rows come from timers, clocks, decided logs or messages, and which columns.
 
-Several inference rules need more than the graph of collections. `t13_clock` asks whether a timer
-only says when. `t14_ordered` asks whether a rule applies a log slot by slot.
+Several inference rules need more than the graph of collections. `t13_clock` asks whether a timer is
+only a trigger. `t14_ordered` asks whether a rule applies a log slot by slot.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from bloomish.ir.walk import variables_of, walk
 from bloomish.lattices.structure import is_chain
 
 Columns = Mapping[int, frozenset[int]]
-"""For columns of a collection: the columns of another collection from which each is always
+"""Maps each column of a collection to the columns of another collection from which it is always
 copied."""
 
 
@@ -30,9 +30,10 @@ CLOCKS: dict[type, str] = {
 
 
 TICKS, CLOCK = "ticks", "clock"
-"""Causes of changes in local collections, beside timers.
+"""The two causes, besides timers, for which a collection that no message reaches may change.
 
-Changes may follow each other tick by tick, and a clock reading or a random number may flow in.
+`TICKS`: one change leads to the next, tick by tick. `CLOCK`: a clock reading or a random number
+flows in.
 """
 
 
@@ -63,7 +64,7 @@ class Lineage:
         return self._pulses[node]
 
     def only_says_when(self, use: Use) -> bool:
-        """Return whether an atom reads a timer, and not which of its firings this is."""
+        """Return whether an atom uses a timer only as a trigger, and ignores its firing number."""
         return bool(self.pulse(use.node)) and not self.reads_number(use)
 
     def timers(self, unit: Unit) -> frozenset[str]:
@@ -153,7 +154,7 @@ class Lineage:
         return self._only_with(timers, lambda unit: unit.op == "<=", lambda unit: False)
 
     def is_prompted(self, unit: Unit) -> bool:
-        """Return whether a rule fires only in ticks in which something passes."""
+        """Return whether a rule fires only in ticks in which it reads a one-tick row."""
         return any(use.node in self._passing for use in unit.positives)
 
     @cached_property
@@ -167,9 +168,10 @@ class Lineage:
     def _only_with(
         self, given: Set[str], may: Callable[[Unit], bool], does: Callable[[Unit], bool]
     ) -> frozenset[str]:
-        """Return some collections, and the views that have rows only because one of them has.
+        """Return `given`, and the views that have rows only when one of `given` has a row.
 
-        `may` says which rules can pass such rows on, and `does` which ones do so anyway.
+        All rules of such a view must satisfy `may`. A rule that satisfies `does` counts even if it
+        reads none of these collections.
         """
         producers = self.system.producers
         views = {
@@ -310,7 +312,8 @@ class Lineage:
     def _followed(self) -> Mapping[str, frozenset[object]]:
         """What applies the log entries behind each collection: a cursor, or a module.
 
-        The modules `order_1` and `order_2` are shards of one log. No row meets one of the other.
+        The modules `order_1` and `order_2` are shards of one log. No rule joins the rows of one
+        shard with those of another.
         """
         system = self.system
         found = {id: frozenset[object]() for id in system.nodes}
@@ -388,9 +391,10 @@ class Lineage:
         return result
 
     def mixed(self, node: str) -> frozenset[int]:
-        """Return the lattice columns of a collection that may put several rows together.
+        """Return the lattice columns of a collection that may combine the values of several rows.
 
-        A single `Max` has the value of one row. Two of them may have values of two.
+        A single `Max` column has the value of one row. Two `Max` columns may have their values from
+        two different rows.
         """
         declared = self.system.nodes[node]
         alone = len(declared.lattices) == 1 and is_chain(
@@ -429,7 +433,7 @@ class Lineage:
         return carried
 
     def holder(self, node: str, channel: str, seen: Set[str] = frozenset()) -> frozenset[int]:
-        """Return the columns of a channel with the address of the node that holds a later row."""
+        """Return the columns of `channel` that name the node at which a row of `node` is held."""
         if self.system.nodes[node].kind == "channel":
             traced = self.trace(node, channel)
             return traced[0] if traced else frozenset()

@@ -4,7 +4,7 @@ A seal says that all rows of a group have arrived. An answer about this group is
 that it depends on is sealed and derived in the same tick. `Walk` finds out. It starts at an atom,
 follows the rules of views downwards, and remembers which columns hold the group.
 
-Two users share it. Seal insertion walks down to channels and inputs. `r14_contract` stops at
+The walk has two uses. Seal insertion walks down to channels and inputs. `r14_contract` stops at
 collections that are sealed already.
 """
 

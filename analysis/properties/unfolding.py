@@ -65,9 +65,9 @@ class Unfolding:
         return not use.atom.negated or all(map(_is_projection, self.system.producers[use.node]))
 
     def is_view(self, node: str) -> bool:
-        """Return whether a collection is computed anew in every tick, by rules without surprises.
+        """Return whether a collection is a plain view, which can be replaced by its rules' bodies.
 
-        Aggregates, lattice columns and `random()` give a view a meaning of its own.
+        A view with an aggregate, a lattice column or `random()` cannot be replaced.
         """
         if node not in self._views:
             self._views[node] = self._is_view(node)

@@ -1,4 +1,6 @@
-"""One colour per mode and per class, and one for what replicas agree on in the mode `Nondet`.
+"""The colours of pictures: one for each mode and each class of operation.
+
+One more colour marks a `Nondet` collection on which the replicas agree.
 
 Red is reserved for points of order, and no pair needs red-green vision.
 """
@@ -48,4 +50,4 @@ MODE_NAMES: dict[str, str] = {
     "Nondet": "depends on the order",
     "Agreed": "same at all replicas",
 }
-"""What a legend says for the modes whose names are no words."""
+"""The legend's text for the modes whose names do not explain themselves."""

@@ -121,7 +121,7 @@ def draw(inference: Inference, report: Report) -> Picture:
 
 
 def _split(boxes: Sequence[Box], lines: Sequence[Line]) -> Iterator[Box]:
-    """Divide groups that nobody can read into parts that have much to do with each other."""
+    """Split each group of more than `READABLE` boxes into closely connected parts."""
     groups: dict[tuple[str, str], dict[str, Box]] = {}
     for box in boxes:
         groups.setdefault((box.lane, box.group), {})[box.id] = box

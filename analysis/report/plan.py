@@ -108,7 +108,7 @@ def _per_node(coordinated: Coordinated) -> Iterator[str]:
 
 
 def _is_only_unproved(insertion: Insertion, before: Report) -> bool:
-    """Return whether runs were asked for, and show no race that an insertion would settle."""
+    """Return whether a search for races ran, and found none that this insertion would settle."""
     affected = [
         verdict
         for verdict in before.verdicts

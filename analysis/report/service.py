@@ -26,7 +26,7 @@ ORDERED = {
     "shortDescription": {"text": "An operation of a service is answered only after the log."},
     "defaultConfiguration": {"level": "note"},
 }
-"""The rule of SARIF."""
+"""The SARIF rule for an ordered operation."""
 
 
 def text(service: Explained) -> str:

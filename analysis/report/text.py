@@ -1,8 +1,8 @@
 """The report as text: one line per collection, then the points of order.
 
-A flagged verdict is a race, which two runs show, or it is not proved.  By default, long lists are
-cut, and each protocol is one line, and one step of a path.
-With `--explain`, the report has every line, and how each mode was inferred.
+A flagged verdict is either a race, which two runs show, or only not proved.  By default, long lists
+are cut.  A protocol takes one line of the report, and one step of a path.  With `--explain`, the
+report has every line, and how each mode was inferred.
 """
 
 from __future__ import annotations
@@ -149,7 +149,7 @@ def _verdict(verdict: Verdict, wide: int, explained: bool = False) -> str:
         if verdict.flags and verdict.label in DISAGREEMENT:
             advice = DISAGREEMENT[verdict.label if verdict.has_replicas else "Run"]
         if verdict.kind == "output" and advice == DISAGREEMENT["Inst"]:
-            advice = "replicas may hand out different rows"  # and no reader takes them back
+            advice = "replicas may hand out different rows"  # an output cannot take these rows back
         advice = f"race: {advice}" if verdict.counterexample else verdict.proof
         advice += _ids([verdict])
     if verdict.assumes and not explained and verdict.word not in ("protocol", "ordered"):
@@ -192,7 +192,10 @@ def judged(verdict: Verdict) -> str:
 
 
 def _counterexamples(report: Report, explained: bool) -> Iterator[str]:
-    """Yield the races.  By default, one is left out if a point of order of its verdict has one."""
+    """Yield the races of verdicts.
+
+    By default, a race is left out if one of the verdict's points of order already shows one.
+    """
     names = {verdict.collection for verdict in report.verdicts}
     refuted = [
         verdict
@@ -216,7 +219,7 @@ def _has_race_in(verdict: Verdict, collections: Container[str]) -> bool:
 
 
 def runs(found: Counterexample | None) -> Iterator[str]:
-    """Yield the runs of a race.  The ticks with which both begin are told once."""
+    """Yield the runs of a race.  The ticks that both runs begin with are printed once."""
     if found is None:
         return
     ticks = [[f"{n}. {tick}" for n, tick in enumerate(one.ticks, 1)] for one in found.schedules]
@@ -283,7 +286,9 @@ def _place(point: Point) -> str:
 
 
 def _point(flag: Flag, told: dict[object, str], explained: bool, with_risk: bool) -> Iterator[str]:
-    """Yield a point of order.  `told` has the runs and fixes of earlier points, with their ids.
+    """Yield the lines for a point of order.
+
+    `told` maps the runs and fixes that were already printed to the ids of their points.
 
     With `with_risk`, a point without a race also says what could go wrong, and what could help.
     """
@@ -371,7 +376,7 @@ def _fixes(fixes: Sequence[Fix], explained: bool) -> Iterator[str]:
 
 
 def fix_text(fix: Fix) -> str:
-    """Return the text of a fix, which says whether it changes the program, and if it is untried."""
+    """Return the text of a fix, with a note if it changes the program or was not tried."""
     changes = fix.changes or not (fix.confirmed or fix.is_coordination)
     text = f"{fix.text}; {CHANGES}" if changes and CHANGES not in fix.text else fix.text
     return text if fix.confirmed else f"{text} (not tried)"

@@ -9,7 +9,7 @@ from bloomish.ir.service import Written
 
 
 def bounded(rule: ir.Rule) -> str:
-    """Return the table if a rule only says `table(..., n) & (n < 0)`, of every key; else ""."""
+    """Return the table if a rule's body is only `table(..., n) & (n < 0)`, for all keys; or ""."""
     match rule.body:
         case (ir.Atom(name, args, False), ir.Condition(ir.Binary("<", ir.Var() as n, ir.Const(0)))):
             named = [one for one in args if one != ir.Wild()]

@@ -30,7 +30,8 @@ class KeyEncoder(IntegerEncoder):
     def __init__(self, for_examples: bool) -> None:
         super().__init__(for_examples)
         self.tables: dict[Function, tuple[Function, Mapping[int, Function]]] = {}
-        """For the `has` of such a relation: the test of a key, and the other columns by place."""
+        """Maps the `has` of each such relation to a predicate on the key, and to a function for
+        each other column."""
 
     def rows(
         self, collection: ir.Collection, relation: Relation, known: Mapping[int, Term] = {}
@@ -46,10 +47,10 @@ class KeyEncoder(IntegerEncoder):
 
 
 def one_for(theory: Theory, clause: Clause, key: list[Term]) -> tuple[Term, list[Term]]:
-    """Return that a clause has a row that begins with a key, and one such row.
+    """Return the formula that a clause has a row with the given key, and one such row.
 
-    Unknown functions of the key choose the match.  They always exist, so no call is excluded.  A
-    clause has the same choices in all states.
+    Unknown functions of the key choose the match.  Such functions always exist, so this excludes no
+    call.  A clause has the same choices in all states.
     """
     own, row = clause.terms(range(len(key))), [value.term for value in clause.row]
     name = "choice", clause.condition, *own

@@ -85,7 +85,10 @@ class Writes:
 
     @cached_property
     def does(self) -> dict[Write, Function]:
-        """For each kind of write: whether the call does it to a key.  A put beats a drop."""
+        """For each kind of write, the predicate that the call does it to a key.
+
+        A put wins over a drop.
+        """
         found = {change.kind: self._at(self.clauses(change.kind)) for change in self.changes}
         if "put" in found and "drop" in found:
             put, drop = found["put"], found["drop"]
@@ -93,7 +96,7 @@ class Writes:
         return found
 
     def doing(self, kinds: Iterable[Write], key: Sequence[Term]) -> Term:
-        """Return that the call does one of these to a key."""
+        """Return the formula that the call does one of these `kinds` of writes to a key."""
         return or_(*(self.does[kind](*key) for kind in kinds if kind in self.does))
 
     def sets(self, place: int, key: Sequence[Term], value: Term | None = None) -> Term:
@@ -117,9 +120,10 @@ class Writes:
         return columns
 
     def _with_sets(self, before: Table) -> Table:
-        """Return a table after the sets of the call.
+        """Return a table after the call has set single columns of it.
 
-        If a column gets two values, it has either one.  So the axioms exclude no call.
+        If the call sets a column to two values, the column gets either one.  So the axioms exclude
+        no call.
         """
         theory, key = self.machine.theory, self.machine.key(self.name)
         columns, sorts = {**self._columns(before)}, self.machine.encoder.sorts(self.collection)
@@ -151,7 +155,7 @@ class Writes:
         """What the call adds to a key."""
         theory, key, terms = self.machine.theory, self.machine.key(self.name), [ZERO]
         for clause in self.clauses("add"):
-            # A rule that adds the same in two states has one function in both.
+            # If a rule adds the same amount in two states, both states share one function.
             name = "amount", clause.condition, *(value.term for value in clause.row)
             amount = theory.function((x.sort for x in key), "Int", name)
             if theory.first_time(name):
@@ -212,7 +216,7 @@ class Writes:
         return Table(machine.encoder.union(self.collection, clauses), has, changed=self._changed())
 
     def _changed(self) -> Rows | None:
-        """Return the rows that may differ from the first state after the call, if it names them."""
+        """Return the rows that may differ from the first state after the call, if known."""
         machine, clauses = self.machine, [*map(self._clause, self.changes)]
         earlier = machine.table(self.name, self.state).changed
         is_plain = not self.setting and not machine.written.merges(self.name)
@@ -226,7 +230,7 @@ class Writes:
         return [*earlier, *old, *([cell.term for cell in one.row] for one in self.clauses("put"))]
 
     def same(self, other: Writes) -> Iterator[Term]:
-        """Yield that the same call does the same in another state."""
+        """Yield the formulas that the same call makes the same writes in another state."""
         machine, key = self.machine, self.machine.key(self.name)
         for kind in self.does:
             mine, theirs = self.clauses(kind), other.clauses(kind)
@@ -301,7 +305,7 @@ class Outcome:
     def _demanded(self, read: Iterable[str], state: State) -> Term:
         """Return the formula that a shared scratch fails.
 
-        Only the calls that need the failing row then fail.
+        A call fails only if it needs the failing row, so the formula leaves that open.
         """
         machine = self.machine
         below = frozenset[str]().union(*map(machine.footprints.below, read))

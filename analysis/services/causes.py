@@ -1,4 +1,4 @@
-"""The rules and the invariants by which two operations get in each other's way."""
+"""The rules and the invariants that make two operations conflict."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ SHOWN = 2
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """Some rules of both operations, and invariants.  `unknown` is what the logic lacks of them."""
+    """The rules and invariants behind a conflict of two operations.
+
+    `unknown` names the parts of these that the logic cannot translate.
+    """
 
     rules: tuple[ir.Rule, ...]
     invariants: tuple[str, ...]
@@ -24,7 +27,7 @@ class Cause:
 
 
 def cause_of(footprints: Footprints, question: Question, refusal: str | None) -> Cause:
-    """Return what a question is about.
+    """Return the rules and invariants that cause the conflict in a question.
 
     `refusal` is the reason that a replay has shown.  It is "" if the replay has shown something
     else, and None without a replay.

@@ -21,7 +21,7 @@ class Witness:
     calls: tuple[str, str]
     story: str
     refusal: str = ""
-    """The reason for which one of the calls is refused in the story, if one is."""
+    """The reason with which one of the calls is refused in the story, or ""."""
 
     def __str__(self) -> str:
         tables = groupby(self.state, lambda row: row.partition("(")[0])

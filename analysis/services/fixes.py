@@ -26,7 +26,7 @@ COST = "if a replica dies, nobody can spend its share until it is back or remove
 
 
 class Fixes:
-    """Finds the fixes of a service.  Its operations `early` are free, or have the class escrow."""
+    """Finds the fixes of a service.  `early` names the operations of the class free or escrow."""
 
     def __init__(self, prover: Prover, early: frozenset[str]) -> None:
         self.prover, self.written, self.early = prover, prover.written, early
@@ -48,7 +48,7 @@ class Fixes:
                 return
 
     def _cost(self, changed: Prover) -> str:
-        """Return the clause that names the operations which a changed service orders."""
+        """Return the end of a sentence that names the operations which a fix would make ordered."""
         prover = Prover(changed.written) if changed.without else changed
         lost = (one for one in sorted(self.early) if decision(prover, one).word == "ordered")
         names = ", ".join(lost)
@@ -57,7 +57,9 @@ class Fixes:
     def _variants(self, name: str) -> Iterator[tuple[list[str], Prover]]:
         """Yield the service as it is, and then changed, with the mildest changes first."""
         program, setting = self.written.program, with_sets(self.written, name)
-        if setting is None or not any(self.prover.stamps.faults(name)):  # a set reads no stamp
+        # Skip the unchanged service if the operation reads a time stamp.  Setting single columns
+        # avoids that read.
+        if setting is None or not any(self.prover.stamps.faults(name)):
             yield [], self.prover
         if setting is not None:
             program, change = setting
@@ -67,7 +69,7 @@ class Fixes:
             yield changes, Prover(Written(stale[0]), self.prover.without)
 
     def _with_stale(self, program: ir.Program, name: str) -> tuple[ir.Program, str] | None:
-        """Return a service whose tables are stale if they decide only a call's refusals."""
+        """Return a service that declares stale the tables which decide only a call's refusals."""
         footprints, service = self.prover.footprints, self.written.service
         tables = {*footprints.of(name).reads} - {*footprints.of(name).changes, *dict(service.stale)}
 
@@ -93,7 +95,8 @@ class Fixes:
         first = next(prover.obstacles(name), None)
         if first is None:
             return {}
-        if first.question.condition == "independent":  # so the other conditions hold
+        # This condition is asked last, so all others hold.
+        if first.question.condition == "independent":
             others = [one.question.other for one in prover.obstacles(name)]
             return None if name in others else dict.fromkeys(others, False)
         return None if operation.late or any(prover.obstacles(name, late=True)) else {name: True}
@@ -129,7 +132,7 @@ class Fixes:
         return advice
 
     def _smaller(self, one: Explanation) -> Iterator[tuple[str, Prover]]:
-        """Yield each part of a conflict, with the prover of a service that lacks the part."""
+        """Yield each invariant and rule of a conflict, with a prover for the service without it."""
         written, without, name = self.written, self.prover.without, one.operation.name
         for invariant in one.invariants:
             yield f"the invariant {invariant}", Prover(written, without | {invariant})

@@ -35,7 +35,8 @@ class Change:
     kind: Write
     blind: bool
     minted: frozenset[int]
-    """The minted key columns that the rule fills from the id of its call, which makes a new key."""
+    """The key columns that the rule fills from its call's id.  Such a *minted* key is always
+    new."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +101,8 @@ class Footprints:
         """Return the invariants that restrict the tables of these operations.
 
         The other invariants hold if all other tables are empty, so they exclude no counterexample.
-        With `stale`, the tables that they read stale count, too: an example has their rows.
+        With `stale`, the tables that the operations read stale count too, because an example
+        includes their rows.
         """
         calls = [self.of(name) for name in operations]
         tables = frozenset(table for one in calls for table in (*one.reads, *one.changes))
@@ -112,7 +114,7 @@ class Footprints:
             tables |= self.tables(found)
 
     def required_by(self, invariants: Iterable[str], tables: frozenset[str]) -> frozenset[str]:
-        """Return the tables whose rows some invariants may demand, while only these have rows."""
+        """Return the tables in which invariants may demand rows, if only `tables` have rows."""
         return self.tables(
             one.collection
             for name in invariants

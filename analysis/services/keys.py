@@ -19,7 +19,10 @@ def one_row_per_key(written: Written, rule: ir.Rule, size: int) -> bool:
 
 
 def one_match_per_key(written: Written, rule: ir.Rule, size: int) -> bool:
-    """Return whether a rule has at most one match, or group, for each such value."""
+    """Return whether a rule has at most one match, or group, per value of its first columns.
+
+    `size` is the number of these columns.
+    """
     if any(isinstance(arg, ir.Aggregate) for arg in rule.args):
         return one_row_per_key(written, rule, size)
     return not _determined(written, rule, size)[1]
@@ -44,7 +47,7 @@ def _determined(written: Written, rule: ir.Rule, size: int) -> tuple[set[str], l
 def followed(
     written: Written, rule: ir.Rule, known: set[str], waiting: list[ir.Literal]
 ) -> tuple[set[str], list[ir.Literal]]:
-    """Follow the keys from some known variables, through the literals that are still waiting."""
+    """Return the variables that keys determine from `known`, and the literals still `waiting`."""
     while True:
         before = len(known), len(waiting)
         for literal in rule.body:

@@ -61,7 +61,7 @@ def _meaning(service: Compiled) -> Iterator[str]:
         try:
             yield " ".join(inspect.getsource(one).split())
         except (OSError, TypeError):
-            yield ""  # no proof looks into a function, so the classes hold for any
+            yield ""  # No proof looks into a function, so the classes hold whatever its source is.
 
 
 def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
@@ -94,7 +94,11 @@ def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
 
 
 def _was_misjudged(service: Written) -> bool:
-    """Return whether an operation has a lattice in its answer, or a drop that is blind no more."""
+    """Return whether an older prover may have given an operation the wrong class.
+
+    That is so if an answer has a lattice column, or if a drop that once counted as blind filters
+    its keys.
+    """
     for name, operation in service.operations.items():
         answer = part(name, ANSWER)
         if operation.kind != "query" and answer in service.collections and service.merges(answer):

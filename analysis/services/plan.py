@@ -74,7 +74,8 @@ def proved_plan(service: Compiled, prover: Prover | None = None) -> Plan:
         return Plan(decisions_of(Written(service.program)))
 
     def decisions() -> dict[str, Decision]:
-        from bloomish.analysis.services.prover import Prover  # most starts of a node need none
+        # Imported late: most starts need no prover.
+        from bloomish.analysis.services.prover import Prover
 
         proving = prover or Prover(Written(service.program))
         return {name: decision(proving, name) for name in counted("classing", proving.calls)}

@@ -6,9 +6,9 @@ Take any legal state, a call f of the operation, and any other call g.
 2. Harmless: the same, with f and g exchanged.
 3. Commuting: if both write one key, they do the same to it, or they set different columns.
 4. Independent: if g is `late`, and f succeeds after g, then f has the same outcome without g.
-5. Timeless: nothing hangs on the time of f; see `stamps.py`.
+5.  Timeless: nothing depends on the time of f; see `stamps.py`.
 
-An operation that is marked `late` is not asked for 2 and 3.  Only "unsat" is a proof.
+An operation that is marked `late` need not meet conditions 2 and 3.  Only "unsat" is a proof.
 """
 
 from __future__ import annotations
@@ -46,11 +46,13 @@ A limit on time would make the classes depend on the machine.
 MANY = 4
 """A table with at least this many writers is first tried as a whole, as a table that only grows."""
 RACES = 3
-"""Against how many operations a plain race is sought, before a long search for a proof begins."""
+"""The number of operations that are checked for a simple race before a long search for a proof
+begins."""
 
 Condition = OneOf["stable", "harmless", "commuting", "independent"]
 Claim = tuple[Term, Term]
-"""What must hold of a call in one state, and the same in the state where it is known to hold."""
+"""Two formulas: what must be proved of a call in one state, and the same statement for the state in
+which it is known to hold."""
 
 
 class Question(NamedTuple):
@@ -61,7 +63,7 @@ class Question(NamedTuple):
     other: str
 
     def canonical(self) -> Question:
-        """Return the one form of all questions that ask the same.  It is never "harmless"."""
+        """Return the canonical form of equivalent questions.  Its condition is never "harmless"."""
         if self.condition == "harmless":
             return Question("stable", self.other, self.operation)
         if self.condition == "commuting":
@@ -148,7 +150,8 @@ class Prover:
         races = (one for one in islice(doubtful, RACES) if self._races(one.canonical()))
         shortcut = None
         for question in questions:
-            # Before a long search for a proof: a plain race would make that proof useless.
+            # Look for a simple race before a long search for a proof, because a race would make
+            # that proof useless.
             if not shortcut and self._first_try(question.canonical())[0] == "unknown":
                 if shortcut := next(races, None):
                     yield Obstacle(shortcut, "sat")
@@ -165,7 +168,7 @@ class Prover:
                 yield Obstacle(question, self._results[canonical])
 
     def _tried(self, question: Question) -> tuple[str, bool]:
-        """Return what a few steps find out, and whether a "sat" may rest on an unknown total."""
+        """Return the result of a quick try, and whether a "sat" may be due to an unknown total."""
         footprints, (condition, f, g) = self.footprints, question
         easy = {"stable": footprints.cannot_spoil, "commuting": footprints.commute}
         if easy.get(condition, footprints.cannot_notice)(f, g):
@@ -191,7 +194,7 @@ class Prover:
         return small.machine if solve(small.machine.theory, goal, SMALL) == "sat" else None
 
     def _has_race(self, question: Question) -> bool:
-        """Return whether two calls write one key differently, if no total keeps them from it."""
+        """Return whether two calls write one key differently, ignoring invariants with totals."""
         footprints = self.footprints
         if any(map(self.never_succeeds, question[1:])):
             return False
@@ -213,7 +216,8 @@ class Prover:
         result, has_totals = self._first_try(question)
         if result == "unknown" and self._refuted(question, None) is not None:
             result = "sat"
-        # To a total, a row with a new value in any column is another match, except by key.
+        # In the first translation, a total sees a row with a changed column as a different match.
+        # The translation by key does not, so it may find a proof.
         replaces = not all(map(only_adds, self.footprints.of(question.other).changes.values()))
         is_open = result == "unknown" or (result == "sat" and replaces and has_totals)
         if is_open and self.is_proved_by_key(question):
@@ -235,7 +239,8 @@ class Prover:
     def _tolerates_all_like(self, f: str, g: str) -> bool:
         """Return whether g only makes tables grow, and f is stable however these grow.
 
-        If many operations write one table, this takes a question for each, not for each pair.
+        If many operations write one table, this takes one question for each operation, instead of
+        one for each pair.
         """
         changes = self.footprints.of(g).changes
         tables = tuple(sorted(self.footprints.of(f).reads.intersection(changes)))
@@ -277,7 +282,10 @@ class Prover:
         return solve(machine.theory, goal, QUICK) == "unsat"
 
     def examples(self, question: Question, other: Callable[[ir.Type], Any]) -> Iterator[Example]:
-        """Yield small states and two calls that may break a condition.  `other`: see `Small`."""
+        """Yield small states and two calls that may break a condition.
+
+        `other` gives a value of a type that the logic does not look into.
+        """
         question = question.canonical()
         first = (ROWS, *self._refuting.get(question, (self, None)))
         tries = dict.fromkeys((first, (ROWS, self, None), (ROWS + 1, self, None)))
@@ -290,9 +298,10 @@ class Prover:
                 yield from filter(None, [small.example(goal, SMALL * (rows - 1), other)])
 
     def _near(self, question: Question) -> frozenset[str] | None:
-        """Return the tables that two calls use, or that their rows refer to; None if that is all.
+        """Return the tables that two calls use or that their rows refer to, or None if all are.
 
-        Most counterexamples need no other rows, and the invariants over those slow the solver down.
+        Most counterexamples need no other rows, and the invariants over the other tables slow the
+        solver down.
         """
         footprints, names = self.footprints, question[1:]
         rules = [rule for name in names for rule in footprints.rules_of(name)]
@@ -350,7 +359,10 @@ def _broken(given: Iterable[Term], claims: Iterable[Claim]) -> Term:
 
 
 def _follows(theory: Theory, given: list[Term], claim: Term, like: Term = TRUE) -> bool:
-    """Return whether a claim is proved.  The premises that it does not need only use up steps."""
+    """Return whether a claim is proved.
+
+    Few premises are tried first, because needless premises only use up steps.
+    """
     if claim in (TRUE, like):
         return True
     for smaller in growing(theory, given, and_(claim, like)):

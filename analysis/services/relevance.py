@@ -1,4 +1,7 @@
-"""Chooses the premises that a claim may need.  Fewer never prove more, but often sooner."""
+"""Chooses the premises that a claim may need.
+
+With fewer premises, the solver never proves more, but it often finds a proof sooner.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +20,10 @@ _CONSTANT = re.compile(r"^\(declare-fun (f\d+) \(\)", re.MULTILINE)
 def growing(theory: Theory, given: Sequence[Term], claim: Term) -> Iterator[Theory]:
     """Yield theories with more and more of the axioms and of what is given.
 
-    The functions of the claim are known.  Each theory has the axioms about the known functions, and
-    the functions in these become known.  An axiom is about the newest function in its
-    trigger, or in its formula.  What is given comes in when all its functions are known.
+    At first, only the functions in the claim count as *known*.  Each theory has the axioms about
+    the known functions, and the functions in these axioms become known for the next theory.  An
+    axiom is about the newest function in its trigger, or else in its formula.  A formula of `given`
+    is added once all its functions are known.
     """
     script = theory.script(())
     bodies, known = dict(_DEFINITION.findall(script)), {"", *_CONSTANT.findall(script)}

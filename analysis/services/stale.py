@@ -38,7 +38,7 @@ def stale_reads(service: Written, operation: str) -> dict[str, float]:
 
 def revocation_warnings(service: Written) -> Iterator[str]:
     """Yield a warning for each table of permissions that a query may read at any age."""
-    if service.service.partition is not None:  # each query passes a log
+    if service.service.partition is not None:  # there, each query goes through a log
         return
     queries: dict[str, list[str]] = {}
     for name, operation in service.operations.items():
@@ -54,10 +54,11 @@ def revocation_warnings(service: Written) -> Iterator[str]:
 
 
 def _permissions(service: Written, query: str) -> set[str]:
-    """Return the tables that those refusals of a query read which depend on the caller.
+    """Return the tables of permissions: those read by a query's refusals that use the caller.
 
-    If a refusal reads a stale table, its age is bounded.  Its other tables then count only where it
-    looks the caller up in them: finding the room of a message is no permission.
+    If a refusal reads a stale table, its age is bounded.  Its other tables then count only if the
+    refusal looks up the caller in them.  For example, a table that only gives the room of a message
+    holds no permissions.
     """
     own, found = service.rules_of(query), set[str]()
     for refusal in (rule for rule in own if rule.head == part(query, REFUSE)):

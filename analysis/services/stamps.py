@@ -1,4 +1,4 @@
-"""The condition *timeless*: a free call may store the time, but nothing may hang on it.
+"""The condition *timeless*: a free call may store the time, but nothing may depend on it.
 
 A free call reads the clock of its replica.  If it is repeated at another replica, the log may keep
 either copy.  So the time that it stores, its *stamp*, can change once.
@@ -70,7 +70,8 @@ class Stamps:
             change = changes.get(rule.name)
             if change and change.table in self.places and self._must_match(change):
                 yield self._reading(rule, change.table, min(self.places[change.table]))
-            # A set does not write the columns that it fetches.
+            # A `set` fetches the columns that it does not write.  That does not count as reading a
+            # stamp.
             for atom in atoms_of(replace(rule, body=stated_body(rule)) if rule.sets else rule):
                 for place in sorted(self.places.get(atom.collection, ())):
                     arg = atom.args[place]

@@ -119,7 +119,8 @@ class Machine:
         self.results: dict[Hashable, Table] = {}
         """The tables that calls have written, cached by everything that decides their rows."""
         self.twin: Callable[[ir.Rule, State], State | None] = lambda rule, state: None
-        """Names another state in which a rule with an aggregate is proved to match the same."""
+        """Given a rule with an aggregate and a state, returns another state in which the rule is
+        proved to have the same matches, or None."""
         self._stale: dict[tuple[str, Call], Table] = {}
         self._views: dict[Hashable, Relation] = {}
         self._clauses: dict[Hashable, Clause] = {}
@@ -353,7 +354,7 @@ class Machine:
         return self._clauses[version, copy]
 
     def same_matches(self, rule: ir.Rule, one: State, other: State) -> Term:
-        """Return that a rule's matches in two states pair off, with equal values in each pair."""
+        """Return the formula that a rule has the same matches, with equal values, in two states."""
         mine, theirs = (self.encoder.match(rule, self._moment(state)) for state in (one, other))
         if [x.sort for x in mine.variables] != [x.sort for x in theirs.variables]:
             return FALSE
@@ -364,7 +365,7 @@ class Machine:
         return forall(mine.variables, let(pairs, alike))
 
     def _changed(self, rule: ir.Rule, state: State) -> Rows | None:
-        """Return the changed rows of the table that an aggregate reads, if it reads no more."""
+        """Return the changed rows of the only table that an aggregating rule reads, or None."""
         match [one for one in rule.body if not isinstance(one, ir.Condition)]:
             case [ir.Atom(name, _, False)] if name in self.written.tables:
                 if mentions(rule, ir.Aggregate) and not mentions(rule, ir.Now):
@@ -392,7 +393,10 @@ class Machine:
         return Clause(free, let(pairs, clause.condition), [*map(filled, clause.row)])
 
     def differ(self, one: Clause, other: Clause, size: int, places: Iterable[int]) -> Term:
-        """Return that two clauses have rows with the same `size` first columns, which differ."""
+        """Return the formula that two clauses have rows with one key that differ at `places`.
+
+        The key is the first `size` columns.
+        """
         keys = ([value.term for value in clause.row[:size]] for clause in (one, other))
         unlike = or_(*(not_(self.values.same(one.row[i], other.row[i])) for i in places))
         both = and_(one.condition, other.condition, all_equal(*keys), unlike)
@@ -419,7 +423,7 @@ class Machine:
                 except Unsupported:
                     key = "fails", self._rule_version(rule, state)
                     found.append(self.theory.unknown(key, (), "Bool"))
-            if rule.op == "<=" and not rule.head.endswith(part("", ANSWER)):  # it has no key
+            if rule.op == "<=" and not rule.head.endswith(part("", ANSWER)):  # an answer has no key
                 heads[rule.head] = self.written.collections[rule.head]
         for name, head in heads.items():
             size = self.written.key_size(name)

@@ -14,11 +14,12 @@ from bloomish.ir.service import DUE, ID, Written, is_scheduled, part
 from bloomish.ir.walk import conjuncts, mentions, variables_of, walk
 
 Causes = dict[tuple[str, int], tuple[str, str]]
-"""For a column, by its collection and place: what it may be made of, and of which timer or task."""
+"""Maps `(collection, column)` to the unstable value that the column may hold, and to the timer or
+task that makes this value."""
 
 
 def unstable_keys(service: Written, operation: ir.Operation) -> Iterator[str]:
-    """Yield a warning for each column of a task that an id or the time of scheduled work fills."""
+    """Yield a warning for each task column that gets the id or the time of a timer or task."""
     if not operation.function:
         return
     causes, due = _causes(service), part(operation.name, DUE)
@@ -55,7 +56,7 @@ def _causes(service: Written) -> Causes:
 
 
 def _variables(rule: ir.Rule, owner: str, causes: Causes) -> dict[str, tuple[str, str]]:
-    """Return the variables of a rule that may hold such a value."""
+    """Return the variables of a rule that may hold the id or the time of a timer or task."""
     known = {
         name: causes[atom.collection, place]
         for atom in filter(is_positive, rule.body)

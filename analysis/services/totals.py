@@ -1,11 +1,11 @@
 """`count()` and `sum_` in several states: an unknown function for each, and some laws.
 
 1. A total without matches is 0.  It is negative only if a match is, and likewise positive.
-2. If no match adds more in one state than in another, nor does the total.
-3. If each match adds as much in two states together as in two others, so does the total.  So two
-   calls change a total by what each of them changes it alone.
-4. If a rule reads one table, and calls have changed a known list of its rows, then the total has
-   changed by what these rows add.  This law is exact, and replaces the last two.
+2.  If no match adds more in state A than in state B, the total in A is at most that in B.
+3.  If each match adds as much in states A and B together as in C and D together, the same holds for
+   the total.  So two calls change a total by the sum of what each changes alone.
+4.  If a rule reads one table, and calls have changed a known list of its rows, then the total has
+   changed by what these rows add.  This law is exact, and replaces laws 2 and 3.
 
 These laws compare the states directly, so the solver needs no reasoning about sets.
 """
@@ -62,7 +62,7 @@ class Totals:
         """Return the rows of any rule; raise Unsupported.
 
         If the rule reads only one table, `changed` may have all rows in which that table differs
-        from the first state.  Ask for the first state before.
+        from the first state.  Call this for the first state before any other state.
         """
         if (summand := _summand(rule, moment)) is None:
             return self.encoder.clause(rule, moment)

@@ -10,7 +10,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_standard_input, read_text, suffix
 
 _UNDOES = re.compile(r"(^|.*[._])down\.sql|U\d[\d._]*__.*", re.I)
-"""Names of migrations that take another one back."""
+"""The names of migrations that undo another migration."""
 
 
 def is_sql(target: str) -> bool:

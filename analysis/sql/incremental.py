@@ -51,7 +51,8 @@ def incremental(
         rows, write = checked(found, Upsert(tree, (), "key race", "append"), target, span, builder)
         write = _appended(write, model, span, all(denied for _, denied in tests), reads_stored)
     else:
-        # A test of the table can only speak for a query that gives all rows in each run.
+        # A dbt test that the table's key is unique says the same of the query only if the query
+        # gives all rows in each run.
         unique = not reads and any({*one} <= {*key} for one in model.keys.get(model.name, ()))
         rivals = "overwrite" if storage.strategy == "merge" and not unique else ""
         made = Upsert(tree, key, rivals, "replace" if key else "refresh")
@@ -80,7 +81,11 @@ def _key(
 
 
 def _appended(write: Write, model: Model, span: ir.Span, missing: bool, filters: bool) -> Write:
-    """Judge `append`. The query may only give `missing` rows, or have other `filters` on them."""
+    """Judge the strategy `append`.
+
+    `missing` says that the query gives only the rows that the table lacks. `filters` says that it
+    reads the stored rows.
+    """
     (key, *_) = model.keys.get(model.name) or [["id"]]
     names = ", ".join(key)
     test = f"{f'({names})' if key[1:] else names} NOT IN (SELECT {names} FROM {{{{ this }}}})"

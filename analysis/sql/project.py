@@ -83,7 +83,7 @@ class Project:
         self._several = len(scripts) > 1
         self._unasked = unasked
         self._changing: dict[str, Clause] = {}
-        """Tables that also lose rows, and what says so."""
+        """The tables that also lose rows, each with the clause that shows it."""
         self._deletions: dict[int, exp.Expr] = {}
         self._incremental: dict[int, Model] = {}
         """By the id of a statement: the model whose table it fills."""
@@ -141,12 +141,15 @@ class Project:
     # --------------------------------------------------------------- relations
 
     def _meant(self, name: str) -> str:
-        """Return the known name for a name. A source of dbt is never the model of its name."""
+        """Return the known name that `name` stands for.
+
+        A dbt source never stands for a model with the same name.
+        """
         meant = self.schema.names.meant(name)
         return name if name in self._sources and meant in self._models else meant
 
     def find(self, name: str, node: exp.Expr, builder: Builder) -> SqlRelation:
-        """Return a table or view. What no file declares is assumed to only gain rows."""
+        """Return a table or view. A table that no file declares is assumed to only gain rows."""
         written, name = name, self._meant(name)
         self._with_its_views(name)
         if name not in self._relations:
@@ -293,7 +296,8 @@ class Project:
 
     def _add(self, statement: Statement, item: Item) -> None:
         if statement.said != "ignore":
-            if item.gaps and item.target:  # readers of the table say what they assume about it
+            # The verdicts of the table's readers will list what they assume about it.
+            if item.gaps and item.target:
                 self.assumed.setdefault(self._meant(item.name), item.span)
             known = (one for one in self._read(statement) if one in self._relations)
             shown = item.shown and item.span.file not in self._unasked

@@ -52,7 +52,8 @@ DEPENDS = {
     "tie": ("chance", "Rows that are equal in an order are picked by chance."),
     "chance": ("chance", "A value is random."),
 }
-"""Clauses whose result depends on something besides the rows, the worst first: on what, and why."""
+"""The clauses whose result depends on something besides the rows, the worst first. Each has a text
+that says on what, and one that says why."""
 FIXES = {
     "outer join": "use JOIN, if you do not need the rows without a partner",
     "threshold": "use a condition that stays true, such as COUNT(*) >= n",
@@ -166,8 +167,8 @@ class Reasons:
     def _why(self, collection: str, target: str) -> list[Clause]:
         """Return why a collection changes; `target` is the table that the statement fills.
 
-        Where a clause only counts or denies the rows of another one, that one matters only if it
-        depends on time, order or chance.
+        If a clause only counts or negates the rows of an inner clause, the inner clause matters
+        only if it depends on time, order or chance.
         """
         found: list[Clause] = []
         seen: set[tuple[str, bool]] = set()
@@ -206,7 +207,7 @@ class Reasons:
         return case.effective[use.index] not in (CONST, GROW)
 
     def _tested(self, clause: Clause, unit: Unit, use: Use, target: str) -> Clause | None:
-        """Return a clause, or the condition that tests its value instead of showing it.
+        """Return the clause to blame: `clause`, or the condition that only tests its value.
 
         Return None if the condition is not to blame, because a table loses the tested rows.
         """

@@ -1,7 +1,8 @@
 """The tables and views that exist after some scripts have run, one after the other.
 
 Migrations replace views, rename tables and drop keys. A verdict is about the schema at the end. A
-statement that has read an older definition still reads that one, under a name with its line.
+statement that has read an older definition keeps reading that definition, which is renamed to
+include its line number.
 """
 
 from __future__ import annotations
@@ -58,7 +59,8 @@ class Schema:
         self.replaced: set[int] = set()
         """The ids of statements whose views later ones have replaced."""
         self._readers: defaultdict[str, list[tuple[exp.Table, str]]] = defaultdict(list)
-        """By the last part of a name: where it occurs, and the view there, if it is in one."""
+        """Maps the last part of a name to its occurrences, each with the name of the view that it
+        stands in, or ""."""
         self._older: set[str] = set()
 
     def apply(self, statement: Statement, model: str = "") -> None:
@@ -191,7 +193,11 @@ class Schema:
         self.tables[name] = replace(table, keys=tuple(filter(stays, table.keys)))
 
     def _drop_key(self, table: str, name: str, guess: bool) -> None:
-        """Drop a key. The database names a key that has no name, so `guess` drops all that fit."""
+        """Drop a key by its name.
+
+        A database invents a name for an unnamed key, so with `guess`, all unnamed keys that could
+        have this name are dropped.
+        """
         keys = self.tables[table].keys
         if not guess or any(one.name == name for one in keys) or _NO_KEY.search(name):
             self._keep_keys(table, lambda key: key.name != name)

@@ -68,7 +68,7 @@ def _start(one: SqlVerdict | Clause) -> tuple[int, int]:
 
 
 def _is_own(reason: Clause, verdict: SqlVerdict, files: Mapping[str, list[SqlVerdict]]) -> bool:
-    """Return whether a clause is in a statement, or in a model that the report does not show."""
+    """Return whether a clause belongs to this statement, or to a model that is not shown."""
     if reason.kind == "changing table":
         return False
     found = files.get(reason.span.file, [verdict])

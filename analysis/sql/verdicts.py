@@ -55,13 +55,17 @@ class SqlReport:
     functions: tuple[str, ...] = ()
     left_out: tuple[tuple[str, str], ...] = ()
     dialects: Mapping[str, str] = field(default_factory=dict, compare=False)
-    """By file."""
+    """The dialect of each file."""
     tables: tuple[Table, ...] = field(default=(), compare=False)
     """The tables that the texts declare."""
 
     @property
     def status(self) -> int:
-        """The exit status: 1 for coordination, 2 if something is not analysed, 3 if nothing is."""
+        """The exit status.
+
+        It is 1 if coordination is needed, 2 if some statement is not analysed, 3 if there is
+        nothing to judge, and otherwise 0.
+        """
         found = {one.verdict for one in self.verdicts}
         if not found and all(why != "ignored" for _, why in self.left_out):
             return 3

@@ -31,7 +31,7 @@ _RISING = (exp.Greatest, exp.Least, exp.And, exp.Or, exp.BitwiseAnd, exp.Bitwise
 
 @dataclass(frozen=True)
 class Write:
-    """How a statement fills its table, and what is wrong with that whatever its query gives.
+    """How a statement fills its table, and the problems of that, whatever its query returns.
 
     `keys` is a collection with the keys of the rows. `assumes` is what must be true of the data,
     although nothing declares it.
@@ -76,7 +76,7 @@ def upsert(tree: exp.Insert | exp.Merge, key: tuple[str, ...]) -> Upsert:
 
 
 def fill_parameters(tree: exp.Insert) -> None:
-    """Let the parameters of an upsert be columns of a table that gains a row with each call."""
+    """Turn the parameters of an upsert into columns of a table that gains a row with each call."""
     query, upserts = tree.expression, tree.args.get("conflict") or tree.args.get("alternative")
     parameters = [*query.find_all(*PARAMETERS)] if upserts and query is not None else []
     if isinstance(query, exp.Values):
@@ -254,7 +254,10 @@ def _decides(key: Sequence[ir.Expr], row: Row, builder: Builder) -> bool:
 
 
 def without_test(row: Row, target: str, builder: Builder) -> tuple[Row, list[ir.Expr]]:
-    """Leave out the test that the table does not have a row yet, and return what it compares."""
+    """Remove a row's test that the target table lacks it, such as `NOT EXISTS`.
+
+    Return the new row, and the values that the test compares.
+    """
 
     def is_whole_table(part: ir.Literal) -> bool:
         match part:
@@ -301,7 +304,10 @@ def changed_table(tree: exp.Expr) -> str:
 
 
 def refreshed(deletion: exp.Expr, span: ir.Span) -> Write:
-    """Judge an INSERT after a DELETE. What the DELETE leaves alone misses rows that arrive late."""
+    """Judge an INSERT after a DELETE.
+
+    A part of the table that the DELETE spares misses rows that arrive late.
+    """
     where = deletion.args.get("where")
     if where is None or not where.find(exp.GT, exp.GTE, exp.LT, exp.LTE, exp.Between):
         return Write("refresh")

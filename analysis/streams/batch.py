@@ -1,4 +1,4 @@
-"""Gives the analysis a program with waits as one over finished windows.
+"""Rewrites a program with waits as a program over finished windows, for the analysis.
 
 A waiting rule emits the rows of a window when that window can no longer change.  So its results are
 rows that the rule would have at the end of all input, whatever the order of arrival.  The *batch
@@ -6,7 +6,7 @@ form* of a program says just that:
 
 - It has the user's rules, without marks and deletions.
 - A waiting rule derives a view, `open`.  Its head reads an input, `final`, instead.
-- By an assumption "final", that input is the same in all runs if the end of `open` is.
+- By an assumption "final", that input is the same in all runs if the final rows of `open` are.
 - An assumption "reclaimed" names each collection that in truth loses the rows of closed windows.
 
 The waits are not taken on trust.  They are taken out, inserted anew, and compared with what was
@@ -43,7 +43,11 @@ OPEN, FINAL = "open", "final"
 
 
 def as_batch(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
-    """Return the batch form of a target, or the target if it has no waits as they are inserted."""
+    """Return the batch form of a target.
+
+    Return the target itself if it has no waits, or if they differ from those that `coordinate`
+    inserts.
+    """
     if isinstance(target, ir.Deployment):
         modules = (one for role in target.roles for one in role.program.modules)
         if any(one.source == f"{MODULES}:Closing" for one in modules):

@@ -30,7 +30,7 @@ from bloomish.notation.cluster import CompiledCluster
 def with_checked_keys(
     deployed: CompiledCluster, waiting: Waiting
 ) -> tuple[CompiledCluster, list[Name]]:
-    """Return the deployment without the keys that feed its waits, and what had these keys."""
+    """Return the deployment without the keys that feed its waits, and their collections."""
     flow = Flow(deployed.deployment)
     heads = sorted({flow.head(one) for one in waiting.feeding})
     keyed = [name for name in heads if _can_conflict(flow.declared[name])]
@@ -66,7 +66,7 @@ def _is_grouped(flow: Flow, name: Name) -> bool:
 
 
 def _check(splice: Splice, name: Name) -> None:
-    """Add an invariant with each key that has several rows.  Only tests and operators read it."""
+    """Add an invariant that lists each key with several rows.  Only tests and operators read it."""
     declared = splice.flow.declared[name]
     row, rows = cells(declared), ir.Var("rows")
     key = [cell for cell, column in zip(row, declared.columns, strict=True) if column.key]

@@ -86,7 +86,10 @@ def _near(
     is_constant: Callable[[ir.Atom], bool],
     type_of: Callable[[ir.Expr], ir.Type],
 ) -> Iterator[tuple[ir.Expr, Rise]]:
-    """Yield each value that is one of several functions of a time, or lies in an interval of it."""
+    """Yield the values that stay near a time.
+
+    Such a value is one of several functions of the time, or lies in an interval around it.
+    """
     choice = ir.Var("choice")
     for one in rule.body:
         match one:
@@ -187,7 +190,7 @@ def _shift(value: ir.Expr) -> int | None:
 def _choices(
     rule: ir.Rule, free: frozenset[str], is_constant: Callable[[ir.Atom], bool]
 ) -> tuple[ir.Literal, ...] | None:
-    """Return constant literals that give these variables at least all values of the rule's."""
+    """Return constant literals that give the `free` variables at least their values in the rule."""
     choices: list[ir.Literal] = []
     unbound = set(free)
     for one in rule.body:

@@ -70,7 +70,7 @@ class Flow:
     def downstream(
         self, names: Iterable[Name], through: Callable[[Unit], bool] = lambda one: True
     ) -> set[Name]:
-        """Return some collections, and all that they feed `through` certain rules."""
+        """Return `names`, and all collections that they feed by rules that `through` accepts."""
         found = self._graph.downstream((self.ids[name] for name in names), through)
         return {self._names[id] for id in found}
 

@@ -21,7 +21,7 @@ ZERO: dict[ir.Type, Any] = {
     ir.Plain("datetime"): timedelta(),
     ir.Plain("timedelta"): timedelta(),
 }
-"""The types whose sums are never rounded, each with the distance between equal values."""
+"""The types whose sums are never rounded, each with its zero difference."""
 Pair = tuple[ir.Expr, ir.Expr]
 
 

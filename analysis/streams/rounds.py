@@ -8,8 +8,8 @@ Round r + 1 depends on round r alone, so all nodes can close one round after the
 of each waiting rule gets a *stamp*, which is greater than the stamps of all that it depends on.
 `Rounds` in `programs/streams.py` closes the stamps in their order.
 
-Inputs must have ended before the first round.  Rules that work on them wait for stamps below those
-of all rounds.  Rules that read all rounds wait for stamps above them.
+Inputs must have ended before the first round.  A rule that only works on the inputs waits for a
+stamp below the stamps of all rounds.  A rule that reads all rounds waits for a stamp above them.
 """
 
 from __future__ import annotations
@@ -122,7 +122,8 @@ class _Rounds:
         waits = [*stamps.offsets]
         roles = [*dict.fromkeys(one.role for one in (*rules, *(wait.stated for wait in waits)))]
         inputs = sorted(name for name in feeding if flow.kind(name) == "input")
-        # These stamps are closed in any case, so that the rows under way have arrived after them.
+        # These stamps are always closed, even without any rows, so that all rows in transit have
+        # arrived afterwards.
         always = [FIRST + n for n in range(1, 2 + max(early.values(), default=0))]
         always += (LAST + n for n in range(1, 1 + max(late.values(), default=0)))
         for role in roles:

@@ -37,7 +37,7 @@ from bloomish.analysis.wiring import Unit
 from bloomish.notation.cluster import CompiledCluster
 
 PREFIX = "stream_"
-"""Begins each path under which collections are inserted."""
+"""The prefix of each path under which collections are inserted."""
 LATE = f"{PREFIX}late"
 """The path of the outputs with the rows that came too late."""
 TIMELY = f"{LATE}.timely_"
@@ -170,9 +170,9 @@ class Splice:
             self.deployed = with_durable(self.deployed, role, {name})
 
     def least(self, role: str, head: str, bounds: Sequence[tuple[ir.Atom, ir.Type, Rise]]) -> None:
-        """Let a scratch have the least value of some functions, once all their arguments are known.
+        """Fill `head` with the least value of some functions, once all their arguments are known.
 
-        The last column of each atom has such an argument, as a value of `Any`.
+        Each atom in `bounds` has its function's argument in the last column, as a value of `Any`.
         """
         names, body, values = choice_names(), list[ir.Literal](), list[ir.Expr]()
         times: dict[ir.Atom, ir.Var] = {}
@@ -214,7 +214,10 @@ class Splice:
     # -- waiting rules
 
     def wait(self, wait: Wait) -> None:
-        """Let a rule emit each window once, when it is below the scratch `given` under its path."""
+        """Make a rule emit each window once, as soon as it is below the bound in `given`.
+
+        That is the scratch `given` under the rule's path.
+        """
         role, path = wait.stated.role, path_of(wait)
         rules = role_of(self.deployed, role).program.rules
         rule = next(one for one in rules if one.name == wait.stated.rule.name)
@@ -299,9 +302,11 @@ class Splice:
 def finished(
     splice: Splice, survey: Survey, waits: Sequence[Wait], channels: Sequence[Name]
 ) -> Waiting:
-    """Reclaim what the waits no longer need, and let no crash lose a row on the way to them.
+    """Finish the insertion of waits: delete the rows that they no longer need.
 
-    The `channels` become FIFO.  Those on which results leave become durable.
+    Also make sure that no crash loses a row on its way to a wait.
+
+    The `channels` become FIFO.  The channels on which results leave become durable.
     """
     flow, reclaimed = splice.flow, survey.reclaimed(waits)
     for table, ways in reclaimed.items():

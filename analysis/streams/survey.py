@@ -5,7 +5,7 @@ stream row that helps to derive it, or to prevent it.  No rule on the way may de
 one, or read anything else that changes.  Then a bound on the times still to come is a bound on the
 values that can still change.
 
-Rows rest in *bases*: inputs, channels and tables.  Scratches only show the rows of bases.
+Rows are held in *bases*: inputs, channels and tables.  Scratches only show the rows of bases.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from bloomish.ir.text import expr_text
 from bloomish.ir.walk import atoms_of, mentions
 
 NO_TIME, MIXES = "there is no time in ", "it mixes windows: "
-"""How the two least telling reasons begin."""
+"""The beginnings of the two least informative reasons why a rule cannot wait."""
 WHOLE = ir.Const(0)
 """The window of a rule that has only one."""
 
@@ -89,8 +89,9 @@ class Survey:
             if is_time(column.type) and (allowed is None or Column(name, place) in allowed)
         }
         self._why_not: dict[Name, str] = {}
-        """For each base: the most telling reason why one of its columns is not timed."""
-        # A rule's window is among the timed columns, so it is chosen only when the others are gone.
+        """For each base: the most informative reason why one of its columns is not timed."""
+        # A rule chooses its window among the timed columns.  So first remove all columns that are
+        # untimed whatever the windows are.
         while lost := self._untimed(marked, by_window=False) or self._untimed(marked, True):
             self.timed.difference_update(lost)
 
@@ -102,7 +103,7 @@ class Survey:
         return [one for one in self.flow.rules if self.is_sink(one) and self._reads_stream(one)]
 
     def is_sink(self, one: Unit) -> bool:
-        """Return whether a rule derives rows from state that nobody can take back."""
+        """Return whether a rule turns state into rows that cannot be taken back."""
         head = self.flow.declared[self.flow.head(one)]
         lasts = head.kind in ("table", "channel") or head.final
         return lasts and one.rule.op != "<-" and not self.flow.is_prompted(one)
@@ -145,7 +146,7 @@ class Survey:
     def feeders(self, column: Column, by_window: bool = True) -> list[Feeder]:
         """Return what gives a table or a channel the values of a column.  Raise Untimed.
 
-        Unless it is `by_window`, a sink counts as a rule that does not wait.
+        Unless `by_window` is set, a sink counts as a rule that does not wait.
         """
         flow, found = self.flow, list[Feeder]()
         declared = flow.declared[column.of]
@@ -170,7 +171,7 @@ class Survey:
         return found
 
     def _untimed(self, marked: Set[Column], by_window: bool) -> list[Column]:
-        """Return the columns that count as timed so far, and are not."""
+        """Return the columns that are still in `timed`, but turn out not to be timed."""
         lost = []
         for column in sorted(self.timed - marked):
             try:
@@ -193,7 +194,10 @@ class Survey:
         return value
 
     def _trace(self, one: Unit, value: ir.Expr, above: tuple[Column, ...]) -> tuple[Path, ...]:
-        """Return how a value in a rule follows from timed columns.  `above` are being traced."""
+        """Return how a value in a rule follows from timed columns.
+
+        `above` has the columns that the recursion has already visited.
+        """
         self.check(one)
         for rank in (arg for arg in one.rule.args if isinstance(arg, ir.Aggregate)):
             groups = rank.by.items if isinstance(rank.by, ir.TupleExpr) else (rank.by,)
@@ -286,7 +290,7 @@ class Survey:
         return [one for one in readers if not is_view(one) and one not in windowed]
 
     def reclaimed(self, waits: Sequence[Wait]) -> dict[Name, list[tuple[Wait, Path]]]:
-        """Return the tables that only these rules need, each with its ways into their windows."""
+        """Return the tables that only these waits need, each with its paths to their windows."""
         found: dict[Name, list[tuple[Wait, Path]]] = {}
         for wait in waits:
             for path in wait.paths:
@@ -295,7 +299,10 @@ class Survey:
 
 
 def _most_telling(reasons: list[Untimed]) -> Untimed | None:
-    """Return the reason that says most.  Each column that is no window gives a dull one."""
+    """Return the most informative reason.
+
+    Every column that is not a window gives a trivial reason.
+    """
     dullness = {NO_TIME: 2, MIXES: 1}
     return min(
         reasons,

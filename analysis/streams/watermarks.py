@@ -35,7 +35,7 @@ CIRCLE = "its rows come back to it over a channel, so no watermark can pass"
 
 
 def marked_columns(flow: Flow) -> dict[Column, Column]:
-    """Return the column with the time of each input that has a watermark, and the watermark's."""
+    """Map the time column of each input that has a watermark to the column of that watermark."""
     return {
         Column(Name(role, input), place): Column(Name(role, one.input), one.place)
         for role, program in flow.programs.items()

@@ -77,7 +77,8 @@ class Blame:
             conclusions = self.by_head.get(node, [])
             fine = [c for c in conclusions if c.mode is not NONDET]
             if fine and len(fine) < len(conclusions):
-                # A module does not answer for what its user does to its collections.
+                # Prefer a rule that hands rows to a module, because the module's promise does not
+                # cover such a rule.
                 gives = self.inference.known.contracts.gives
                 rest = next(c for c in reversed(conclusions) if c.mode is NONDET)
                 rest = next((c for c in conclusions if gives(c.unit)), rest)
@@ -184,7 +185,10 @@ def shipped_protocol(system: System, unit: Unit) -> str:
 
 @cache
 def _shipped_module(file: str) -> str:
-    """Return the module of bloomish that a file belongs to, or "".  The book is for reading."""
+    """Return the module of bloomish that a file belongs to, or "".
+
+    The programs of the book do not count, because their rules are meant to be read.
+    """
     path = Path(file).resolve()
     if not file or not path.is_relative_to(SHIPPED) or path.is_relative_to(SHIPPED / "book"):
         return ""

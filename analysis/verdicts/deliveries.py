@@ -1,4 +1,4 @@
-"""Which rows can a crash lose for good?  Those that are sent once, for a table that lasts.
+"""Finds the rows that a crash can lose for good: rows sent once, for a durable table.
 
 A score board stores each result, and tells the others about it:
 
@@ -61,7 +61,8 @@ class Deliveries:
     def behind(self, collection: str) -> list[Finding]:
         """Return the losses that make a collection differ between nodes for good.
 
-        They are those of the nearest durable tables. The next ones show once these are fixed.
+        Only the losses at the nearest durable tables are returned.  Earlier losses show once these
+        are fixed.
         """
         if not any(loss.differs for loss in self.losses.values()):
             return []
@@ -120,8 +121,8 @@ class Deliveries:
     def _is_judged(self, node: Node) -> bool:
         """Return whether a table promises its users that its rows survive crashes.
 
-        The tables of a protocol do not: it deals with lost rows itself.  Nor do those that only
-        inserted coordination fills.
+        The tables of a protocol make no such promise, because the protocol deals with lost rows
+        itself.  Neither do the tables that only inserted rules fill.
         """
         units = self.system.producers[node.id]
         return (
@@ -145,10 +146,11 @@ class Deliveries:
             yield from self._forgotten(table)
 
     def _sources(self, collection: str) -> Mapping[str, None]:
-        """Return a collection and all whose rows lead to its rows.
+        """Return a collection and all collections that feed it.
 
         The search ends at decided logs, and at durable tables that keep their rows, because these
-        are judged themselves.  What a rule negates is left out: mostly, it only ends a repetition.
+        are judged themselves.  A negated collection is left out, because it usually only stops a
+        resend.
         """
         if collection not in self._known_sources:
             found = self._known_sources[collection] = {collection: None}
@@ -172,7 +174,7 @@ class Deliveries:
         return self._may_lose(unit) and not self._repetition.repeats(unit)
 
     def _emptied_early(self, unit: Unit, table: str) -> str:
-        """Return a table whose rows a rule sends until they are gone, perhaps too early, or ""."""
+        """Return the table from which a rule sends, if it may lose a row before delivery; or ""."""
         if self._may_lose(unit) and not self._sends_once(unit):
             return self._outboxes.emptied_early(unit, table)
         return ""
@@ -213,7 +215,10 @@ class Deliveries:
         return queue
 
     def _reaches_several(self, unit: Unit, column: int = 0) -> bool:
-        """Return whether a rule sends each row to several nodes, which a column of it names."""
+        """Return whether a rule sends each row to several nodes.
+
+        `column` is the head column that names the receiver.
+        """
         memo = (unit.id, column)
         if memo not in self._several:
             self._several[memo] = False  # a cycle adds no receivers
@@ -266,7 +271,7 @@ class Deliveries:
     # ------------------------------------------------- what a receiver keeps in memory
 
     def _forgotten(self, table: str) -> Iterator[Loss]:
-        """Yield the rules that still need rows from memory after their first tick there."""
+        """Yield a loss for each rule that waits with rows from memory, which a crash can erase."""
         for node in self._sources(table):
             for unit in self.system.producers[node]:
                 for use in unit.positives if self._waits(unit) else ():
@@ -305,7 +310,10 @@ class Deliveries:
         )
 
     def _is_step_of_command(self, view: Node) -> bool:
-        """Return whether a log waits for a view.  A node commits it together with the command."""
+        """Return whether a log waits for a view.
+
+        Such a view is committed together with the command.
+        """
         steps = command_steps(self.system.program(view.role))
         return any(unit.rule.head in steps for unit in self.system.readers[view.id])
 

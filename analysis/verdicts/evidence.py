@@ -41,7 +41,7 @@ class Evidence:
         sources: frozenset[str] = frozenset(),
         fifo_logs: bool = False,
     ) -> None:
-        """Take the collections `sources` for inputs: nobody asks what fills them."""
+        """Treat the collections `sources` as inputs, and ignore the rules that fill them."""
         self.system, self.replicas, self._sources = system, replicas, sources
         given = {
             name: frozenset(
@@ -53,7 +53,7 @@ class Evidence:
         self._rest = Rest(system)
 
     def own(self, place: Place) -> Place:
-        """Return this prover's place for that of another one."""
+        """Return this prover's place that corresponds to a place of another prover."""
         return self.prover.place(place.role.name, place.name)
 
     def places(self, id: str) -> list[Place]:
@@ -91,7 +91,10 @@ class Evidence:
         return all(is_ordered(one) and ordered.prover.function(one) for one in ordered.places(id))
 
     def judge(self, id: str, proposed: Word) -> Judgement:
-        """Return the word for a collection.  FIFO channels count as logs only if it needs that."""
+        """Return the word for a collection.
+
+        FIFO channels count as logs only if there is no proof otherwise.
+        """
         found = self._judge(id, proposed)
         if found.proof or not self.fifo_senders(id):
             return found
@@ -104,7 +107,8 @@ class Evidence:
         places, gaps = self.places(id), []
         for place in places if proposed == FLAGGED else ():
             if any(one.guard and not one.given for one in upstream(place)):
-                return Judgement(FLAGGED, (), missing("ENDS", place))  # its order is a protocol's
+                # A protocol decides the order of its rows.
+                return Judgement(FLAGGED, (), missing("ENDS", place))
         for found in self._attempts(places, proposed):
             if found.proof.gap is None:
                 return found
@@ -121,7 +125,8 @@ class Evidence:
         }
         if proposed in ("convergent", "local"):
             yield attempts.pop(proposed)()
-        if proposed == FLAGGED:  # the inference knows these two well
+        # The inference recognizes `snapshot` and `local` reliably, so they are not tried.
+        if proposed == FLAGGED:
             del attempts["snapshot"], attempts["local"]
         for attempt in attempts.values():
             yield attempt()
@@ -134,7 +139,8 @@ class Evidence:
             found = replace(found, has_its_key=has_its_key)
         rules = [(one, i, rule.name) for one in places for i, rule in enumerate(one.rules)]
         names = frozenset(name for *_, name in rules)
-        if found.mode is None and len(names) > 1:  # perhaps only another rule is to blame
+        # Some of the rules may be monotone, even though the collection is not.
+        if found.mode is None and len(names) > 1:
             falling = {name for one, i, name in rules if not self.prover.stands(one, i)}
             found = replace(found, rising=names - falling)
         return None if found == Proved() else found
@@ -147,13 +153,14 @@ class Evidence:
         return self._with_fifo_logs.mode(id)
 
     def _own_rules(self, id: str) -> list[Place]:
-        """Return the places whose rules fill a collection, or none if a protocol has a part."""
+        """Return the places whose rules fill a collection, or [] if a protocol is involved."""
         places = [sent for place in self.places(id) for sent in place.senders or [place]]
         sources = [one for place in places for one in slice_of(place) if one.arrives]
         logs = (one for one in sources if one.sequence and one.promise)
         if any(one.guard and not one.promise for one in (*places, *sources)) or any(logs):
-            return []  # its order is a protocol's
-        return [] if any(map(self._is_handed_over, places)) else places  # a seal gives no row back
+            return []  # a protocol decides the order of its rows
+        # Rows that are handed to a seal cannot be taken back.
+        return [] if any(map(self._is_handed_over, places)) else places
 
     def _mode(self, id: str) -> Proved | None:
         prover, places = self.prover, self._own_rules(id)
@@ -162,7 +169,8 @@ class Evidence:
         sources = [one for place in places for one in slice_of(place) if one.arrives]
         proof = every(map(prover.has_no_conflict, places)) and every(map(prover.function, places))
         if proof and not all(prover.has_no_conflict(rows) for p in sources for rows in p.needs):
-            return Proved(NONDET, frozenset(), "cursor")  # the rows that it passes are to blame
+            # The rows that the cursor passes may conflict.
+            return Proved(NONDET, frozenset(), "cursor")
         kept = proof and every(map(prover.keeps, places))
         passing = any(place.passing for place in places)
         if not (kept if passing or places[0].collection.final else proof):
@@ -180,7 +188,7 @@ class Evidence:
         """Return whether several nodes hold a collection."""
         places = self.places(id)
         if self.system.nodes[id].kind == "channel" and self.system.closed:
-            return False  # its verdict is about all that is sent
+            return False  # the verdict covers all messages together
         return any(self.prover.is_replicated(place.role) for place in places)
 
     def has_replicas(self, id: str) -> bool:
@@ -219,7 +227,7 @@ class Evidence:
         )
 
     def _arrives(self, place: Place) -> bool:
-        """Return whether nodes can come to rest with a source, and no crash loses a row of it."""
+        """Return whether a source stops changing in the end, and no crash loses a row of it."""
         if place.senders:
             units = self.system.producers[place.id]
             if any(map(self._rest.is_endless, units)):
@@ -238,7 +246,7 @@ class Evidence:
         )
 
     def _is_forgotten(self, table: Place) -> bool:
-        """Return whether a table is in memory, and its senders store that it has their rows."""
+        """Return whether a table is in memory, although its senders durably note its receipt."""
         lasting = (one for one in upstream(table) if one.table and one.collection.durable)
         negated = {
             a.collection

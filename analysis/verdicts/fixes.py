@@ -107,7 +107,7 @@ def _join(system: System, unit: Unit) -> Iterator[Fix]:
 
 
 def _meeting(system: System, unit: Unit) -> Unit:
-    """Return the rule that joins what arrives: this one, or one from which it has its rows."""
+    """Return the rule that joins the arriving rows: this rule, or one that feeds it."""
     units = [unit]
     for one in units:
         arriving = [use.node for use in one.positives if use.node in system.asynchronous]
@@ -149,7 +149,9 @@ def _overwrite(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
     name, (values, type_) = _name(system, unit.head), _values(system, unit, finding)
     writers = system.producers[unit.head]
     if any(_tests_old_row(system, writer) for writer in writers):
-        pass  # no rewrite helps: the change that comes first passes the test, so it needs an order
+        # No rewrite helps. Whichever change comes first passes the test, so the changes need an
+        # order.
+        pass
     elif any(map(_computes_from_old_row, writers)):
         # A lattice would keep one of two changes that were made to the same row.
         yield Fix(

@@ -1,4 +1,8 @@
-"""What lacks a proof: the fact about a point of order, and the points behind a gap."""
+"""Explains missing proofs.
+
+It names the unproved fact about a point of order, and the points of order that may explain a gap in
+a proof.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +54,7 @@ def missing_fact(system: System, finding: Finding) -> str:
 def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[Finding, ...]:
     """Return the findings that may explain a gap; there is at least one.
 
-    `blame` has those of the inference before any proof has withdrawn one.
+    `blame` has the findings of the inference from before any proof withdrew some.
     """
     is_key = gap.is_about_a_key
     found = [

@@ -133,8 +133,8 @@ class State(NamedTuple):
 def _annotations(state: State, gate: Gate) -> list[blazes.Annotation]:
     """Return the annotations of a path.
 
-    An order-sensitive rule before a write affects the stored state. One after the last write only
-    reads a state that is the same everywhere in the end.
+    An order-sensitive rule before a write affects the stored state. Such a rule after the last
+    write only reads the state, which ends the same everywhere.
     """
     if state.before:
         return [blazes.Annotation(False, True, gate)]

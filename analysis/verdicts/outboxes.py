@@ -42,7 +42,10 @@ class Outboxes:
         return ""
 
     def _carried(self, sending: Unit) -> Sequence[Use]:
-        """Return the tables whose values a rule sends; without any, all that it needs."""
+        """Return the atoms on tables whose values a rule sends.
+
+        If there are none, return all its atoms on tables.
+        """
         sent = _variables(sending.rule.args)
         stored = [use for use in sending.positives if self.system.nodes[use.node].persisted]
         return [use for use in stored if variables_of(use.atom) & sent] or stored
@@ -60,7 +63,7 @@ class Outboxes:
     def _has_arrived(self, sending: Unit, kept: Use, end: Unit) -> bool:
         """Return whether a row is only taken away once all of its receivers have it.
 
-        One of them is enough if a message only asks a question.
+        If the message only asks a question, one receiver is enough.
         """
         answers = [use for use in end.positives if not self.system.is_own_row(end, use)]
         return (
@@ -86,7 +89,7 @@ class Outboxes:
         return not clocks and _variables((*sending.rule.args, *tests)) <= known
 
     def _acknowledges(self, ack: Use, sending: Unit, kept: Use, end: Unit) -> bool:
-        """Return whether an atom says that the message for the very row that goes has arrived."""
+        """Return whether an atom acknowledges the message for the very row that is removed."""
         traced, message = self.lineage.trace(ack.node, sending.head), sending.rule.args
         if traced is None:
             return False
@@ -102,17 +105,17 @@ class Outboxes:
             return False  # another rule's message may be acknowledged instead
         own = self._returns_to_sender(sending, ack.node)
         if not own and any(mentions(arg, ir.Here) for arg in message):
-            return False  # or another node's
+            return False  # another node's message may be acknowledged instead
         level, named = Level.NODE if own else Level.RUN, {i for i, _ in carried}
         return len(self.dependencies.determined(kept.node, named, level)) == len(end.rule.args)
 
     def _returns_to_sender(self, sending: Unit, node: str) -> bool:
-        """Return whether a node only holds rows that come from messages of its own."""
+        """Return whether a node has only those rows of `node` that its own messages have caused."""
         columns = self.lineage.holder(node, sending.head)
         return any(sending.rule.args[column] == ir.Here() for column in columns)
 
     def _counts_all(self, end: Unit) -> bool:
-        """Return whether a rule waits until one number of members is equal to another."""
+        """Return whether a rule waits until two counts of nodes are equal."""
         counts: list[ir.Expr] = [
             use.atom.args[place]
             for use in end.positives
@@ -130,7 +133,7 @@ class Outboxes:
     def _any_answer_will_do(self, sending: Unit, answer: Use) -> bool:
         """Return whether a message has no effect but an answer that all receivers give alike.
 
-        Then nobody misses the message that one receiver never got.  The answers may be counted at
+        Then it does no harm if one receiver never gets the message.  The answers may be counted at
         the node that asks.
         """
         system, args = self.system, answer.atom.args

@@ -1,9 +1,9 @@
-"""The word `protocol`: each missing proof lies in rules that a `protocol(by=...)` declares.
+"""The verdict `protocol`: only rules that a `protocol(by=...)` covers lack a proof.
 
 The collections of these rules then count as sources, like inputs.  All other rules need a proof:
-those that feed the protocol, and those that read its results.  A rule needs none if only protocols
-decide when it fires: no other message, input, timer or clock reaches it at its node.  Nor does a
-rule that only hands a protocol's results to a protocol.
+those that feed the protocol, and those that read its results.  A rule needs no proof if only
+protocols decide when it fires: no other message, input, timer or clock reaches it at its node.  Nor
+does a rule that only hands a protocol's results to a protocol.
 """
 
 from __future__ import annotations
@@ -53,7 +53,8 @@ class Protocols:
         logs = inference.known.lineage.logs
         reached = self.system.downstream(doubtful, lambda unit: unit.head not in logs)
         self.heirs = {id for id in reached - racing if inference.modes[id] is NONDET}
-        """The collections that get their doubts from protocols, and have no point of order."""
+        """The collections that are `Nondet` only because a protocol feeds them, and that have no
+        point of order of their own."""
         self.sources = frozenset(doubtful | self._following(racing))
         self._fed = self.system.downstream(self.promises)
         self._cuts: dict[frozenset[str], Evidence] = {}
@@ -70,11 +71,11 @@ class Protocols:
         )
 
     def feed(self, id: str) -> bool:
-        """Return whether a protocol has a part in a collection."""
+        """Return whether a protocol feeds a collection."""
         return id in self._fed
 
     def _following(self, racing: set[str]) -> set[str]:
-        """Return the heirs that read nothing but what protocols decide."""
+        """Return the `heirs` that read only what protocols decide."""
         system, lineage = self.system, self.inference.known.lineage
         arriving = {id for id, node in system.nodes.items() if node.kind in SOURCES}
         timed = {unit.head for unit in system.units if lineage.clocks(unit)}
@@ -93,7 +94,7 @@ class Protocols:
         return tuple(finding for one in declared for finding in one.findings)
 
     def judge(self, id: str, expected: Word, found: Judgement | None = None) -> Judgement:
-        """Return `protocol`, or the first gap that no protocol answers for.
+        """Return the verdict `protocol`, or the first gap that no protocol's promise covers.
 
         `found` is the failed attempt to prove the collection as a whole, if there was one.
         """
@@ -136,7 +137,10 @@ class Protocols:
         return self._cuts[sources]
 
     def _answers_for(self, id: str, gap: Gap) -> bool:
-        """Return whether a gap is a protocol's.  Who declares a log must still keep its pace."""
+        """Return whether a protocol's promise covers a gap.
+
+        Rules behind a declared log must still be proved to ignore empty ticks.
+        """
         if gap.is_about_a_key and self._copies_a_key(id):
             return True
         follows_a_log = is_ordered(gap.place)

@@ -1,4 +1,4 @@
-"""Rejections: what misses a row because the row caused a key conflict elsewhere.
+"""Finds the collections that miss a row because the row caused a key conflict elsewhere.
 
 A row that causes a key conflict is rejected as a whole, so no rule sees it:
 
@@ -44,8 +44,8 @@ def rejections(inference: Inference) -> Mapping[str, tuple[Finding, ...]]:
 def _may_conflict(inference: Inference, unit: Unit) -> bool:
     """Return whether a rule may cause a key conflict.
 
-    `<=` and `<+` do with any row of the table, `<+-` only with a row that another rule or another
-    message gives the table in the same tick.
+    A rule with `<=` or `<+` can conflict with any row of the table.  A rule with `<+-` can conflict
+    only with a row that another rule or another message gives the table in the same tick.
     """
     head = inference.system.nodes[unit.head]
     if unit.op != "<+-":

@@ -54,7 +54,7 @@ class Repetition:
         ) and not self._stops_by_itself(unit)
 
     def _only_prompts(self, use: Use) -> bool:
-        """Return whether an atom reads a timer without its number: it fires again."""
+        """Return whether an atom reads a timer without its number, so the rule fires repeatedly."""
         return self.system.nodes[use.node].kind == "periodic" and all(
             isinstance(argument, ir.Wild) for argument in use.atom.args
         )
@@ -62,7 +62,8 @@ class Repetition:
     def _stops_by_itself(self, unit: Unit) -> bool:
         """Return whether a rule ends as soon as it has sent, without waiting for any answer.
 
-        `task(to, t) <~ tasks(t) & workers(to) & notin(sent(t))` does, with `sent(t) <+ tasks(t)`.
+        An example is `task(to, t) <~ tasks(t) & workers(to) &
+        notin(sent(t))`, together with `sent(t) <+ tasks(t)`.
         """
         head = self.system.nodes[unit.head]
         if head.persisted:

@@ -86,7 +86,7 @@ class Guess:
     findings: tuple[Finding, ...]
     blame: Blame
     rejected: bool = False
-    """Whether all that is wrong is that a key conflict may reject rows behind the collection."""
+    """Whether the only problem is that a key conflict may reject rows that feed the collection."""
 
 
 class Judge:
@@ -133,7 +133,10 @@ class Judge:
         return _renumbered(report)
 
     def races(self) -> list[str]:
-        """Return the flagged collections that have a point of order.  No others are judged."""
+        """Return the flagged collections that have a point of order.
+
+        Other collections are not judged, which saves time.
+        """
         return [id for id in self.system.sinks if self._suspects(id) and self._is_flagged(id)]
 
     def _is_flagged(self, id: str) -> bool:
@@ -151,7 +154,10 @@ class Judge:
 
     @cached_property
     def after_sharing(self) -> Blame | None:
-        """The inference if what is proved to reach all replicas counts as an input, or None."""
+        """A second inference, in which rows proved to reach all replicas count as inputs.
+
+        It is None if there are no such rows.
+        """
         shared = frozenset(place.id for place in self.evidence.shared)
         if not shared:
             return None
@@ -159,7 +165,7 @@ class Judge:
         return Blame(infer(cut, whole=self.inference.known), self.system)
 
     def _agreed(self) -> frozenset[str]:
-        """Return the collections on which replicas agree although the outcome is open."""
+        """Return the collections on which replicas agree, although runs may differ."""
         second = (self.after_sharing or self.blame).inference.modes
         return frozenset(
             id
@@ -250,11 +256,12 @@ class Judge:
     def _judged(self, id: str, guess: Guess) -> Judgement:
         """Return the best word that is proved for a collection."""
         if any(finding.kind is PointKind.FORGOTTEN for finding in guess.findings):
-            return Judgement(FLAGGED, (), every([]))  # proofs know no crashes
+            return Judgement(FLAGGED, (), every([]))  # The proofs do not model crashes.
         if guess.word == "protocol":
             return self.protocols.judge(id, guess.word)
         found, units = self.evidence.judge(id, guess.word), map(self._unit, guess.findings)
-        gives = self.inference.known.contracts.gives  # such a rule must not take rows back
+        # A rule that hands rows to a module must not take them back.
+        gives = self.inference.known.contracts.gives
         if found.proof or not self.protocols.feed(id) or any(map(gives, units)):
             return found
         declared = self.protocols.judge(id, guess.word, found)
@@ -264,7 +271,7 @@ class Judge:
     def _explains(self, guess: Guess, gap: Gap) -> bool:
         """Return whether the points of order say why a proof is missing.
 
-        They do not if all that is missing is a key, and none of them is about one.
+        They do not if only a key lacks a proof, and none of the points is about a key.
         """
         is_key = gap.is_about_a_key and not any(one.kind in RACES for one in guess.findings)
         only_key = is_key and self.evidence.prover.function(gap.place)
@@ -310,7 +317,8 @@ class Judge:
             return "Diverge"
         if word != FLAGGED == guess.word:
             label = {"monotone": "Async", "snapshot": "Run"}.get(word, "Inst")
-        # With one decided log, and with choices that reach all nodes, only runs differ.
+        # If replicas follow one log, or share all their choices, they agree within a run.  Only
+        # different runs may differ.
         agreed = word == "convergent" or (word == "ordered" and label in ("Inst", "Diverge"))
         return "Run" if agreed and id not in self.split else label
 
@@ -340,7 +348,7 @@ class Judge:
         return self.system.units[finding.unit]
 
     def _flag(self, finding: Finding, blame: Blame, id: str, is_open: bool) -> Flag:
-        """Return a point with its path.  No protocol answers for one that `is_open`."""
+        """Return a point with its path.  If `is_open`, no protocol counts as guarding the point."""
         key = finding, is_open and bool(self._guards(finding.unit))
         if key not in self.points:
             point = self._described(f"P{len(self.points) + 1}", finding, blame)
@@ -395,7 +403,7 @@ class Judge:
 
 
 def _renumbered(report: Report) -> Report:
-    """Give the first numbers to the points that no protocol guards: the short report has these."""
+    """Give the first numbers to the unguarded points, which the short report shows."""
     ranked = sorted(report.points, key=lambda point: bool(point.guards))
     if ranked == list(report.points):
         return report
@@ -404,7 +412,7 @@ def _renumbered(report: Report) -> Report:
 
 
 def _inside(system: System, id: str) -> str:
-    """Return the shipped protocol that keeps a collection for itself, or ""."""
+    """Return the shipped protocol to which a collection is internal, or ""."""
     units = (*system.producers[id], *system.readers[id])
     protocols = [shipped_protocol(system, unit) for unit in units]
     if not protocols or not all(protocols):

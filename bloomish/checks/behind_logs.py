@@ -1,4 +1,4 @@
-"""What an inserted log feeds that a snapshot of another replica cannot bring.
+"""Finds the collections behind an inserted log that another replica's snapshot cannot restore.
 
 A snapshot takes the place of commands.  That is right for a table that is equal at all replicas.
 It is wrong for a table that *depends on its node*: on a command that is addressed to some nodes, on
@@ -21,8 +21,8 @@ from bloomish.ir.once import once_per_program
 from bloomish.ir.walk import atoms_of, chooses, walk
 
 ORDERED, SEEN = ".ordered_", ".at_"
-"""What follows the path of a log in the names of two kinds of view: its commands for this node, and
-its commands for any node."""
+"""The infixes, after the path of a log, in the names of two kinds of views.  One kind has the log's
+commands for this node, and the other its commands for any node."""
 UNPROVED = "unproved"
 """A const of a log: the tables in its snapshots that are not proved to be equal at all replicas."""
 BOXES = ("submit", "keep")
@@ -76,7 +76,7 @@ def behind_logs(program: ir.Program) -> Mapping[str, BehindLog]:
 
 
 def without_own_snapshots(program: ir.Program) -> ir.Program:
-    """Return a program whose snapshots neither carry nor replace the tables of single nodes."""
+    """Return a program whose snapshots leave out the tables that depend on their node."""
     copied = {(path, one) for path, log in behind_logs(program).items() for one in log.copied}
 
     def copies(rule: ir.Rule) -> bool:
@@ -116,8 +116,8 @@ class _Flow:
         program, declared = self._program, self._declared
         fed = self._reached([f"{path}.deliver"])
         views = [rule for rule in self._readers[f"{path}.deliver"] if ORDERED in rule.head]
-        # The shared state expects snapshots.  Its clients learn that an answer may be lost, and
-        # its tables in memory only wait for answers and for the time.
+        # The shared state is built to tolerate snapshots.  Its clients are told that an answer may
+        # be lost.  Its in-memory tables only hold what waits for an answer or for a time.
         expects_gaps = any(CALLS in text for rule in views for text in _texts(rule))
         tables = [
             name
@@ -187,7 +187,7 @@ class _Flow:
     # -- what depends on its node
 
     def _why_own(self) -> defaultdict[str, set[str]]:
-        """Return, for each collection, the collections where its dependence on the node begins."""
+        """Return, for each collection, the collections that make it depend on its node."""
         addresses = self._address_columns()
         starts = {
             name
@@ -219,7 +219,7 @@ class _Flow:
         return addresses
 
     def _is_forwarded(self, table: str) -> bool:
-        """Return whether each addressed command that feeds a table also does so at the others.
+        """Return whether each command for one node that feeds a table also feeds it at the others.
 
         The receiver of such a command forwards its row.  Replicas then usually end equal.
         """

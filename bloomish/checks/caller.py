@@ -1,10 +1,11 @@
 """`caller()`: who makes the current call of a service.
 
-The program as data has no such word.  An operation that reads it gets a last parameter, which only
-a client's connection fills.  A first rule refuses the call if that parameter is "".  So the prover,
-the compiler and the model treat the caller as they treat any argument.
+The IR has no node for `caller()`.  An operation that reads the caller gets a last parameter, which
+only a client's connection fills.  A first rule refuses the call if that parameter is "".  So the
+prover, the compiler and the model treat the caller as they treat any argument.
 
-Until then, `caller()` is a variable that an input binds, so that all other checks know its type.
+Until this rewrite, `caller()` is a variable that an input binds, so that all other checks know its
+type.
 """
 
 from __future__ import annotations
@@ -75,7 +76,7 @@ def tied_to_calls(program: ir.Program, service: ir.Service) -> ir.Program:
 
 
 def _personal(program: ir.Program, of_calls: set[str]) -> set[str]:
-    """Return the input of the caller, and the scratches that depend on it, but on no operation."""
+    """Return the caller's input, and the scratches that depend on it but on no operation."""
     scratches = {one.name for one in program.collections if one.kind == "scratch"}
     scratches = {name for name in scratches - of_calls if "." not in name}
     found = [CALLER.name]

@@ -1,4 +1,7 @@
-"""Finds the blind drops of a service: those that read their table only for the rest of the row."""
+"""Finds the blind drops of a service.
+
+A drop is *blind* if it deletes by key, and reads its table only to fetch the rest of the row.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ def blind_body(service: Written, rule: ir.Rule) -> tuple[ir.Literal, ...] | None
 
 
 def filters_its_keys(service: Written, rule: ir.Rule) -> bool:
-    """Return whether a drop would be blind, but for values that its key cannot have."""
+    """Return whether a drop is not blind only because its table filters out invalid keys."""
     keys = _without_fetch(service, rule)
     return keys is not None and is_safe(keys) and not derives_keys(service.program, keys)
 
@@ -45,7 +48,8 @@ def _without_fetch(service: Written, rule: ir.Rule) -> ir.Rule | None:
 def derives_keys(program: ir.Program, rule: ir.Rule) -> bool:
     """Return whether a rule with only the key columns in its head is well formed.
 
-    If it is not, the table binds a variable, or keeps out values that its key cannot have.
+    If it is not well formed, the drop needs its table: to bind a variable, or to filter out values
+    that the key cannot have.
     """
     table = next(one for one in program.collections if one.name == rule.head)
     keys = ir.Collection("", "scratch", table.columns[: len(rule.args)])

@@ -1,7 +1,7 @@
 """Finds rules that derive rows without end, once they have derived one: `n(x + 1) <= n(x)`.
 
 Each rule of a cycle passes columns on, and may add a constant to them.  The cycle is endless if one
-column moves in each round, and nothing that the rules test does.
+column changes in each round, and no value that the rules test changes.
 """
 
 from __future__ import annotations
@@ -134,7 +134,7 @@ def _repeats(rule: ir.Rule) -> bool:
 def _stays_true(
     test: ir.Expr | ir.Literal, values: Mapping[str, _Moved | None], steps: Sequence[float | None]
 ) -> bool:
-    """Return whether a test is a bound from which its variable moves away."""
+    """Return whether a test is a bound that stays true, because its variable moves away from it."""
     match test:
         case ir.Binary(op, left, ir.Const(int() | float())) if op in _BELOW:
             value = _value(left, values)

@@ -503,7 +503,7 @@ class ExpressionChecker:
 
 
 def _check_template(template: ir.Expr, values: int) -> None:
-    """Refuse a template that a caller could choose, or that looks into its values."""
+    """Refuse a template that is not a constant, or that reads attributes or items of its values."""
     fix = 'write a `{}` for each value: `formatted("{}: {:.2f}", item, price)`'
     if not isinstance(template, ir.Const):
         raise Clash("LAT03", f"the template `{expr_text(template)}` is not a constant", fix)

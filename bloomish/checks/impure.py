@@ -41,7 +41,7 @@ _BY_DEFAULT = {
     **{f"time.{name}": CLOCK for name in ("localtime", "gmtime", "ctime", "asctime")},
     **dict.fromkeys(("random.Random", "random.seed", "numpy.random.default_rng"), CHANCE),
 }
-"""What each of these functions reads if it gets no argument."""
+"""What each of these functions reads if it is called without an argument."""
 _SETS = {"set", "frozenset", "Set", "FrozenSet", "AbstractSet", "SetUnion"}
 _SET_METHODS = {"union", "intersection", "difference", "symmetric_difference", "copy"}
 _IN_ORDER = {"list", "tuple", "iter", "enumerate", "zip", "map", "str", "repr", "join"}

@@ -256,7 +256,7 @@ def _argument_laws(
 ) -> list[Broken]:
     """Check how the result changes when a lattice argument grows.
 
-    Only built-in methods say this; a user's mark is about the receiver alone.
+    Only built-in methods declare this.  A user's mark is only about the receiver.
     """
     for place, (sign, parameter) in enumerate(zip(method.polarity[1:], parameters, strict=False)):
         if sign == "0" or not isinstance(parameter, ir.Lattice):

@@ -37,7 +37,7 @@ Position = tuple[int, int]
 
 
 class Doubt(IntEnum):
-    """What speaks against a use of a cell."""
+    """How far a use of a cell is from being certainly monotone."""
 
     NONE = 0
     CORNER = 1
@@ -104,16 +104,16 @@ class Monotonicity:
             self._judge_head(head)
 
     def needed_whole(self, passing: Set[str]) -> set[str]:
-        """Return the cells of `passing` rows that must be read merged.
+        """Return the cells of one-tick (`passing`) rows that the rule must read fully merged.
 
-        Their parts would give less.
+        If the parts of such a value arrived in separate ticks, the rule would derive less.
         """
         if not passing:
             return set()
         looks = Counter(part.name for part in walk(self._rule) if isinstance(part, ir.Var))
         used = {name for name in passing if looks[name] > 1}
         if self._is_tested and len(used) > 1:
-            return used  # one part may pass a test, and another one have the value
+            return used  # one part may pass the test while another has the value
         again = (
             motion.cells
             for name, motion in self._moving.items()
@@ -129,7 +129,7 @@ class Monotonicity:
     # ---------------------------------------------------------------------- rules
 
     def _bind(self, growing: Mapping[Position, ir.Lattice]) -> None:
-        """Find the cells.  A variable that a column of fixed values binds is none."""
+        """Find the cells.  A variable that is also bound by a column of fixed values is no cell."""
         atoms = {n: one for n, one in enumerate(self._rule.body) if isinstance(one, ir.Atom)}
         taken = {
             arg
@@ -236,7 +236,7 @@ class Monotonicity:
         after: str = "",
         is_test: bool = False,
     ) -> None:
-        """Note a use that needs its value to stay or to go up."""
+        """Record a use whose value must stay the same or go up, with an objection if it may not."""
         doubt = motion.doubt if motion.way in (FIXED, UP) else Doubt.FALLS
         if doubt:
             what = f"{before}`{expr_text(part)}`{after}"
@@ -247,7 +247,10 @@ class Monotonicity:
             self._whole |= motion.cells
 
     def _aggregate(self, aggregate: ir.Aggregate, column: ir.Type) -> Motion:
-        """Return how an aggregate moves in its column.  It is FIXED if it only needs more rows."""
+        """Return how an aggregate moves in its column.
+
+        The result is FIXED if only new rows can change the aggregate, and no growing cell.
+        """
         value = self._into(aggregate.value, column) if aggregate.value else Motion()
         by = self._into(aggregate.by, BOOL) if aggregate.by else Motion()
         if grows(aggregate, column):
@@ -261,7 +264,7 @@ class Monotonicity:
     # ---------------------------------------------------------------- expressions
 
     def _into(self, expr: ir.Expr, type_: ir.Type) -> Motion:
-        """Return how a value moves in the order of a type.  In a plain type, it must stay."""
+        """Return how a value moves in the order of a type.  In a plain type, it must not change."""
         if self._is_fixed(expr):
             return Motion()
         if not isinstance(type_, ir.Lattice):

@@ -38,7 +38,7 @@ def narrow(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
 
 
 def narrow_rule(checker: RuleChecker, rule: ir.Rule) -> None:
-    """Raise a ProgramError if a rule has such a value."""
+    """Raise a ProgramError if a rule puts a possible None, or any text, where it must not go."""
     try:
         _Rule(checker, rule).check()
     except Clash as clash:

@@ -1,4 +1,4 @@
-"""Finds the rows of tables that a call of a service may touch, as far as the call alone says it.
+"""Finds the rows of tables that a call of a service may touch, judged from the call alone.
 
 An *origin* is a value that follows from the call, and whose computation cannot fail: an argument,
 a field or an element of one, the id, or a constant.  Partitions and the batches of the log both
@@ -40,7 +40,7 @@ class Origin:
 
     @property
     def route(self) -> Route:
-        """The same as plain data, which `values_at` follows."""
+        """The origin as plain data, which `values_at` can follow."""
         return _route(self.value, self.ranging)
 
 
@@ -59,7 +59,10 @@ class Access:
 
 
 def exact(type_: ir.Type, names: Mapping[str, str] = SPLITTING) -> str:
-    """Return a name for a type whose equal values look the same, else "".  1 equals 1.0."""
+    """Return a name for a type whose equal values also look the same, or else "".
+
+    For example, `Any` is not such a type, because 1 equals 1.0.
+    """
     if isinstance(type_, ir.TupleOf):
         items = [exact(item, names) for item in type_.items]
         return f"({','.join(items)})" if items and all(items) else ""
@@ -107,7 +110,10 @@ class _Tracer:
     def _columns(
         self, name: str, args: Sequence[ir.HeadArg], known: Mapping[str, Origins]
     ) -> tuple[Origins, ...]:
-        """Return the origins of a row.  A tuple in a column of no type could grow without end."""
+        """Return the origins of each column of a row.
+
+        A tuple in an untyped column has none, because it could grow without end.
+        """
         columns = self._service.collections[name].columns
         return tuple(
             None
@@ -235,7 +241,7 @@ class _Tracer:
 
 
 def _identifying(rule: ir.Rule, columns: Sequence[ir.Column]) -> list[int]:
-    """Return the places of a head by which its rows are independent of each other."""
+    """Return the head columns by which a rule's rows can be computed independently."""
     keyed = any(one.key or isinstance(one.type, ir.Lattice) for one in columns)
     return [place for place in group_of(rule.args) if columns[place].key or not keyed]
 
@@ -282,7 +288,10 @@ def _of(value: ir.HeadArg, known: Mapping[str, Origins]) -> Origins:
 
 
 def _tuples(items: Sequence[Origins]) -> Origins:
-    """Return the tuples of these items.  Two elements may differ, so at most one item has any."""
+    """Return the origins of the tuples of these items, or None if they are unknown.
+
+    At most one item may be an element of a collection, because two elements may differ.
+    """
     known = [some for some in items if some is not None]
     if len(known) < len(items) or sum(any(one.ranging for one in some) for some in known) > 1:
         return None

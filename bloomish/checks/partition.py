@@ -152,7 +152,8 @@ class Partitioning:
     def _excusing(self, rows: list[Rows], written: set[str]) -> list[Rows]:
         """Return the other rows that a call needs in order to tell an old violation from a new one.
 
-        If a violation does not name its key, some of the rows of another key could feign it.
+        If a violation does not name its key, an incomplete set of another key's rows could look
+        like the same violation.
         """
         return [
             self._rows(table, one.key, ())
@@ -195,7 +196,7 @@ class Partitioning:
         return [(one, _key_at(rule, one.args, path)) for one, path in paths if path is not None]
 
     def _exposed(self, rule: ir.Rule, key: ir.Expr | None) -> Iterator[Path]:
-        """Yield the places of a head that have this key."""
+        """Yield the paths at which the head of a rule has this partition key."""
         if key == UNSPLIT.value:
             yield ()
         for place in group_of(rule.args):
@@ -291,7 +292,7 @@ def moved_answers(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
 
 def _deciding_keys(reach: Reach, names: Sequence[str]) -> set[object]:
-    """Return the keys that decide the lowest group of a call: none, if that is always group 0."""
+    """Return the keys that decide the lowest group of a call; none if it is always group 0."""
 
     def by_name(route: Route) -> object:
         match route:
@@ -311,7 +312,7 @@ def _paths_in(type_: ir.Type, path: Path) -> Iterator[Path]:
 
 
 def _key_at(rule: ir.Rule, row: tuple[ir.HeadArg, ...], path: Path) -> ir.Expr | None:
-    """Return the key of a row in one spelling; None if it may be anything."""
+    """Return the key of a row in a canonical form, or None if it may be anything."""
     if not path:
         return UNSPLIT.value
     value = row[path[0]]

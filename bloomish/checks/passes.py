@@ -44,7 +44,8 @@ def check(
 ) -> None:
     """Raise a ProgramError for the first mistake.
 
-    `new` has the rules that were not checked before, as part of a program that this one contains.
+    If `new` is given, the passes for single rules check only these rules.  The other rules were
+    already checked, as part of a program that this one contains.
     """
     values = values or Values(program.lattices)
     unchecked = program if new is None else replace(program, rules=tuple(new))

@@ -1,7 +1,7 @@
 """Which tables a replica can get again from the others, if a crash loses their last rows.
 
 A decided command is on the disks of a majority.  So a replica can answer a client before it writes
-the command to its own disk, and what follows from it.  After a crash, it applies the command again.
+the command and its effects to its own disk.  After a crash, it applies the command again.
 """
 
 from __future__ import annotations

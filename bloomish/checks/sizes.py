@@ -18,7 +18,7 @@ def check_rule_size(rule: ir.Rule) -> None:
         _refuse(rule.span, what, "split it into several rules")
     level: list[ir.HeadArg] = [*rule.args, *(part for one in rule.body for part in parts(one))]
     for _ in range(limits.EXPRESSION + 1):
-        # An expression may have one part many times.
+        # The same part may occur many times in an expression, so visit it once per level.
         inner = {
             id(part): part for one in level if not isinstance(one, LEAVES) for part in parts(one)
         }

@@ -16,10 +16,11 @@ from bloomish.ir.binding import is_positive
 
 
 def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
-    """Return the rules that may derive more in an empty tick, each with the events that it misses.
+    """Return the rules that may derive more in an empty tick, each with the events it negates.
 
-    It is None if no row shows that the tick is due, and in protocols, which wake themselves.  The
-    nodes of a Dedalus program take every tick.
+    A rule has None instead of events if no row shows that the empty tick is due.  The rules of
+    protocols have None too, because they wake their node themselves.  The nodes of a Dedalus
+    program take every tick.
     """
     ephemeral = ephemeral_collections(program) if program.notation != "dedalus" else frozenset()
     scopes = tuple(f"{guard.scope}." if guard.scope else "" for guard in program.guards)

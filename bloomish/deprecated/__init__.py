@@ -1,6 +1,6 @@
 """Keeps the spellings of earlier releases working.  Each one warns, and names the present one.
 
-All shims are in this package.  The code that they stand for has a hook of one line:
+All shims are in this package.  The present code calls each shim by a hook of one line:
 
 - `runtime/`: modules that have moved.  `bloomish.runtime` looks for its modules there, too.
 - `rooms.py`: the same for modules that are unchanged, and in another folder.
@@ -9,9 +9,9 @@ All shims are in this package.  The code that they stand for has a hook of one l
 - `json_keys.py`: keys that reports have beside their present ones.  These cannot warn.
 - `notation.py`, `programs.py`, `paxos.py`: programs that were written against the first log.
 
-A shim imports nothing from a floor above the code that has its hook.
+A shim imports nothing from a higher layer than the code that has its hook.
 
-This file has what renames an argument, an attribute or a name of a module.
+This file has the helpers that rename an argument, an attribute or a name in a module.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ VERBS = {"set_aside": "rejected_rows"}
 
 
 def warn(old: str, instead: str) -> None:
-    """Warn at the user's line that has led here."""
+    """Warn of an old spelling, at the user's line that led to this call."""
     frame: FrameType | None = sys._getframe()
     level = 1
     while frame is not None:
@@ -86,7 +86,7 @@ def become_moved(module: str) -> None:
 
 
 def present_name(name: str, names: Mapping[str, str]) -> str:
-    """Return the present name for one that may be among these old ones."""
+    """Return the present spelling of `name`, and warn if it is one of the old `names`."""
     if name in names:
         warn(f"`{name}`", f"write `{names[name]}`")
     return names.get(name, name)

@@ -34,7 +34,7 @@ def directory_as_cluster_file(text: str) -> dict[str, Any] | None:
 def certificate_name(folder: Path, name: str) -> str:
     """Return the name of the files with a certificate.
 
-    In older folders, those of a client are called `host`.
+    In older folders, the files of a client are called `host`.
     """
     if name == "client" and not (folder / "client.pem").exists() and (folder / "host.pem").exists():
         warn("`host.pem` with `host.key`", "rename them to `client.pem` and `client.key`")

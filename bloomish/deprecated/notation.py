@@ -30,7 +30,10 @@ def moved_collection(program: type, name: str) -> Any:
 
 
 def sealed_as_third(regained: Any, sealed: Any) -> tuple[Any, Any]:
-    """Return these two arguments of `protocol`.  `sealed` had the position of `regained`."""
+    """Return `(regained, sealed)` for `protocol`.
+
+    In earlier releases, `sealed` was the third positional argument, where `regained` is now.
+    """
     if sealed is None and (regained is None or isinstance(regained, dict)):
         warn("`sealed` as the third argument of `protocol`", "write `sealed=`")
         return (), regained

@@ -13,7 +13,10 @@ _OPTIONS = re.compile(r"(.*\S) --coordinate(?: --with (\w+))?(?: --shards (\d+))
 
 
 def _split_target(arguments: list[Any], keywords: dict[str, Any], place: int) -> None:
-    """Turn `"X --coordinate --with 2pc"` into arguments.  The target may have this position."""
+    """Split a target such as `"X --coordinate --with 2pc"` into arguments.
+
+    `place` is the index of the target if it is passed by position.
+    """
     by_place = len(arguments) > place
     target = arguments[place] if by_place else keywords.get("target")
     if isinstance(target, str) and (found := _OPTIONS.fullmatch(target)):

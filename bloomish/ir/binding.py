@@ -104,7 +104,7 @@ def assigned(literal: ir.Literal, bound: Names) -> tuple[str, ir.Expr] | None:
 def firmness(value: ir.Expr) -> tuple[bool, str]:
     """Rank the values that equalities may give to one variable; the greatest is taken.
 
-    A value that cannot fail goes first.  So whether a rule fails does not depend on the order in
+    A value that cannot fail ranks highest.  So whether a rule fails does not depend on the order in
     which it names the equalities.
     """
     return not mentions(value, ir.Binary, ir.Call, ir.Method), repr(value)

@@ -25,7 +25,7 @@ def columns_text(columns: Sequence[ir.Column], defaults: bool = True) -> str:
 
 
 def _changes(old: Mapping[str, str], new: Mapping[str, str]) -> Iterator[str]:
-    """Yield the declarations that go and come, as a diff does."""
+    """Yield the removed and the added declarations, as a diff does."""
     for name in {**old, **new}:
         if old.get(name) != new.get(name):
             yield from [f"- {name} = {old[name]}"] if name in old else ()
@@ -66,7 +66,7 @@ def changed_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
 
 def _as_written(service: Written, rule: ir.Rule) -> object:
-    """Return a rule without the columns that it leaves out, so that a new one changes nothing."""
+    """Return a rule without the columns that it omits, so that a new column is no difference."""
 
     def given(collection: str, args: Sequence[ir.HeadArg], is_head: bool) -> object:
         pairs = zip(service.collections[collection].columns, args, strict=True)

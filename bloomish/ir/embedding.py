@@ -1,9 +1,9 @@
 """Embed a program in another one: `order = use(Replicated, replica="registry")`, as data.
 
-The module's names get the path in front. Its rosters list nodes of the roles that its user names.
-Columns that it never looks into become the typed columns of its user. This is possible because a
-program does the same with whatever is in such a column: every variable and every `_` there becomes
-as many as there are new columns.
+The module's names get the path in front. Its rosters list nodes of the roles that its user names. A
+column that the module never looks into can be replaced by typed columns of its user. This works
+because the module treats all values in such a column alike. Each variable and each `_` in that
+column is replaced by one for each new column.
 """
 
 from __future__ import annotations
@@ -69,8 +69,8 @@ def _columns(own: Iterable[ir.Column], columns: Columns) -> Iterator[ir.Column]:
 class _Specialised:
     """A rule in which some columns are replaced by others.
 
-    A variable or `_` in such a column becomes as many as there are new columns.  So does
-    `field(x, 1)`, and later fields of x move.  In a tuple, such a variable becomes several values.
+    A variable or `_` in such a column is replaced by one for each new column. So is `field(x, 1)`,
+    and the later fields of x move. In a tuple, such a variable becomes several values.
     """
 
     def __init__(self, rule: ir.Rule, shapes: Mapping[str, Sequence[str]], new: Columns) -> None:

@@ -12,8 +12,8 @@ from bloomish.ir.service import SERVING
 HIDDEN_SHAPES, HIDDEN_ROWS = f"{SERVING}.hidden_shape", f"{SERVING}.hidden_row"
 """The tables with the text of each part, and with the hidden cells of each key.
 
-A row of the second one has the name of a table, a key, a tuple with the other cells of each row
-that has this key, and the number of a block.
+A row of `HIDDEN_ROWS` has four values: the name of a table, a key, a tuple with the other cells of
+each row that has this key, and the number of a block.
 """
 
 

@@ -13,13 +13,14 @@ CELLS = 20_000
 FILE = 256 * 2**20
 """Characters in a file that is read whole, such as a program."""
 EXPRESSION = 300
-"""Operators inside each other."""
+"""The depth to which operators may be nested."""
 JOINED = 100
 """Literals that one rule joins."""
 COLUMNS = 2_000
 """Columns of a collection.  SQLite stores no more."""
 ARGUMENT = 48
-"""Tuples and sets inside each other, in an argument of a call.  The log adds levels of its own."""
+"""The depth to which tuples and sets may be nested in an argument of a call.  The log adds levels
+of its own."""
 ROUNDS = 1_000_000
 """Rounds of a recursion that computes new values, in one tick."""
 TICK_VALUES = 32_000_000
@@ -28,14 +29,14 @@ TICK_VARIABLE = "BLOOMISH_TICK_VALUES"
 """Environment variable that replaces TICK_VALUES."""
 
 TOO_MANY_ROWS = "it derives too much in one tick"
-"""How the message of a tick begins that exceeds a limit of size."""
+"""The beginning of the message for a tick that exceeds a limit of size."""
 TOO_LITTLE_MEMORY = (
     f"{TOO_MANY_ROWS}: this replica lacks the memory for the call\n"
     "  help: change or delete fewer rows in one call, or start the replicas with more memory"
 )
-"""The message of an ordered call that would have ended its replica."""
+"""The message for an ordered call that would have made its replica run out of memory."""
 TOO_SLOW = "the call takes too long"
-"""How the message of a call begins that exceeds its time limit."""
+"""The beginning of the message for a call that exceeds its time limit."""
 
 
 def tick_values() -> int:

@@ -17,7 +17,7 @@ WIDER = {("int", "float"), ("int", "Decimal")}
 
 
 def misread(old: ir.Type, new: ir.Type) -> Iterator[str]:
-    """Yield how a value of an old type would get another field or another member."""
+    """Yield how a stored value would be misread as another field or another Enum member."""
     before, after = without_none(old), without_none(new)
     match before, after:
         case ir.TupleOf(), ir.TupleOf():
@@ -57,7 +57,7 @@ def without_none(type_: ir.Type) -> ir.Type:
 
 
 def moved(old: Sequence[str], new: Sequence[str], kind: str, owner: str) -> Iterator[str]:
-    """Yield the refusal for the first name that has another place."""
+    """Yield the refusal for the first name whose position has changed."""
     names = [name for place, name in enumerate(old) if name in new and new.index(name) != place]
     if names:
         yield (
@@ -69,7 +69,7 @@ def moved(old: Sequence[str], new: Sequence[str], kind: str, owner: str) -> Iter
 def former_names(old: Columns, new: Columns) -> list[str]:
     """Return what the old columns call each new one: its own name, unless it is `Renamed`.
 
-    A new column whose name has gone to another one gets a name that no column has.
+    If a new column's name used to belong to another column, it gets a name that no old column has.
     """
     # Later versions may still declare a new name, but the column must not be renamed again.
     known, done = {one.name for one in old}, {(one.name, one.was) for one in old}

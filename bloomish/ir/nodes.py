@@ -307,7 +307,7 @@ Operator = OneOf["<=", "<+", "<-", "<+-", "<~"]
 
 @frozen
 class StopAfter:
-    """Lets a rule stop reading its ordered atom when it has derived so many `rows` of `head`.
+    """Lets a rule stop reading its ordered atom once it has derived `rows` rows of `head`.
 
     That changes the rule's result.  So whatever reads `head` must need only its first rows in that
     order, for each value of the atom's variables `after`.  It is an error in a rule with another
@@ -331,7 +331,8 @@ class Rule:
 
     Only a service has rules with `sets`, for `t(k).set(c=v)`.  It has an item for each column after
     the key: its name if the rule sets it, else "".  The operator is `<+-`, and a literal fetches
-    the other columns.  These are not written, so the sets of different columns combine.
+    the other columns.  The fetched columns are not written, so rules that set different columns do
+    not conflict.
     """
 
     name: str
@@ -600,7 +601,8 @@ class Service:
 
     A service is written for one machine, and compiled to a program for replicas.  In that program,
     `source` holds the rules as they were written, and `free` names the operations that a replica
-    may answer at once.  Those in `escrow` need rights for that.
+    may answer at once.  The operations in `escrow` are answered at once only if the replica holds
+    enough rights.
     """
 
     operations: tuple[Operation, ...]

@@ -15,7 +15,7 @@ PROGRAMS, RULES = 8, 4096
 
 
 def once_per_program(compute: Callable[[ir.Program], T]) -> Callable[[ir.Program], T]:
-    """Cache a function by the identity of its program.  Hashing one would take too long."""
+    """Cache a function by the identity of its program.  Hashing a program would take too long."""
     return _by_identity(compute, PROGRAMS)
 
 

@@ -169,7 +169,7 @@ class Written:
                 names += [one for one in read if one not in names]
 
     def minted(self) -> dict[tuple[str, int], Minted]:
-        """Return the minted key columns by (table, place).
+        """Return the *minted* key columns, which get new keys from call ids, by (table, place).
 
         Every put fills such a column from an id, or with a value that the column has already.  A
         constant text may come before each id.  No such text may begin with another one, because
@@ -200,9 +200,10 @@ class Written:
     def prefix_of_id(
         self, operation: str, rule: ir.Rule, arg: ir.HeadArg, path: tuple[str, ...] = ()
     ) -> str | None:
-        """Return the text before the id of the call, if an argument of a rule is only these two.
+        """Return the prefix if an argument is only a constant text plus the call's id; else None.
 
-        The id may pass through scratches that only calls fill.  `path` has those on the way.
+        The id may pass through scratches that only calls fill.  `path` has the scratches that the
+        search has already visited.
         """
         prefix, id_ = after_prefix(arg) or ("", arg)
         sources = _sources(rule, id_)
@@ -221,9 +222,9 @@ class Written:
         return None
 
     def _is_there(self, name: str, rule: ir.Rule, arg: ir.HeadArg, column: tuple[str, int]) -> bool:
-        """Return whether a column surely has a value.
+        """Return whether the value `arg` is certain to be in a column already.
 
-        It has if the rule reads the value there, or a refusal requires it.
+        That is so if the rule reads the value from that column, or if a refusal requires it there.
         """
         sources = _sources(rule, arg)
         for guard in (one for one in self.rules_of(name) if one.head == part(name, REFUSE)):

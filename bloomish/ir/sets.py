@@ -1,4 +1,4 @@
-"""Sets of values.  `1`, `1.0` and `True` are three elements, although Python takes them for one."""
+"""Sets of values in which `1`, `1.0` and `True` are three elements, unlike in Python."""
 
 from __future__ import annotations
 

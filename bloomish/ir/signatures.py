@@ -51,7 +51,7 @@ class Parameters(NamedTuple):
         )
 
     def recalls(self, old: Parameters) -> bool:
-        """Return whether the arguments of a call tell which ones it had before."""
+        """Return whether a call's old arguments can be recovered from its present arguments."""
         types = dict(zip(former_names(old.columns, self.columns), self.columns, strict=True))
         return all(
             _is_reversible(one.type, types[one.name].type)
@@ -99,7 +99,7 @@ class Change(NamedTuple):
 
     @property
     def kept(self) -> Parameters:
-        """The parameters before it, without those that a rollback has taken away."""
+        """The parameters before the change, without those that a rollback has removed."""
         if not (self.is_rollback and self.after):
             return self.before
         return self.before._replace(columns=self.before.columns[: len(self.after.columns)])
@@ -121,13 +121,16 @@ class Spelling(NamedTuple):
 
     @property
     def is_possible(self) -> bool:
-        """Whether the version can say all that matters of the call."""
+        """Whether this version can express the call: each unsaid argument has its default."""
         return all(_is_default(value, one) for one, value in self.unsaid if one.default)
 
     def before(
         self, change: Change, newer: Parameters, default_of: Callable[[ir.Column], Any]
     ) -> Iterator[Spelling]:
-        """Yield the spellings before a change, given the parameters after it."""
+        """Yield the ways to spell this call before a change.
+
+        `newer` has the parameters after it.
+        """
         old = change.kept
         names = former_names(old.columns, newer.columns)
         given = dict(zip(names, self.arguments, strict=True))
@@ -144,7 +147,8 @@ class Spelling(NamedTuple):
 
 
 def _is_default(value: object, column: ir.Column) -> bool:
-    # A set has become a sorted tuple by now, so a default that is no plain value always counts.
+    # A set has become a sorted tuple by now, and cannot be compared with its default.  So any value
+    # of a lattice column counts as the default.
     return isinstance(column.type, ir.Lattice) or value == column.default[0]
 
 

@@ -1,4 +1,4 @@
-"""Ties a `StopAfter` to its rule.  In any other rule, it would lose rows."""
+"""Ties a `StopAfter` to its rule.  If it were copied into another rule, that would lose rows."""
 
 from __future__ import annotations
 

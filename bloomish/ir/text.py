@@ -142,7 +142,8 @@ class Writer:
         if op == "and":
             return f"{self._test(left)} & {self._test(right)}", _AND
         bind = _BIND[op]
-        # Python chains comparisons, so both sides of one need brackets unless they bind tighter.
+        # Python chains comparisons, so both sides of a comparison need brackets unless they bind
+        # tighter.
         tighter = bind + 1
         near = self._within(left, tighter if bind == 1 else bind)
         # Python computes constants itself, and turns `0 == x` into `x == 0`; `lift` prevents both.

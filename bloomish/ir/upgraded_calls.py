@@ -98,7 +98,7 @@ def _by_place(old: Columns, new: Columns, kind: str, owner: str) -> Iterator[str
 
 
 def _of_answer(operation: ir.Operation, old: Columns, new: Columns) -> Iterator[str]:
-    """Yield what old clients, and the answers that the service remembers, could not bear."""
+    """Yield the changes to an answer that would break old clients, or remembered answers."""
     name, is_remembered = operation.name, operation.kind == "operation"
     fix = f"  help: keep it, and add a new column last; or declare {name} under another name"
     for one, other in zip(old, new, strict=False):
@@ -112,7 +112,7 @@ def _of_answer(operation: ir.Operation, old: Columns, new: Columns) -> Iterator[
 
 
 def _renamed_tasks(before: Written, after: Written) -> Iterator[str]:
-    """Yield the tasks that are gone, and whose rule for due rows a new task has."""
+    """Yield the tasks that seem renamed: they are gone, and a new task has their `due` rule."""
 
     def own_tasks(service: Written, other: Written) -> list[tuple[str, object]]:
         return [

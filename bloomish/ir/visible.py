@@ -1,4 +1,4 @@
-"""Keeps a user's text from steering the terminal that shows it."""
+"""Escapes control characters, so that a user's text cannot control the terminal."""
 
 import re
 

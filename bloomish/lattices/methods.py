@@ -8,7 +8,8 @@ composed lattices.  A method has one of three kinds:
 - A *monotone* method only keeps the order.  It needs the whole value.
 - A *plain* method may return less for a greater value.
 
-The kind is about the receiver.  A morphism is one in each lattice argument of polarity "+" too.
+The kind is about the receiver.  A morphism is also a morphism in each lattice argument of polarity
+"+".
 
 The polarity has a sign for the receiver and for each argument.  "+" means that the result grows
 with it, "-" that the result shrinks, "0" neither.  A lattice argument grows in the order of its

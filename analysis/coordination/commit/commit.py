@@ -272,7 +272,7 @@ class _Work:
         )
 
     def _why_not_forwarded(self) -> str:
-        """Name the rule that reports a transaction to other nodes, because that is not possible."""
+        """Describe a rule that reports a transaction to other nodes, which is not supported."""
         for fan_out in self.fan_outs:
             role = fan_out.role
             program = self.system.program(role)
@@ -363,7 +363,7 @@ class _Work:
         return insert(deployed, role, submissions.collections, submissions.rules, ORIGIN)
 
     def _read_elsewhere(self, rule: ir.Rule, program: ir.Program) -> bool:
-        """Return whether a role that takes no part reads the channel, so that it is still sent."""
+        """Return whether a role outside the transaction reads the channel, so the send stays."""
         wire = next(c.wire for c in program.collections if c.name == rule.head)
         for role in self.before.deployment.roles:
             names = {c.name for c in role.program.collections if c.wire == wire}

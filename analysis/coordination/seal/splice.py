@@ -250,7 +250,7 @@ class Splice:
     # --------------------------------------------------------------------- ends
 
     def _signal(self, role: str) -> None:
-        """Let the clients of a role end what they feed, if some stream needs it."""
+        """Give a role an input by which its clients end their streams, if one is needed."""
         parts = {
             ending_columns(sealed.stream, end)
             for sealed in self.streams.values()
@@ -368,7 +368,7 @@ class Splice:
         self.deployed = replace_rules(self.deployed, role, changed)
 
     def _rules_with_all_rows(self, node: str) -> Iterator[Unit]:
-        """Yield the rules that need all rows of a stream: questions, and what lies before them."""
+        """Yield the rules that need all rows of a stream: questions, and rules that feed them."""
         for question in self.questions:
             if node in question.streams:
                 yield question.unit

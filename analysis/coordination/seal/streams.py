@@ -50,7 +50,7 @@ class Unsealable(Exception):
 
 
 class TooFine(Unsealable):
-    """A stream below the point is sealed already, in smaller parts than the point asks for."""
+    """A stream that feeds the point is already sealed, in smaller parts than the point can use."""
 
     def __init__(self, why: str, columns: Iterable[str]) -> None:
         super().__init__(why)
@@ -64,7 +64,7 @@ class NotYet(Unsealable):
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """When the rows of one sending rule, or of an input, have ended.
+    """The condition under which the rows of one sending rule, or of an input, have ended.
 
     That is when the `inputs` have ended, and when the `channels` and the `sealed` collections are
     complete.  If there are none of these, the rows have ended from the start.
@@ -75,9 +75,11 @@ class End:
     channels: tuple[str, ...] = ()
     sealed: tuple[str, ...] = ()
     columns: tuple[tuple[ir.Column, int], ...] = ()
-    """Columns that its rows are made of and that can divide it, and their places in the stream."""
+    """The source columns that could divide the stream into parts, each with its index in the
+    stream."""
     copied: tuple[tuple[str, int, int], ...] = ()
-    """For each column of `channels` that is copied: the channel, its column, and the stream's."""
+    """For each column that is copied from one of `channels`: the channel, the column's index there,
+    and its index in the stream."""
     rules: tuple[Unit, ...] = ()
     """The rules between the inputs and the stream."""
 
@@ -89,7 +91,7 @@ class End:
 
 @dataclass(slots=True)
 class Stream:
-    """A channel or an input whose rows a question needs, all of them."""
+    """A channel or an input whose rows a question needs in full."""
 
     node: str
     """The stream's name in the analyser's graph."""
@@ -209,7 +211,10 @@ class Survey:
         return node in self.contracts.by_rows
 
     def _askers(self, asking: list[Use]) -> frozenset[ir.Expr] | None:
-        """Return the variables that the asking atoms bind; None if no atom asks."""
+        """Return the variables that the `asking` atoms bind, or None if all of these are constant.
+
+        An asking atom is one that triggers the question, such as a request.
+        """
         moving = [use for use in asking if self.modes[use.node] is not CONST]
         if not moving:
             return None
@@ -240,7 +245,7 @@ class Survey:
         }
 
     def _check_parts(self, node: str, asked: dict[int, ir.Expr]) -> None:
-        """Raise TooFine unless a sealed collection is asked for in the parts in which it ends."""
+        """Raise TooFine unless a question names each column by which a sealed collection ends."""
         contract = self.contracts.by_rows[node]
         if any(of not in asked for _, of in contract.columns):
             columns = self.system.nodes[contract.complete].columns
@@ -266,7 +271,7 @@ class Survey:
             self._check_readers(unit, question, between)
 
     def _check_readers(self, unit: Unit, question: WaitingRule, between: Unit) -> None:
-        """Refuse a view that must stay for the question, if another rule acts on it as an event."""
+        """Raise Unsealable if the question must keep a view that another rule reads as an event."""
         if self.system.nodes[between.head].persisted or self.modes[between.head] is not EVENT:
             return
         for reader in self.system.readers[between.head]:
@@ -284,7 +289,7 @@ class Survey:
     def stream(self, node: str, behind: tuple[str, ...] = ()) -> Stream:
         """Return who feeds a stream and what ends it; raise Unsealable if nothing can.
 
-        `behind`: the streams that need this one, to find cycles.
+        `behind` has the streams that depend on this one.  It serves to detect cycles.
         """
         if node in behind:
             raise Unsealable(self._cycle(node))
@@ -342,7 +347,8 @@ class Survey:
             reasons = {PART: "miss rows that come later", NONDET: "depend on the schedule"}
             may = reasons.get(conclusion.mode, "be taken back")
             raise NotYet(f"{where}: the result of `{unit.rule.name}` may {may}")
-        # A rule that stops sending rows which were received does not change which rows there are.
+        # A negation that only stops a rule from resending acknowledged rows is ignored.  It does
+        # not change which rows are sent.
         retried = self.inference.known.lineage.trace
         uses = tuple(
             use for use in unit.uses if not use.atom.negated or retried(use.node, unit.head) is None
@@ -384,9 +390,9 @@ class Survey:
     def _copied_columns(
         self, unit: Unit, leaves: list[Leaf]
     ) -> Iterator[tuple[int, list[tuple[str, int]]]]:
-        """Yield the columns that a rule copies from everything that it makes its rows of.
+        """Yield the columns that a rule copies from every one of its sources.
 
-        Each comes with its places there: a collection and its column, inputs first.
+        Each column comes with a `(collection, column)` pair for each source, inputs first.
         """
         nodes = self.system.nodes
         leaves = [leaf for leaf in leaves if leaf.node not in self.contracts.by_complete]

@@ -29,7 +29,7 @@ class Transactions(Program):
     declined = scratch(ticket=Ticket, part=Any)
 
 
-# ------------------------------------------------------------------ those who submit
+# ------------------------------------------------------------------ roles that submit
 
 
 class Gathered(Transactions):
@@ -43,7 +43,7 @@ class Gathered(Transactions):
 
 
 class Sent(Transactions):
-    """What was sent is a part; `sent` has the rows of the user's rule, and what triggered them."""
+    """Each message becomes a part.  `sent` has the rows of the user's rule, with their trigger."""
 
     single = scratch(tag=Any, part=Any)
     sent = scratch(tag=Any, node=Address, row=Any)
@@ -68,7 +68,7 @@ class Arrived(Transactions):
     Transactions.submit(("entry", row), ((here, "entry", (row,), "lock"),)) <= entry(_, row)
 
 
-# ------------------------------------------------------------------ those who take part
+# ------------------------------------------------------------------ roles that take part
 
 
 class Taken(Transactions):
@@ -94,7 +94,7 @@ class Tried(Transactions):
 
 
 class NeverRefused(Transactions):
-    """Some effect of these rows depends on nothing, so the vote is yes."""
+    """The vote is always yes, because some effect of these rows has no condition."""
 
     Transactions.can(ticket, part) <= (
         Transactions.ask(ticket, part) & (field(part, 1, str) == "entry")
@@ -102,7 +102,7 @@ class NeverRefused(Transactions):
 
 
 class OverwritesTwice(Transactions):
-    """Two parts of one transaction must not overwrite one row: each is tried without the other."""
+    """Veto two parts that overwrite the same row, because each was tried without the other."""
 
     touched = scratch(ticket=Ticket, part=Any, key=Any)
 
@@ -113,7 +113,7 @@ class OverwritesTwice(Transactions):
 
 
 class GuardsClash(Transactions):
-    """Two parts with one lock must not both depend on more than the row that they overwrite."""
+    """Veto two parts with one lock whose guards both read more than the row that they overwrite."""
 
     guarded = scratch(ticket=Ticket, part=Any)
 
@@ -124,7 +124,7 @@ class GuardsClash(Transactions):
 
 
 class History(Transactions):
-    """What was delivered and what was declined, for good: explorations tell states apart by it."""
+    """Keeps all delivered and declined parts, so that an exploration can tell states apart."""
 
     history = table(ticket=Ticket, part=Any, taken=bool)
 

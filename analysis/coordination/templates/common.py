@@ -15,7 +15,7 @@ class Kept(Program):
 
 
 class Nodes(Program):
-    """The nodes of a role, told to an embedded module."""
+    """Passes the nodes of a role to an embedded module."""
 
     nodes = roster("role")
     known = scratch(node=Address)

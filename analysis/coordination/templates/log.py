@@ -105,7 +105,7 @@ class Delivered(Log):
 
 
 class DeliveredToSome(Log):
-    """A command that names nodes takes effect at these."""
+    """A command that names some nodes takes effect only at those nodes."""
 
     ordered = scratch(to=Address, row=Any)  # rows of `entry` in the order of the log
 
@@ -130,7 +130,7 @@ class SeenByAll(Log):
 
 
 class Stamp(Log):
-    """The stamp of a command, as if the command had no row."""
+    """Reads the stamp of a command.  `filled` moves the fields past the command's row."""
 
     stamp = scratch(time=float, seed=float)
 
@@ -151,7 +151,7 @@ class AgreedTime(Program):
 
 
 class AgreedSeed(Program):
-    """The user's rules draw from `seed`: that of the last command."""
+    """The user's rules draw random numbers from `seed`, the seed of the last command."""
 
     stamp = scratch(time=float, seed=float)
     last = table(one=Key(int), seed=float)
@@ -181,13 +181,13 @@ class Settled(Log):
 
 
 class SettledImage(Log):
-    """So does the first command after an image."""
+    """The first command after a snapshot waits in the same way."""
 
     Log.busy(True) < +Log.installed(_, _)
 
 
 class Passing(Log):
-    """A row that passes in this tick is gone in the next one."""
+    """A one-tick row counts as a change, because it is gone in the next tick."""
 
     changing = scratch(yes=bool)
     passing = scratch(row=Any)
@@ -228,7 +228,7 @@ class Removing(Log):
 
 
 class Saved(Log):
-    """A table made of delivered rows is part of the log's images, and is replaced by theirs."""
+    """The log's snapshots save a table of delivered rows, and replace it when installed."""
 
     state = table(row=Any)
 

@@ -28,7 +28,7 @@ class Given(Program):
 
 
 class EndsAfter(Program):
-    """A sender has sent all rows of a part when that of `complete` is there.
+    """A sender has sent all rows of a part once `complete` lists that part.
 
     If there are several such collections, one rule asks for all of them.
     """

@@ -1,8 +1,8 @@
 """Tells the log which keys a call touches, so that calls with different keys share a turn.
 
-Each table that operations write gets one column.  The values of that column stand for all rows that
-a call reads or writes there.  The leader must compute them from the call alone: see `origins.py`.
-A call that may touch any other row has no keys, and a turn of its own.
+For each table that operations write, one key column is chosen.  A call's values in that column
+stand for all rows that it reads or writes in the table.  The leader must compute them from the call
+alone: see `origins.py`.  A call that may touch any other row has no keys, and a turn of its own.
 """
 
 from __future__ import annotations
@@ -51,7 +51,10 @@ def touch(out: Builder, operation: str, keys: Iterable[Origin]) -> None:
 
 
 def _best_column(service: Written, table: str, calls: Iterable[Sequence[Access]]) -> int | None:
-    """Return the key column of a table that most operations know; None if it has none."""
+    """Return the key column whose values the most operations can compute from their calls.
+
+    Return None if the table has no key column.
+    """
 
     def knowing(place: int) -> int:
         return sum(_keys(service, table, place, some) is not None for some in calls)

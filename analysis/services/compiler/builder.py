@@ -73,7 +73,7 @@ class Scratch:
 
 
 class Builder:
-    """A program that grows."""
+    """A program under construction."""
 
     def __init__(self, start: ir.Program, values: Values) -> None:
         self._start = start
@@ -133,7 +133,10 @@ class Builder:
         self.rules.append(ir.Rule(name, head.collection, head.args, op, body, "service", span))
 
     def rewritten(self, source: ir.Rule, head: ir.Atom, body: Sequence[ir.Literal]) -> None:
-        """Add the one rule that derives the rows of `source`.  No helper of it may stop early."""
+        """Add the rule that derives the rows of the user's rule `source`.
+
+        Only this rule may stop early, and none of its helper rules.
+        """
         self.rule(head, *body, source=source)
         if ordered_places(body):  # a table that the call has changed is read from a scratch
             stop_after = with_head(source, head.collection).stop_after
@@ -145,7 +148,9 @@ class Builder:
         rule = ir.Rule("", "", (value,), "<=", tuple(body))
         try:
             self._checker.check(rule)
-            if has_choices(column.type):  # None would derive no row, but another text would fail
+            # A None would only derive no row, but a text that is not among the choices would fail
+            # the tick.
+            if has_choices(column.type):
                 narrow_rule(self._checker, rule)
         except ProgramError:
             return False

@@ -42,8 +42,8 @@ _RANK, _REASON, _ROW, _PLACE = map(ir.Var, ("rank", "reason", "row", "place"))
 class Calls:
     """Adds the rules of an operation to an `Evaluation`, which is embedded at `evaluation`.
 
-    An `early` call only reports its writes.  So does a `commit`, whose calls have that name.  The
-    others change the base.
+    An `early` call only reports its writes.  So do the calls of a commit, which have the operation
+    name `commit`.  All other calls change the base.
     """
 
     def __init__(
@@ -179,7 +179,10 @@ class Calls:
             self._last_of_page(ranks, column)
 
     def _last_of_page(self, ranks: Scratch, by: int) -> None:
-        """Answer with the last row of a full page.  Its rank tells what the cursor needs of it."""
+        """Add the rules that put the last row of a full page into the answer.
+
+        The row's rank encodes how much of the row the cursor needs.
+        """
         size, following = ir.Const(self._operation.first), ir.Var("following")
         last = ranks(CALL, ir.Const(self._operation.first - 1), _ROW)
         prefix = ir.Call(page_prefix_between._decl.name, (_ROW, following, ir.Const(by)))
@@ -225,7 +228,10 @@ class Calls:
         return writes
 
     def _violate(self, kind: str, found: list[tuple[str, tuple[ir.Var, ...], Body]]) -> Body:
-        """Refuse the calls for which a body has rows.  Return what holds for all other calls."""
+        """Refuse each call for which one of the bodies has a row.
+
+        Return the literals that hold for all other calls.
+        """
         if not found:
             return []
         columns = (ir.Column("reason", STR), ir.Column("row", ANY))

@@ -67,7 +67,10 @@ def add_edits(reader: Reader) -> None:
 
 
 def _changes(reader: Reader, table: str, conflict: Scratch) -> Changes:
-    """Return what an edit does to a table, and derive the keys at which it cannot."""
+    """Return an edit's changes to a table.
+
+    Also add the rules that derive its conflicting keys into `conflict`.
+    """
     out, service, path = reader.out, reader.service, f"{reader.path}.{table}"
     columns, size = unkeyed(service.collections[table].columns), service.key_size(table)
     row = fresh("v", len(columns))

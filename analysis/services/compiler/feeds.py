@@ -40,7 +40,7 @@ def add_feed(out: Builder, service: Written) -> None:
         out.state("feed_shape", (digest, service.service.feed_hours * 3600))
     order = _parents_first(service)
     for table in tables:
-        # Rows come from the parents down.  Then rows go from the children up.
+        # New rows are reported parents first.  Then deleted rows are reported children first.
         place = order.index(table) if order else 0
         _add_table(out, service, table, (place, 2 * len(order) - place))
 
@@ -61,7 +61,10 @@ def _parents_first(service: Written) -> list[str]:
 
 
 def _shape(columns: Sequence[ir.Column]) -> list[object]:
-    """Return what no upgrade changes without changing rows.  Columns may exchange their names."""
+    """Return a description of the columns that an upgrade cannot change without changing rows.
+
+    It includes renames by which two columns exchange their names.
+    """
     names = {one.name for one in columns}
     swaps = [(one.name, one.was) for one in columns if one.was in names]
     return [*((one.name, one.key, type_text(one.type)) for one in columns), *swaps]

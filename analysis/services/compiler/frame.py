@@ -57,7 +57,7 @@ _REQUEST, _TOKEN, _OPTIONS = map(ir.Var, ("request", "token", "options"))
 
 
 def protocol_of(service: Written, **more: object) -> type:
-    """Return the protocol with the features that a service uses, and those that are true here."""
+    """Return the protocol with the features that a service uses, and those enabled in `more`."""
     operations, views = service.operations.values(), Views(service)
     features = {
         "Trials": any(
@@ -109,7 +109,7 @@ def externals_of(source: Compiled, protocol: type) -> Externals:
 
 
 def _meaning(source: ir.Program) -> ir.Program:
-    """Return a service without what does not make it another version."""
+    """Return a service without the parts that do not affect its version, such as its docstring."""
     return replace(source, doc="", classes=(), modules=())
 
 
@@ -148,10 +148,13 @@ def _add_input(
     more: tuple[ir.Column, ...],
     page: tuple[ir.Expr, ...],
 ) -> None:
-    """Add an input whose rows are calls.  It ends with `more` columns, and the calls with `page`.
+    """Add an input whose rows are calls.
 
-    Its first columns have the names of options, so no parameter has these.  The caller is among the
-    options.  So a client that does not know callers cannot take it for a parameter.
+    The input ends with the columns `more`, and each call's arguments end with `page`.
+
+    The first columns are named after the options of a call, so no parameter can have these names.
+    The caller is among the options, so that a client which does not know about callers cannot
+    mistake it for a parameter.
     """
     name, has_caller, no = ir.Const(operation.name), operation.has_caller, ir.Const(False)
     parameters = declared.columns[: len(declared.columns) - has_caller]
@@ -212,7 +215,8 @@ def add_facts(
     out.state("rules_mark", (rules_mark(service.program),))
     out.state("lifetime", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
-    # The rest of a tick's limit is for the copies of the writes: see `runtime/evaluate/budget.py`.
+    # A call gets a third of a tick's limit.  The rest is for the copies of its writes: see
+    # `runtime/evaluate/budget.py`.
     out.declare(ir.Collection(BUDGET, "const", (ir.Column("values", INT),)))
     out.facts.append(ir.Facts(BUDGET, ((max(limits.TICK_VALUES, limits.tick_values()) // 3,),)))
 

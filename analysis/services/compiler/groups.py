@@ -199,7 +199,10 @@ class _Compiler:
             self.shipped.setdefault(table, set()).add(kind)
 
     def gather(self, name: str, rows: Rows) -> None:
-        """Put these rows into the cargo.  A group has only the rows of its own keys."""
+        """Add the rules that put these rows into a commit's cargo.
+
+        Each group contributes only the rows of its own keys.
+        """
         call = atom(serving("gathering_call"), CALL, ir.Const(name), ARGUMENTS)
         row = fresh("v", len(rows.columns))
         sent = marked(row, self.service.collections[rows.table].columns) if self.marks else row
@@ -229,7 +232,7 @@ class _Compiler:
 
 
 def _is(column: ir.Var, origin: Origin) -> Iterator[ir.Literal]:
-    """Yield literals that give a column each value of an origin, with elements of its own."""
+    """Yield literals that bind a column to each value of an origin, using fresh variables."""
 
     def renamed(value: ir.Expr) -> ir.Expr | None:
         if isinstance(value, ir.Var) and value not in (CALL, ARGUMENTS):

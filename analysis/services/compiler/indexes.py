@@ -22,7 +22,7 @@ _SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
 
 
 def _place_of(service: Written, rule: ir.Rule, by: ir.HeadArg, stops: bool = False) -> int | None:
-    """Return the place of the first atom that has a variable in a column that an index can sort."""
+    """Return the index of the first atom that has `by` in a column that an index can sort."""
     for place, literal in enumerate(rule.body):
         if is_positive(literal) and literal.collection in service.tables and by in literal.args:
             type_ = service.collections[literal.collection].columns[literal.args.index(by)].type
@@ -41,9 +41,10 @@ def _advised(
     stop_after: ir.StopAfter | None = None,
     given: Set[str] = frozenset(),
 ) -> ir.Rule | None:
-    """Return a rule that reads a table in the order of a variable, if a table has it.
+    """Return a rule that reads a table in the order of `by`, or None if no table has `by`.
 
-    The table is read after the bounds of the variable, as far as these do not depend on the table.
+    The rule first computes the bounds on `by` that do not depend on the table, and then reads the
+    table.
     """
     if (place := _place_of(service, rule, by, stop_after is not None)) is None:
         return None
@@ -58,7 +59,7 @@ def _advised(
 
 
 def _single(service: Written, rule: ir.Rule, given: Set[str]) -> set[str]:
-    """Return the variables that have one value for the given ones, because keys lead to them."""
+    """Return the variables whose values follow, through keys, from the variables `given`."""
     declared = (
         one
         for one in filter(ranges, rule.body)
@@ -70,7 +71,7 @@ def _single(service: Written, rule: ir.Rule, given: Set[str]) -> set[str]:
 
 
 def _tied(service: Written, rule: ir.Rule, literal: ir.Atom, given: Set[str]) -> frozenset[str]:
-    """Return the variables that joins and equalities connect with the unknown ones of an atom."""
+    """Return the variables that joins and equalities connect with an atom's unknown variables."""
     known = _single(service, rule, given)
     links = [
         variables_of(one) - known
@@ -98,7 +99,7 @@ def for_first(
 
 
 def _after(rule: ir.Rule, names: Iterable[str]) -> tuple[str, ...]:
-    """Return the variables that come before an ordered atom: those of the call, and these."""
+    """Return the variables to bind before an ordered atom: the call's own, and `names`."""
     return (CALL.name, *[NOW.name] * mentions(rule, ir.Now), *sorted(names))
 
 
@@ -130,7 +131,7 @@ def _for_extreme(service: Written, views: Views, rule: ir.Rule, given: Set[str])
 def _for_range(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -> ir.Rule:
     """Return a rule that reads each table in the order of a column that the rule bounds.
 
-    Of two tables that bound each other, the plan uses the order of the one that it reads second.
+    If two tables bound each other, only the table that is read second uses its index.
     """
     single, awaited = _single(service, rule, given), set[str]()
     for value in _bounded(rule):
@@ -148,8 +149,9 @@ def _for_range(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -
 def _bounded(rule: ir.Rule) -> list[ir.Var]:
     """Return the variables that a rule compares with other variables or the time, the best first.
 
-    A lower bound is preferred: the rows of the past grow, and those of the future do not.  A table
-    that has only this column comes last, because it probably holds the bound of another table.
+    A variable with a lower bound is preferred, because past rows pile up while future rows do not.
+    A table that has only this column comes last, because it probably holds the bound of another
+    table.
     """
     alone = {one.args[0] for one in atoms_of(rule) if len(one.args) == 1}
     found = [
@@ -173,7 +175,11 @@ def for_due(service: Written, rule: ir.Rule) -> ir.Rule:
 
 
 def _deadlines(low: ir.Expr, high: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Condition]]]:
-    """Yield a variable that the time bounds, and a condition that says so directly if needed."""
+    """Yield a variable that has the current time as its upper bound.
+
+    If the bound is indirect, as in `time + 60 <= now()`, also yield a condition that states it
+    directly.
+    """
     match low, high:
         case ir.Var() as time, _ if mentions(high, ir.Now) and not variables_of(high):
             yield time, []

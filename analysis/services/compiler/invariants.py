@@ -66,7 +66,10 @@ class _Violations:
         return earlier.body(excused, *found)
 
     def _starts(self, rule: ir.Rule, gains: bool) -> Iterator[tuple[ir.Rule, ir.Atom]]:
-        """Yield rules with an atom to begin at.  They find each match that is gained, or lost."""
+        """Yield `(rule, start)` pairs, where `start` is an atom over changed rows.
+
+        Together they find each match that is gained, or with `gains=False`, lost.
+        """
         for place, literal in enumerate(rule.body):
             if not isinstance(literal, ir.Atom) or not self._after.is_changed(literal.collection):
                 continue
@@ -80,7 +83,7 @@ class _Violations:
                 yield from ((rule, seed) for seed in self._seeds(literal, gains != literal.negated))
 
     def _seeds(self, literal: ir.Atom, gains: bool) -> Iterator[ir.Atom]:
-        """Yield atoms, of which one agrees with each row that a collection gains, or loses."""
+        """Yield atoms such that each row that a collection gains, or loses, matches one of them."""
         name = literal.collection
         if self._views.is_view(name):
             places = [] if self._views.cycle(name) else self._views.identity(name)

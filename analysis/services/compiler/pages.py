@@ -86,13 +86,15 @@ def _limited(
     A rule that aggregates cannot stop.  So a *window* first finds the first values of `by`.
     """
     if operation.kind != "query" and views.can_fail(rule):
-        return  # only the engine stops early, and in the log all replicas must fail alike
+        # Only the Rust engine stops early.  So it might skip a failing row that Python reaches, but
+        # in the log all replicas must fail alike.
+        return
     columns = [one.name for one in service.collections[rule.head].columns]
     by, start = rule.args[columns.index(operation.by)], START.name * has_pages(operation)
     if not isinstance(by, ir.Var):
         return
     if start and has_any(service.collections[rule.head].columns[columns.index(operation.by)].type):
-        return  # the page may begin at a value of another type than that of an index
+        return  # The page may begin at a value whose type differs from that of the index.
     if not aggregates_of(rule) and not service.merges(rule.head):
         yield for_first(service, operation, rule, by, start)
         return
@@ -112,7 +114,10 @@ def _limited(
 def _with_zeros(
     service: Written, operation: ir.Operation, rule: ir.Rule, by: ir.Var
 ) -> tuple[list[ir.Rule], ir.Rule]:
-    """Return a rule with those of its `or_zero`, and a rule whose matches are all their groups."""
+    """Return a rule together with the rules of its `or_zero`.
+
+    Also return a rule whose matches are all groups of these rules.
+    """
     own = service.rules_of(operation.name)
     for zeros in own:
         *groups, last = zeros.body

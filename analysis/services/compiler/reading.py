@@ -127,10 +127,10 @@ class Reader:
     def _binding(
         self, body: Sequence[ir.Literal], guards: Sequence[ir.Literal] = ()
     ) -> tuple[list[ir.Literal], set[str]]:
-        """Return the literals that give values to variables for a call, and these variables.
+        """Return the literals that bind variables from the call's values, and these variables.
 
-        That leaves out scans of whole tables, and tests that might fail for a row that the rest of
-        the body excludes, unless they are among the `guards`.
+        Scans of whole tables are left out.  So are tests that might fail for a row which the rest
+        of the body excludes, unless they are among the `guards`.
         """
         known, found, rest = {CALL.name}, [], list(body)
         while True:
@@ -175,7 +175,8 @@ class Reader:
     ) -> ir.Atom:
         name, views = literal.collection, self.views
         if self.keeps and not self.is_changed(name) and views.is_safe(name):
-            # To compute the rows that this rule reads, a call would go through the ordered table.
+            # Computing on demand only the rows that this rule reads would scan the whole ordered
+            # table.
             is_scan = rule.stop_after is not None and bool(ordered_places(before))
             if not places or views.is_worth_keeping(name) or (is_scan and views.is_small(name)):
                 return replace(literal, collection=self.state.name(name))

@@ -40,9 +40,9 @@ def compile_service(
 ) -> Compiled:
     """Return the Program that the replicas of a service run.
 
-    `free` names the operations that a replica may answer at once, and `escrow` those that need
-    rights for that.  `role` is the role of the replicas in their cluster; by default it is the name
-    of the service in lower case.
+    `free` names the operations that a replica may answer at once, and `escrow` those that it may
+    answer at once if it holds enough escrow rights.  `role` is the role of the replicas in their
+    cluster; by default it is the name of the service in lower case.
     """
     free = free | escrow
     service = Written(source.program)
@@ -96,7 +96,7 @@ class _Compiler:
             if operation.kind == "query" or name in self.free:
                 calls = Calls(self.reader(self.view, f"viewed.{name}", LOCAL), name, LOCAL, True)
                 add_spending(out, calls.writes, self.escrowed, early=True)
-            elif is_tried:  # the base is enough, and an overlay would cost memory
+            elif is_tried:  # a trial reads the base; an overlay would cost memory
                 Calls(self.reader(self.base, f"viewed.{name}", LOCAL), name, LOCAL, True)
             if operation.kind == "query" and self.reads_pending(name):
                 out.state("polling_query", (name,))

@@ -39,13 +39,17 @@ ALL = ir.Const(0)
 
 @dataclass(frozen=True, slots=True)
 class Changes:
-    """What happens to a table: the rows under the keys `masked` go, and `rows` come or merge."""
+    """The changes to a table.
+
+    The rows with the keys in `masked` are removed.  Then `rows` are added or merged.
+    """
 
     masked: Scratch | None
     rows: Scratch | None
     dropped: Scratch | None = None
     replaces: bool = False
-    """Whether each of `rows` takes the place of the stored one.  Then only `dropped` go, too."""
+    """Whether each of `rows` replaces the stored row with its key.  Then only the keys in `dropped`
+    need a deletion."""
     ended: Sequence[Sequence[ir.Literal]] = ()
     """Bodies that bind `v0`, `v1`, ... to each key whose row is deleted, or replaced as a whole."""
 
@@ -120,7 +124,7 @@ def folded(
 ) -> Changes:
     """Return what the numbered writes in the collection `writes` do to a table.
 
-    With `marks`, their sets are marked.
+    With `marks`, the sets in the writes are marked: see `untyped.py`.
     """
     columns, size = service.collections[table].columns, service.key_size(table)
     row = fresh("v", len(columns))
@@ -161,7 +165,8 @@ def folded(
     ended: list[list[ir.Literal]] = [[each["drop"](WILD, *key)]] if "drop" in each else []
     if "put" in each and replaces_rows(service.program.rules, table):
         ended.append([each["put"](WILD, *row)])
-    elif "put" in each and values:  # a call may drop a row and insert another, which is one put
+    elif "put" in each and values:
+        # If a call drops a row and inserts another with the same key, that is one put.
         stored = fresh("w", len(values))
         differ = test("!=", ir.TupleExpr(values), ir.TupleExpr(stored))
         ended.append([each["put"](WILD, *row), atom(table, *key, *stored), differ])
@@ -202,7 +207,9 @@ def folded(
 
 
 class State:
-    """Gives the collections that hold the tables and kept views of one state, when they are needed.
+    """Names the collections that hold the tables and kept views of one state.
+
+    It adds each collection when it is first needed.
 
     `pending` has the kinds of pending writes to each table.  Without any, the state is the base.
     """

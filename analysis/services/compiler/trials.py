@@ -1,6 +1,7 @@
 """Finds the operations whose calls may take long.  A replica tries those before it logs them.
 
-No replica may give up a command of the log by itself.  So a call must fail before it gets there.
+Once a call is in the log, no replica may give up on it alone.  So a call that takes too long must
+fail before it gets there.
 """
 
 from __future__ import annotations

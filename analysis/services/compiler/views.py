@@ -1,7 +1,7 @@
 """Which views of a service are kept up to date, and which are computed for each call.
 
-A view that is kept changes in the tick after a write.  No command could be skipped if that tick
-failed.  So a view that can fail is never kept.
+A view that is kept changes in the tick after a write.  If that tick failed, there would be no
+command to skip.  So a view that can fail is never kept.
 """
 
 from __future__ import annotations
@@ -50,7 +50,10 @@ def comparisons(
 
 
 def _joins_by_range(rule: ir.Rule) -> bool:
-    """Return whether a rule compares the columns of two atoms.  Only calls have ordered indexes."""
+    """Return whether a rule compares the columns of two atoms.
+
+    Such a join is slow in a kept view, because only the rules of calls use ordered indexes.
+    """
     return any(
         not any(variables_of(test) <= ranged(one) for one in rule.body)
         for _, _, test in comparisons(rule)
@@ -112,7 +115,7 @@ class Views:
         return self._safe[name]
 
     def is_worth_keeping(self, name: str) -> bool:
-        """Return whether following the writes is cheaper than computing the rows that are read."""
+        """Return whether updating a view on each write is cheaper than computing it on demand."""
         names = {one for rule in self.rules(name) for one in aggregates_of(rule)}
         is_incremental = names <= _INCREMENTAL and not any(map(_joins_by_range, self.rules(name)))
         return bool(self.cycle(name)) or (bool(names) and is_incremental)

@@ -59,12 +59,13 @@ def beyond(value: ir.Expr, limit: int) -> ir.Condition:
 
 
 def _has_one_value(service: Written, rule: ir.Rule) -> bool:
-    """Return whether the call and a key decide the row that a rule writes, so none conflict."""
+    """Return whether the call and the key determine a rule's row, so its writes never conflict."""
     if rule.head not in service.tables or aggregates_of(rule):
         return False
     size, before = service.key_size(rule.head), -1
     columns = service.collections[rule.head].columns[:size]
-    # A key may be made of a value, as a float is of an int.  Then two values may give the same.
+    # A key column may convert its value, such as an int to a float.  Then two values may give the
+    # same key.
     known = {
         arg.name
         for arg, column in zip(rule.args, columns, strict=False)
@@ -192,7 +193,7 @@ class Writes:
         self._out.rule(head, *body, source=rule)
 
     def _changes(self, has_replacements: bool) -> Changes:
-        """Derive the keys whose rows go, and the rows that come."""
+        """Derive the keys whose rows are removed, and the rows that are added."""
         out, made, row, key = self._out, self._made, self._row, self.key
         if "variants" in made:
             out.rule(self._scratch("put")(CALL, *row), made["variants"](CALL, *row, WILD))
@@ -272,7 +273,7 @@ class Writes:
                 yield [rows(CALL, *values), ir.Condition(call)]
 
     def lowered(self) -> tuple[ir.Expr, ir.Expr, Body]:
-        """Return by how much a call lowers `key` of a counter, what is left, and the body."""
+        """Return the amount by which a call lowers a counter, the value left, and the body."""
         amount, left = self._row[-1], ir.Var("total")
         added, sums = self._made["add"](CALL, *self._row), self._made["sum"](CALL, *self.key, left)
         return ir.Unary("-", amount), left, [added, test("<", amount, ir.Const(0)), sums]

@@ -42,7 +42,7 @@ class FormerNames(Answers, RoundRules):
 
 
 def former_bases(*more: str) -> tuple[Any, ...]:
-    """Return the modules for all features of release 0.5.0, and for these."""
+    """Return the modules for all features of release 0.5.0, and for the features `more`."""
     all_modules = modules(("FreeCalls", "Escrow", "Timers", "Tasks", *more))
     return (FormerNames, *(one for one in all_modules if one is not RoundRules))
 
