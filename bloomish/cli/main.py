@@ -78,8 +78,9 @@ TRACEBACK = "BLOOMISH_TRACEBACK"
 """Environment variable that asks for the traceback of an unexpected exception."""
 
 CLUSTER = "BLOOMISH_CLUSTER"
-"""The environment variable with the cluster file.  It serves the commands that require one, and
-those listed below."""
+"""The environment variable with the cluster file.  It applies to the commands that require a
+cluster file, and to those in `MAY_NEED_ONE`.
+"""
 MAY_NEED_ONE = ("call", "query", "load", "exec", "why", "why-not", "restore")
 
 

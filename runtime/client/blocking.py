@@ -35,7 +35,7 @@ class _Ended(Exception):
 
 
 class Blocking:
-    """An object whose methods wait for their results.  Any thread can call them."""
+    """A proxy whose methods block until their results are there.  Any thread can call them."""
 
     def __init__(self, thing: Any, background: BackgroundLoop) -> None:
         self._thing = thing
@@ -134,7 +134,7 @@ class Block:
         """
 
     def enter(self) -> Any:
-        """Enter the object, and return what it gives."""
+        """Enter the context manager, and return its value."""
         entered: Future[Any] = Future()
         self._task = self._background.start(self._stay(entered))
         # If the block cannot be entered, its task ends with the reason.
@@ -157,7 +157,7 @@ class Block:
                 raise fault if isinstance(fault, Exception) else _Ended
 
     def leave(self, fault: BaseException | None) -> bool:
-        """Leave the object.  Return whether it has handled the exception of the block."""
+        """Exit the context manager.  Return whether it has handled the block's exception."""
         if self._process != os.getpid():
             return False  # only the process that entered the block leaves it
         self._background.loop.call_soon_threadsafe(_set, self._left, fault)

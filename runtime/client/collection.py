@@ -98,7 +98,10 @@ UNKNOWN = CollectionInfo("", ())
 
 
 def collections_in(welcome: Mapping[str, Any]) -> dict[str, CollectionInfo]:
-    """Return the collections of a node.  A call of a service has its defaults and former names."""
+    """Return the collections that a WELCOME message describes.
+
+    For the calls of a service, the columns include their defaults and former names.
+    """
     found = {name: CollectionInfo.of(*one) for name, one in welcome["collections"].items()}
     for name, declared in welcome.get("parameters", {}).items():
         operation = name.removesuffix(f".{ANSWER}")

@@ -142,7 +142,7 @@ class NodeConnection(FramedConnection):
             self.protocol_error(f"the node sent an invalid message: {fault}")
 
     def batch_done(self) -> None:
-        """Tell the receiver."""
+        """Tell the receiver that all frames of one read have been passed on."""
         self._receiver.read_done()
 
     def protocol_error(self, reason: str) -> None:
@@ -151,7 +151,7 @@ class NodeConnection(FramedConnection):
         self.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Tell everybody who waits."""
+        """Tell everybody who waits that the connection has ended."""
         self.open = False
         if not self.reason:
             self.reason = f"lost the connection to the node{': ' + str(exc) if exc else ''}"

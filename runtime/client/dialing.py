@@ -95,7 +95,7 @@ class Dialer:
         return self._file.directory
 
     def _names(self, directory: Directory | None) -> list[str]:
-        """Return the nodes that the address stands for: itself, a role, or the groups of one."""
+        """Return the nodes that the address names: a node, a role, or a partitioned service."""
         if directory is None or directory.knows(self._address):
             return [self._address]
         roles = declared_roles(directory.nodes)

@@ -38,7 +38,7 @@ def with_aliases(source: str) -> str:
 
 
 def _hidden(class_: ast.ClassDef) -> Iterator[ast.Name]:
-    """Yield the names in a class that should be types, but would be members or parameters."""
+    """Yield the type names in a class that a member or a parameter of the same name hides."""
     fields = [one for one in class_.body if isinstance(one, ast.AnnAssign)]
     methods = [
         one for one in class_.body if isinstance(one, ast.FunctionDef | ast.AsyncFunctionDef)

@@ -265,7 +265,7 @@ def _docstring(text: str) -> str:
 
 
 def _escaped(text: str) -> str:
-    """Return a text as it must stand between double quotes."""
+    """Escape a text for use between double quotes."""
     return "".join('\\"' if one == '"' else repr(one)[1:-1] for one in text)
 
 
@@ -386,7 +386,8 @@ class _Types:
                 made = f"None if {value} is None else {made}"
                 if isinstance(type_, ir.Plain):
                     return made
-                self.imports.add(("typing", "cast"))  # the annotation leaves out the bottom
+                # The annotation leaves out None, the lattice's bottom.
+                self.imports.add(("typing", "cast"))
                 return f"cast(Any, {made})"
             case ir.Plain(_, ir.Plain() | ir.TupleOf() as item, python=python):
                 return self._each(python or "tuple", item, value)

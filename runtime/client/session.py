@@ -136,9 +136,9 @@ class Session:
         self._contents: dict[int, list[Row]] = {}
         """Rows that have come so far for each `contents` request."""
         self._greeting = 0
-        """Number of the last `resume` request."""
+        """The number of the last `resume` request."""
         self._answers = 0
-        """How many answers to requests with an effect have come."""
+        """How many answers have arrived to requests that change something."""
         self._reconnecting: asyncio.Task[None] | None = None
         self._problem = ""
         """Why requests fail at once."""
@@ -508,7 +508,7 @@ class Session:
             self._set_timer(max(first, now + LATE))
 
     async def _why_no_answer(self, patience: float) -> str:
-        """Return why questions get no answers, if anybody knows."""
+        """Return the reason why questions get no answers, from the connection or from the node."""
         if self._connection is not None and not self._ready:
             return self._connection.reason
         try:

@@ -25,7 +25,7 @@ its node."""
 
 
 def add_certificates(folder: Path, names: Iterable[str]) -> list[str]:
-    """Create what is missing of the authority and of these names; return what was created."""
+    """Create the authority and the certificates for `names` where missing; return what is new."""
     wanted = list(dict.fromkeys(names))
     missing = [name for name in wanted if not _is_there(folder, name)]
     if not missing:
@@ -104,7 +104,7 @@ class _Authority:
         return _Authority(key, x509.load_pem_x509_certificate(certificate))
 
     def sign(self, key: ec.EllipticCurvePrivateKey, name: str) -> x509.Certificate:
-        """Return a certificate that its owner is this node."""
+        """Return a certificate which says that the owner of `key` is the node `name`."""
         names = x509.SubjectAlternativeName([x509.DNSName(name)])
         signer = x509.AuthorityKeyIdentifier.from_issuer_public_key(self.key.public_key())
         return (

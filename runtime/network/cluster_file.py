@@ -135,7 +135,7 @@ class LiveDirectory(Directory):
 
     path: Path | None = None
     _changed: int = 0
-    """When the file was changed that was read last."""
+    """The modification time of the file when it was last read."""
 
     def knows(self, address: str) -> bool:
         """Return whether the cluster has this node, perhaps since a moment ago."""

@@ -41,7 +41,9 @@ HELLO_MAXIMUM = 1 << 16
 """Largest frame that is accepted before a valid HELLO."""
 BUFFER = 1 << 16
 PEER_BUFFER = 2 * MIB
-"""The buffer of a connection from a peer may stay so large.  A node has few of them."""
+"""The size that the buffer of a peer's connection may keep.  It can be large, because a node has
+few peers.
+"""
 
 TOO_BIG = "too big"
 """The kind of error of a query that is too big.  A REPLY has it in place of the result."""

@@ -72,10 +72,12 @@ class Inbound:
 
     context: Context
     positions: dict[str, PeerPosition] = field(default_factory=dict)
-    """By peer.  They outlive connections, so that a peer continues where it was cut off."""
+    """The position of each peer.  It outlives connections, so that a peer continues where it was
+    cut off.
+    """
     connections: set[InboundConnection] = field(default_factory=set)
     welcomed: dict[int, InboundConnection] = field(default_factory=dict)
-    """By socket."""
+    """The connections that have completed their handshake, by socket."""
     unidentified: dict[InboundConnection, None] = field(default_factory=dict)
     """Connections without a HELLO message, the oldest first."""
     clients: int = 0

@@ -75,7 +75,7 @@ async def unless_back(connecting: Awaitable[Result], host: str, port: int) -> Re
 
 
 def give_up_early(connection: Any) -> None:
-    """Let a socket fail when its data does not get through, where the system can do that."""
+    """Make a socket fail when its data does not get through, if the system supports that."""
     _set(connection, "TCP_USER_TIMEOUT", int(UNACKNOWLEDGED * 1000))
 
 

@@ -55,10 +55,10 @@ class Transport:
         self.context = context
         self.inbound = Inbound(context)
         self.outbound: dict[str, Outbound] = {}
-        """By peer; a peer is added when the first rows are sent to it."""
+        """The queue to each peer.  A peer is added when the first rows are sent to it."""
         self._accepting: list[asyncio.Task[None]] = []
         self._handshakes: dict[asyncio.Task[None], None] = {}
-        """The oldest first."""
+        """The tasks of the handshakes that are under way, the oldest first."""
         self._closed = False
 
     async def listen(self, listener: socket.socket) -> None:

@@ -179,7 +179,8 @@ def make_node(
     if version is not newest:
         handover.old, handover.store = (program, evaluator), store
         handover.evaluator = evaluator_of(newest)
-    if store is None and program.service is None:  # watched queries follow the changes of tables
+    # A service keeps reporting its changes even without a store, because watched queries need them.
+    if store is None and program.service is None:
         evaluator.keep_to_itself()
     is_empty = store is None or store.is_new
     insert_start(program, evaluator, time.time(), token_hex(8) if is_empty else "")
@@ -383,7 +384,7 @@ def _allow_many_clients() -> None:
 
 
 def _spare_collector(node: Node) -> None:
-    """Let the garbage collector pass over what has been made so far."""
+    """Exempt all objects that exist so far from garbage collection."""
     gc.freeze()
     gc.enable()
 

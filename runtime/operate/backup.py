@@ -221,7 +221,7 @@ async def _fetch_all(
 def _check(
     replicas: Replicas, paths: Sequence[Path], target: Path, pause: str | None
 ) -> tuple[int, Position]:
-    """Check the copies, and make one file of each.  Return how many rows they have."""
+    """Check the copies, and merge each into one file.  Return the row count and the position."""
     with ExitStack() as stack:
         sources = [
             stack.enter_context(opened_backup(path, target, group.version, as_written=True))

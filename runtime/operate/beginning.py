@@ -99,7 +99,7 @@ async def _order(node: RemoteNode, *order: object) -> Any:
 async def _states(
     file: ClusterFile, names: Iterable[str], patience: float, tell: Progress, until: str = ""
 ) -> dict[str, str]:
-    """Return the state of each replica, when all nodes answer, or all have the state `until`."""
+    """Wait until all replicas answer, or all have the state `until`.  Return their states."""
     states, lacking = dict[str, str](), list(names)
 
     async def ask(name: str) -> None:

@@ -228,7 +228,7 @@ def _compare(found: Preview, old: ir.Program, version: Version, tables: Tables |
         clients = "releases before 0.7.0" if change.kept != change.before else "release 0.5.0"
         note = f"for a while, {name} fails for clients of {clients} that give it a key"
         _extend(found.notes, [note] * change.is_recalled)
-    if is_source:  # nobody knows whether callers give keys
+    if is_source:  # Without rows, assume that callers have given idempotency keys.
         _extend(found.refused, forgotten_keys(old, new))
         _extend(found.missing_migrations, missing_migrations(old, new, {}))
         for name in sorted(retired_names(new) - declared_names(old)):

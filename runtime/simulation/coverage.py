@@ -189,7 +189,7 @@ def _places(program: ir.Program) -> dict[str, Place]:
 
 
 def _filled(programs: Sequence[ir.Program], fired: Fired) -> tuple[set[Place], set[Place]]:
-    """Return the collections that had rows, and those that rules which never fired would fill."""
+    """Return the collections that had rows, and the heads of the rules that never fired."""
     filled: set[Place] = set()
     may_fill: set[Place] = set()
     for program in programs:

@@ -80,7 +80,7 @@ class _Move:
 def _moves(
     old: ir.Program, new: ir.Program, parts: Mapping[str, HiddenPart], is_rollback: bool
 ) -> Iterator[_Move]:
-    """Yield the tables that have hidden columns, get some, or come back."""
+    """Yield a move for each table that has or gets hidden parts, or is hidden or restored."""
     before, after = user_tables(old), user_tables(new)
     later = {old_name(table, after): table for table in before.values()} if is_rollback else {}
     for name, target in after.items():
@@ -110,7 +110,7 @@ def _moves(
 def _problems(
     old: ir.Program, new: ir.Program, parts: Mapping[str, HiddenPart], is_rollback: bool
 ) -> Iterator[tuple[str, str]]:
-    """Yield the parts that a new version can neither take nor leave hidden, with the reason."""
+    """Yield the hidden parts that a new version can neither restore nor keep, with the reason."""
     for migration in new_migrations(old, new):
         used = {n for one in migration.collections for n in (stored_name(one.name), one.was)}
         for name in sorted(used & parts.keys()):
@@ -130,7 +130,7 @@ def _problems(
 
 
 def _misfits(move: _Move, part: HiddenPart, target: ir.Collection) -> Iterator[str]:
-    """Yield why the hidden columns of a table do not fit those that take them."""
+    """Yield why a table's hidden columns do not fit the columns that would restore them."""
     first, columns = len(move.visible), move.columns
     staying = [at for at in move.leaving if columns[at].default and not columns[at].key]
     taken = (columns[at] for at in range(first, len(columns)) if at not in staying)
@@ -258,7 +258,7 @@ def _revealed(move: _Move, part: HiddenPart, rows: Iterable[Row], cells: Cells) 
 def _converted(
     move: _Move, target: ir.Collection, rows: Iterable[Row], values: Values
 ) -> Iterable[Row]:
-    """Return the rows with the columns of the target, and then those that it lacks."""
+    """Return the rows with the target's columns first, and then the columns to hide."""
 
     def named(column: ir.Column, name: object) -> ir.Column:
         return replace(column, name=str(name), was="")

@@ -48,7 +48,7 @@ class Moving:
         """How many steps are left."""
         self._written = self._commits = self._hurried_at = 0
         self._owed = 0
-        """The weight of the commits whose share has not begun."""
+        """The weight of the commits for which no steps have been taken yet."""
         self._share: Future[None] | None = None
         self._is_written = False
         """Whether SQLite has all changes, and the journal is not empty yet."""
@@ -60,7 +60,7 @@ class Moving:
         self._steps = self._all()
 
     def _all(self) -> Iterator[bool | None]:
-        """Take the steps.  One that yields True has only waited."""
+        """Take the steps of the move, one for each item.  A step that only waited yields True."""
         journal, later = self._journal, self._later
         changes = NetChanges(self._database.tables, self._find)
         for content in journal.contents:

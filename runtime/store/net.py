@@ -77,6 +77,6 @@ class NetChanges:
         return iter(partial(self._net.part, max(FEW, len(self._net) // PARTS)), b"")
 
     def __iter__(self) -> Iterator[SqlChanges]:
-        """Yield the same parts for SQL."""
+        """Yield the parts of `parts`, translated for SQL."""
         for part in self.parts():
             yield from self._translator.rows(part, self._find)

@@ -53,7 +53,7 @@ def copied_pages(db: sqlite3.Connection) -> PageReader:
 
 
 def _logged_pages(path: Path, size: int) -> dict[int, int]:
-    """Return where a write-ahead log has the newest version of each page of its commits."""
+    """Return the offset of each page's newest committed version in a write-ahead log."""
     committed: dict[int, int] = {}
     if not path.exists() or path.stat().st_size < _LOG_HEADER.size:
         return committed

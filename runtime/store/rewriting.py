@@ -38,12 +38,15 @@ from bloomish.runtime.store.tables import DIGESTS, ENGINE, StoredTable, quoted
 
 
 def commit_of(program: str, last: CommitId) -> CommitId:
-    """Return the commit that gives a store a program.  No later journal fits the old tables."""
+    """Return the id of the commit that switches a store to another program.
+
+    It depends on the program, so no later journal fits the old tables.
+    """
     return next_commit(last, program.encode())
 
 
 class Postponed:
-    """Work that another thread does, unless somebody needs its result before that has begun."""
+    """Work for another thread.  If its result is needed before it begins, the caller does it."""
 
     def __init__(self, work: Callable[[], None], database: Database) -> None:
         self._work, self._database = work, database

@@ -230,7 +230,7 @@ class Store:
         return None if self.is_new else rows or self._database.rows()
 
     def tables(self) -> dict[str, list[Row]] | None:
-        """Return the same rows as lists."""
+        """Return the result of `rows` as lists."""
         rows = self.rows()
         return None if rows is None else {name: list(each) for name, each in rows.items()}
 
@@ -239,7 +239,7 @@ class Store:
         return self._database.lazy_rows()
 
     def apply(self, packed: Mapping[str, bytes]) -> None:
-        """Take changes along with the next commit.  `pack_changes` explains their form."""
+        """Add changes to the next commit.  `pack_changes` explains their form."""
         if packed or not self._last.number:
             self._pending.append(packed)
 

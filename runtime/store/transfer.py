@@ -204,7 +204,7 @@ def _tables(program: ir.Program, own: Sequence[ir.Collection]) -> Iterator[ir.Co
 def _parse(
     tables: Mapping[str, ir.Collection], values: Values, lines: Iterable[str]
 ) -> tuple[dict[str, list[Row]], list[str]]:
-    """Return the rows of a text, and what it says of the digest of the feed's tables."""
+    """Return the rows of a text, and the digests of the feed's tables that it states."""
     digests = []
     keys = {name: row_key(table) for name, table in tables.items()}
     found: dict[str, dict[object, Row]] = {name: {} for name in tables}

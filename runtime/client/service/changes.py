@@ -175,7 +175,7 @@ class _Group:
         return changes
 
     async def _page(self, first: int) -> tuple[_Span, list[Any]]:
-        """Return the span, and as many changes from a number on as one answer can hold."""
+        """Return the span, and the changes from number `first` on that fit into one answer."""
         if first % BLOCK == 0:
             self._most = min(BLOCK, 2 * self._most)
         while True:

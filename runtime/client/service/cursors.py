@@ -114,7 +114,11 @@ class Pages:
         return PageStart(boundary_input(self._query), (self._order, values[0], boundary))
 
     def _digest(self, arguments: Sequence[Any], columns: int) -> bytes:
-        """Hash what a boundary depends on.  An upgrade may add columns, and default arguments."""
+        """Hash the order and the arguments that a cursor depends on.
+
+        Later columns, and arguments that equal their defaults, are left out.  So an upgrade may add
+        those without invalidating cursors.
+        """
         given = zip(self._parameters, arguments, strict=False)
         named = sorted((one.name, value) for one, value in given if (value,) != one.default)
         compared = [

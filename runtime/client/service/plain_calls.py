@@ -16,7 +16,7 @@ from bloomish.runtime.network.framing import unpack_value
 
 
 class Calling(Protocol):
-    """A `Caller`."""
+    """The methods of `Caller` that this module needs."""
 
     token: Token
 

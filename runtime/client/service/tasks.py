@@ -88,7 +88,9 @@ class _Task:
         self.declared, self._functions, self._running = declared, functions, running
         self._attempts = asyncio.Semaphore(declared.concurrency or AT_ONCE)
         self._places = asyncio.Semaphore(declared.concurrency or MOST_FUNCTIONS)
-        """A function keeps its place until it ends, because nothing can stop a thread."""
+        """One place for each function that may run.  A function keeps its place until it ends, even
+        after its time limit, because nothing can stop a thread.
+        """
 
     async def attempt(self, is_due: Callable[[], bool], *arguments: object) -> _Outcome | None:
         """Wait for a place, and call the function.  Return None if the row is due no more."""
@@ -126,7 +128,7 @@ class _Runner:
         self._node, self._tasks, self._log = node, tasks, log
         self._wanted: set[tuple[str, str]] = set()
         self.under_way: dict[str, asyncio.Task[None]] = {}
-        """By the key of the row."""
+        """The attempts that wait or run, by the key of their row."""
 
     def follow(self, is_wanted: bool, key: str, name: str, row: tuple[Any, ...]) -> None:
         """Note that a row has entered `WORK`, or has left it."""

@@ -35,7 +35,9 @@ _SIMPLE = frozenset({str, int, float, bool, bytes})
 _COMPOUND = (tuple, set, frozenset, dict)
 _ROW = itemgetter(1)
 OWN_COLUMNS = 3
-"""An input begins with the request, the token, and `latest` or the attempt.  Arguments follow."""
+"""The number of columns before the arguments of a call: the request, the token, and `latest` or the
+attempt.
+"""
 CALLER = "caller()"
 """The option of a call that names its caller.  No parameter can have this name."""
 REPEATED = "repeated()"
@@ -217,7 +219,7 @@ class Signature:
 
 
 def cursor_option(parameters: Sequence[str], name: str = "cursor") -> str:
-    """Return the name of the option that takes a cursor.  No parameter has it."""
+    """Return the name of the cursor option, with `_` appended while a parameter has that name."""
     return cursor_option(parameters, f"{name}_") if name in parameters else name
 
 

@@ -1,4 +1,4 @@
-"""A rate limit for all instances together."""
+"""A rate limit that all instances of an application share."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ class Map(Entries):
     async def put(self, key: Any, value: Any, *, ttl: float | None = None) -> None:
         """Give a key a value.  None deletes the key.
 
-        With `ttl`, the key is deleted after so many seconds, unless it is changed before.
+        With `ttl`, the key is deleted after that many seconds, unless it is changed before.
         """
         key, value = checked_key(key), checked_value(value)
         if ttl is None and "unextended" in self._node.collections:

@@ -21,7 +21,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 class SharedState:
     """What a node offers if it runs `bloomish.programs.state`.
 
-    An object costs nothing until it is used, and comes into being with its first use.
+    An object costs nothing until it is used.  The replicas create it at its first use.
     """
 
     _session: Session

@@ -77,7 +77,7 @@ class View:
         )
 
     async def _known(self, answer: Awaitable[Result]) -> Result:
-        """Return an answer.  Raise `_EarlierRelease` if a node with old rules gives none."""
+        """Await an answer.  Raise `_EarlierRelease` if it fails because the node is too old."""
         try:
             return await answer
         except NodeUnavailable:

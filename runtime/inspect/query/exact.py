@@ -116,7 +116,7 @@ class _Exact(Walker[Kind]):
         return [(name, self._unify(_cells(node, place))) for place, name in enumerate(names)]
 
     def _recursion(self, table: exp.CTE) -> None:
-        """Try until the kinds of the table stay the same."""
+        """Find the kinds of a recursive table's columns, by iterating until they stay the same."""
         name = table.alias.lower()
         read = {one.name.lower() for one in table.find_all(exp.Table) if not one.db}
         while name in read:

@@ -204,7 +204,7 @@ class PreparedQuery:
 
 
 def _without(rows: Sequence[Sequence[Any]], others: Sequence[Sequence[Any]]) -> list[Sequence[Any]]:
-    """Return the rows that are not among the others.  An answer of SQL may repeat a row."""
+    """Return `rows` minus `others`, counting repetitions, which an answer of SQL may have."""
     left, found = Counter(map(repr, others)), []
     for row in rows:
         left[key := repr(row)] -= 1

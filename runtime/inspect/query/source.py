@@ -108,8 +108,8 @@ class Source:
     def _externals_of(self, program: ir.Program) -> Externals:
         """Return the Python functions and lattices that a program needs.
 
-        Only those of bloomish are imported by the path that a node or a file names.  The user's own
-        must come from `given`.
+        bloomish's own functions are imported by their paths.  The user's functions must come from
+        `given`, so that a node or a file cannot choose which code is imported.
         """
 
         def find(declared: ir.FunctionDecl | ir.LatticeDecl) -> Any:

@@ -114,7 +114,11 @@ def _attempt(matcher: Matcher, state: State, start: Match, pattern: Pattern) -> 
 
 
 def nearest(states: Sequence[State], name: str, pattern: Pattern) -> list[Row]:
-    """Return the rows that differ least from a pattern: of a table now, of others at any time."""
+    """Return the rows that differ least from a pattern.
+
+    For a table, only its present rows count.  For other collections, the rows of all `states`
+    count.
+    """
     state, places = states[-1], given_places(pattern)
     states = [state] if state.rules.schemas[name].persists else states[::-1]
     found: dict[object, Row] = {}

@@ -263,7 +263,7 @@ class After(State):
         return self._touched[name]
 
     def _heads(self, matcher: Matcher) -> Iterator[Pattern]:
-        """Yield the heads of the matches in which a changed row takes part, or that it excludes."""
+        """Yield the head of each match that uses a changed row, or that such a row excludes."""
         rule = matcher.rule
         head = [arg if place in matcher.group else ir.Wild() for place, arg in enumerate(rule.args)]
         for atom in atoms_of(rule):

@@ -90,7 +90,7 @@ class Run:
     def _at_node(
         self, asked: WhyQuestion, states: Sequence[State], search: bool, ever: bool
     ) -> WhyAnswer:
-        """Answer for the last state of a node.  With `search`, an earlier one may be meant."""
+        """Answer for the last state of a node.  With `search`, look in earlier states, too."""
         last = states[-1]
         if asked.call is not None:
             made = (c for c in _calls(states) if (c.name, c.args) == asked.call) if search else ()

@@ -131,7 +131,7 @@ class _Followed:
         self.used = time.monotonic()
         self.questions: list[_Question] = []
         self.last = 0
-        """Numbers the ticks that have changed the object."""
+        """The number of the last tick that has changed the object, counting only such ticks."""
         self._history: deque[_Tick] = deque()
         self._size = 0
         self.rows: SortedRows | None = None
@@ -179,7 +179,7 @@ class Ranges:
         self._reading = reading
         self._clients = clients
         self.followed: dict[str, dict[object, _Followed]] = {}
-        """By view, and by the name of the object."""
+        """The followed objects, by view and then by the name of the object."""
         self._slow = Counter[tuple[str, object]]()
         self._sorting: dict[tuple[str, object], asyncio.Task[None]] = {}
         self._lines: dict[tuple[str, object, bool], _Line] = {}
@@ -260,7 +260,7 @@ class Ranges:
     async def _in_line(
         self, client: ClientConnection, asked: Range, is_whole: bool, steps: Iterator[int]
     ) -> None:
-        """Wait for this request's turn, and then take the steps that make its answer."""
+        """Wait for this request's turn, and then send its answer step by step."""
         kind = (asked.view, asked.name, is_whole)
         line = self._lines.setdefault(kind, _Line())
         line.length += 1

@@ -52,7 +52,7 @@ class WatchedQueries:
         self._known_columns = cache(self._known_columns_of)
         self._interests: dict[Waiter, set[Interest]] = {}
         self._waiters: dict[str, dict[int, dict[object, set[Waiter]]]] = {}
-        """By table, column and value."""
+        """The waiting requests, by table, then by column, then by value."""
         self._weights: dict[Waiter, int] = {}
         self._held = Counter[ClientConnection]()
 
@@ -121,7 +121,7 @@ class WatchedQueries:
                 yield from waiters.get(None if place == WHOLE else row[place], ())
 
     def _pending_rows(self, pending: Sequence[Any]) -> Iterator[tuple[str, Sequence[object]]]:
-        """Yield what a pending call writes.  Of a row that it replaces, only the key is known."""
+        """Yield the rows that a pending call writes.  For a replaced row, yield only the key."""
         for table, _, *row in Pending(*pending[-1]).writes:
             if table in self._waiters:
                 yield table, row[: self._known_columns(table)]

@@ -78,7 +78,7 @@ class Absences:
         first missed."""
 
     def follow(self, packed: Mapping[str, bytes]) -> None:
-        """Take the changes of a commit."""
+        """Count the bytes of a commit."""
         if self._away:
             self._written += size_of(packed)
 

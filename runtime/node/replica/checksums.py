@@ -36,7 +36,9 @@ from bloomish.runtime.node.replica.table_digests import TableDigests
 PERIOD = 1.5
 """The least number of seconds between two checksums.  Under load, three periods may pass."""
 SHARE = 0.02
-"""Without a disk, each checksum needs a scan.  Scans take at most this share of the time."""
+"""Scans take at most this share of the time.  This matters without a disk, where each checksum
+needs a scan.
+"""
 AGAIN = 600.0
 """After this many seconds, a replica scans its tables again."""
 KEPT = 4
@@ -125,7 +127,7 @@ class Checksums:
         """`serve` has work only while one of these collections has rows, and once more
         afterwards."""
         self.sums: dict[str, Sums] = {}
-        """By position, the oldest first."""
+        """The checksums of this replica, by position in the log, the oldest first."""
         self.differences: dict[str, list[str]] = {}
         """For each member whose rows differ from this replica's: the tables that differ."""
         self.is_outvoted = False
@@ -169,7 +171,10 @@ class Checksums:
             self._digests.follow(packed)
 
     def look(self, now: float) -> bool:
-        """Begin or plan a checksum, if one is due.  Return whether a row waits for a tick."""
+        """Begin or plan a checksum, if one is due.
+
+        Return whether this has inserted a row, so that the node must tick.
+        """
         if self._rounds:
             self._digests.catch_up()
             self._is_corrected |= self._digests.scan_slowly()
@@ -194,10 +199,12 @@ class Checksums:
         return True
 
     def pause(self, goal: Sequence[int] | None) -> list[int]:
-        """Pause the logs of a meeting, and return before which rounds.  Rows then wait for a tick.
+        """Pause the logs for a meeting, and return the round before which each log pauses.
 
-        With a `goal`, the logs go on to these rounds first, and the replica sums there.  Raise
-        ValueError if the goal does not fit the logs, or if these need no meeting.
+        This inserts rows, so the node must tick afterwards.
+
+        With a `goal`, the logs go on to these rounds first, and the replica takes its checksum
+        there.  Raise ValueError if the goal does not fit the logs, or if these need no meeting.
         """
         if not self._pauses or len(self._logs) < 2:
             raise ValueError("this node has no logs that pause together")
@@ -294,7 +301,7 @@ class Checksums:
         return others if self.differences else [one for one in others if self._asked[one] < TRIES]
 
     def compare(self, others: Mapping[str, Mapping[str, Sums]], members: Collection[str]) -> None:
-        """Take the checksums of some members, by position."""
+        """Compare this replica's checksums with those of some members, given by position."""
         votes = Counter[tuple[str, frozenset[tuple[str, str]]]]()
         for other, theirs in others.items():
             self._asked[other] += 1

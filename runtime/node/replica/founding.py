@@ -106,7 +106,7 @@ class Founding:
         waits = waits and not self.begun
         self.waiting = Waiting(context, self._others, self._neighbours, path, waits)
         self.is_member = False
-        """Whether the log has this replica's name as a member, with another disk."""
+        """Whether the log already has a member with this replica's name, but with another disk."""
 
     @property
     def disk(self) -> str:

@@ -41,7 +41,7 @@ class LogRules:
         return ir.Atom(self._log + name, (*args, *[WILD] * (len(columns) - len(args))))
 
     def lacks(self, name: str, *args: ir.Expr) -> ir.Atom:
-        """Return the same atom, negated."""
+        """Return the negation of the atom that `has` returns."""
         return replace(self.has(name, *args), negated=True)
 
     def rule(self, head: ir.Atom, op: ir.Operator, *body: ir.Literal) -> None:
@@ -75,10 +75,10 @@ class LogRules:
 def compared(
     left: ir.Expr, op: Literal["<", ">", ">=", "!="], right: ir.Expr | int
 ) -> ir.Condition:
-    """Return a test."""
+    """Return a condition that compares two expressions."""
     return ir.Condition(ir.Binary(op, left, ir.Const(right) if isinstance(right, int) else right))
 
 
 def plus(number: ir.Expr, step: int) -> ir.Expr:
-    """Return a sum."""
+    """Return the expression `number + step`."""
     return ir.Binary("+", number, ir.Const(step))

@@ -94,9 +94,10 @@ class LogTail:
         self._readers, self._entries, self._given_up, self._size = {}, {}, set(), 0
 
     def read(self, evaluator: Evaluator, reader: str, needed: int, wanted: int) -> Piece:
-        """Return the applied entries from the slot `wanted` on, if the replica has that one.
+        """Return the applied entries from the slot `wanted` on, if the replica still has that slot.
 
-        Keep the entries from the slot `needed` on; with 0, those from now on.
+        From now on, keep the entries from the slot `needed` on for this `reader`.  If `needed` is
+        0, keep only the entries that are applied later.
         """
         end = self._rows(evaluator, CURRENT)[0][0]
         if not self._readers:

@@ -257,7 +257,7 @@ class Logs:
         ]
 
     def is_undecided(self, ends: Sequence[int]) -> bool:
-        """Return whether a command below one of these `next_numbers` is in no log yet."""
+        """Return whether a command below `ends`, a result of `next_numbers`, is still undecided."""
         return any(lowest < end for (_, lowest), end in zip(self._lowest(), ends, strict=True))
 
     def waited(self, now: float) -> float:

@@ -74,7 +74,10 @@ class Repairs:
         self._tries = 0
 
     def begin(self, givers: Sequence[str]) -> bool:
-        """Take the state of one of these members.  Return whether a row waits for a tick."""
+        """Begin to take the state of one of the `givers`.
+
+        Return whether this has inserted a row, so that the node must tick.
+        """
         if not (givers and self._logs) or self._before is not None:
             return False
         self._tries += 1  # use another giver next time, because this one may be down

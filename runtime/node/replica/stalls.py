@@ -27,7 +27,9 @@ from bloomish.runtime.node.replica.membership import present_in_logs
 FIRST_TRY = 10.0
 """For how many seconds a function may run at first, if there is no time limit."""
 SHORTEST_TRY = 3.0
-"""The same with a time limit, however short.  A busy machine must not give up a quick command."""
+"""With a time limit, a function may run for at least this many seconds, however short the limit is.
+A busy machine must not give up a quick command.
+"""
 AFTER_RESTART = 30.0
 """For how many seconds a replica that has ended in a command pauses after its next start."""
 LONGEST_REASON = 1000
@@ -61,7 +63,9 @@ class Stalls:
         self._pause = 0.0
         """The seconds of the pause after an interruption in this tick."""
         self._has_stalled = False
-        """Whether a log has stalled since the last look.  Its tables show that a tick later."""
+        """Whether a log has stalled since the last call of `look`.  The log's tables show that only
+        a tick later.
+        """
         self._applied: list[Any] = []
         self._started: float | None = None
 

@@ -81,7 +81,7 @@ class TableDigests:
         return bool(self._queue)
 
     def scan_slowly(self) -> bool:
-        """Go on with a later scan.  Return whether that has ended it."""
+        """Take a few steps of the background scan.  Return whether they have finished it."""
         if self._slow_scan is None or len([*islice(self._slow_scan, SLOW_STEPS)]) == SLOW_STEPS:
             return False
         self._slow_scan = None

@@ -43,7 +43,10 @@ class MigrationTrial:
         return MigrationTrial(running, offered, evaluator) if is_needed else None
 
     def serve(self) -> bool:
-        """Try the migrations if the rules want that.  Return whether a result waits for a tick."""
+        """Try the migrations if the rules ask for that.
+
+        Return whether this has inserted a result, so that the node must tick.
+        """
         wanted = set(self._evaluator.contents(f"{SERVING}.wanted_trial")) - self._tried
         for (attempt,) in wanted:
             self._evaluator.insert(f"{SERVING}.trial_result", [(attempt, self._problem(attempt))])

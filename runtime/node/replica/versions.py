@@ -172,7 +172,8 @@ def open_version(
         finish_rewrite(*opening)
     store = open_store(*opening)
     try:
-        # An earlier offer commits the replica to nothing until the log demands that version.
+        # Having offered a version earlier binds the replica to nothing, until the log demands that
+        # version.
         if version is not newest:
             _check_successor(version.program, newest.program, store, lost)
         # Check only at the first offer.  At a later start, the log may have decided the switch

@@ -28,7 +28,7 @@ NOTICED = 5.0
 HARMFUL = 60.0
 """An agreed time that is this many seconds ahead is a problem."""
 OVERLOOKED = 0.04
-"""A smaller step of the clock does not count.  `stale_reads.py` leaves a margin for it."""
+"""A step of the clock of fewer seconds is ignored.  `stale_reads.py` leaves a margin for it."""
 CLOCK_STEP = f"{SERVING}.backward_step"
 _FLOAT = ir.Plain("float")
 _STAMP = (ir.Column("time", _FLOAT), ir.Column("seed", _FLOAT))
@@ -41,7 +41,7 @@ _CURES = {
 """The advice for an agreed time that is ahead, by whether the nodes run a service."""
 
 Statuses = Mapping[str, Mapping[str, Any]]
-"""The nodes that answer.  Those of older releases have no `clock`."""
+"""The statuses of the nodes that answer.  The status of an older release has no `clock`."""
 
 
 def inserted_clocks(program: ir.Program) -> list[str]:

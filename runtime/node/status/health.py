@@ -47,7 +47,7 @@ SLOW_OR_CUT = (
 Status = Mapping[str, Any]
 """The status of a node, or the state of one of its logs.  Older releases lack some keys."""
 Statuses = Mapping[str, Status | str]
-"""By node: its status, or why it does not answer."""
+"""For each node: its status, or the reason why it does not answer."""
 
 
 class NoAnswer(str):

@@ -256,7 +256,7 @@ class Core:
         return self.delivery.due()
 
     def compare(self, others: Mapping[str, Mapping[str, Sums]]) -> bool:
-        """Take the checksums of other members.  Return whether a repair waits for a tick."""
+        """Compare with the checksums of other members.  Return whether a repair needs a tick."""
         self.checksums.compare(others, self.members)
         return self.checksums.is_outvoted and self._repairs.begin(
             agreeing(self.checksums.sums, others, len(self.members))
@@ -414,7 +414,7 @@ class Core:
         self._held = self.delivery.keep(held)
 
     def has_called(self) -> bool:
-        """Return whether a function or a long join has run since the last call."""
+        """Return whether a user's function or a long join has run since this was last asked."""
         has_called = self.stalls.watch.has_called
         if has_called:
             self.stalls.watch.end_ticks()
@@ -491,7 +491,7 @@ class Core:
                 else:
                     more = self._series_with_next_messages(now, ticks, seconds)
             except TickFailed:
-                break  # as above
+                break  # the next series starts with this tick and reports the failure
             self._keep(more)
             done = followed(done, more)
         return done
@@ -571,11 +571,11 @@ class Core:
     # -- following the logs
 
     def seconds_until_look(self, now: float) -> float:
-        """Return how soon a tick must look at the logs again."""
+        """Return the seconds until a tick must check the logs again."""
         return LOOK_EVERY - abs(now - self._looked)
 
     def _look(self, now: float) -> list[str]:
-        """Look at the logs.  Return the nodes that have left, and drop their messages."""
+        """Check the logs.  Return the nodes that have left, and drop their messages."""
         self._looked = now
         self.logs.waited(now)
         self.stalls.look(now)

@@ -349,7 +349,7 @@ class DurableDelivery:
         return frames
 
     def offer(self) -> Frames:
-        """Return the same as `take`, but let the messages wait on until `accept` is called.
+        """Return the frames as `take` does, but keep the messages waiting until `accept` is called.
 
         A tick sees equal rows as one.  So messages with equal rows, or with rows of equal key, go
         into different ticks.
@@ -404,7 +404,7 @@ class DurableDelivery:
         return {name: rows.changes() for name, rows in tables.items() if rows.before}
 
     def packed_changes(self) -> dict[str, bytes]:
-        """Return the same in the form of a write."""
+        """Return the result of `changes`, packed as a write."""
         return pack_changes(self.changes())
 
     def load(

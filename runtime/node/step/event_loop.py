@@ -15,7 +15,7 @@ Waiter = Callable[[int, float | None, Select], Events]
 
 
 class Selector(selectors.DefaultSelector):
-    """Lets a waiter go first.  The events that the waiter leaves are still there afterwards."""
+    """A selector that lets a `Waiter` run first.  Events that it leaves stay for Python."""
 
     waiter: Waiter | None = None
 

@@ -223,7 +223,7 @@ class Loop:
         self._event_loop.call_soon(self._tick)
 
     def give_tick(self) -> bool:
-        """Return whether a tick is wanted.  The caller must take it."""
+        """Return whether a tick is wanted, and clear that wish.  The caller must take the tick."""
         is_wanted, self.tick_wanted, self._has_new_rows = self.tick_wanted, False, False
         return is_wanted
 

@@ -38,7 +38,7 @@ class Terms(NamedTuple):
 
 
 class NativeDelivery(_engine.Delivery):
-    """Stands for a `DurableDelivery`."""
+    """A replacement for `DurableDelivery` whose state is in the engine."""
 
     sends: bool
     _evaluator: NativeEvaluator
@@ -88,7 +88,7 @@ class NativeDelivery(_engine.Delivery):
         return frames
 
     def offer(self) -> Frames:
-        """Do the same, but let the messages wait on until `accept` is called."""
+        """Do what `take` does, but keep the messages waiting until `accept` is called."""
         return self._offer(self._evaluator.engine)
 
     def load(

@@ -199,7 +199,7 @@ def _stand_ins(evaluator: Evaluator, rejected: Sequence[Arrival]) -> list[Arriva
 def _rows_to_blame(
     probe: Probe, arrivals: Sequence[Arrival], failure: TickFailed, searches: Counter[str]
 ) -> dict[int, TickFailed]:
-    """Return the places of some rows to reject, all of one collection, each with the reason.
+    """Choose rows of one collection to reject.  Return their positions, each with the reason.
 
     `searches` counts how often each collection was to blame in this tick.
     """

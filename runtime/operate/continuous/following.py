@@ -103,7 +103,10 @@ class _Following:
     # -- entries
 
     async def _round(self, patience: float = GLANCE) -> None:
-        """Ask each replica.  The leader has more to do, so it gives entries only if it must."""
+        """Ask each replica for news.
+
+        The busy leader is asked for entries only as a last resort.
+        """
         self._has_more, leader = False, self._leader
         if leader:
             await self._ask(leader, False, patience)

@@ -105,7 +105,7 @@ class Moment:
         """
         index, start = self.folder.index, (self.copy.slot, self.copy.rank)
         events = [one for one in index.events if one.cluster == self.copy.cluster]
-        # An agreed time that was ahead, and was set back, passes some moments twice.
+        # After an agreed time that was ahead is set back, the log passes some times twice.
         resets = (one for one in events if one.kind == "reset-time" and one.time <= self.until)
         last_reset = max(((one.slot, one.rank) for one in resets), default=start)
         # An upgrade has no clock of its own.

@@ -137,7 +137,7 @@ class Editor:
         await self.write_packed([*map(PackedChange.of, changes)], note)
 
     async def write_packed(self, changes: Sequence[PackedChange], note: Note) -> None:
-        """Do the same with rows that are packed already."""
+        """Do what `write` does, with rows that are packed already."""
         await self._send(WRITE, changes, note)
 
     async def attempt(self, changes: Sequence[TableChange]) -> None:

@@ -54,7 +54,7 @@ async def run_rules(draft: Draft, texts: Sequence[str]) -> None:
                 known |= cells
             if row and operator != "<+" and (operator != "<-" or _has(row, cells)):
                 draft.remove(table, [row])
-    for (table, _), (row, cells) in cells_of_sets.items():  # a put beats a drop
+    for (table, _), (row, cells) in cells_of_sets.items():  # a put wins over a drop of the same key
         draft.add(table, [_with(row, cells)])
     for table, operator, rows in writes:
         if operator in ("<+", "<+-"):

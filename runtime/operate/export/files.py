@@ -46,9 +46,10 @@ def program_files(target: str) -> tuple[str, dict[str, str]]:
 
 
 def function_files(function: str, folder: str, texts: dict[str, str]) -> str:
-    """Return how a machine names a function whose files it has in `folder`, and add these files.
+    """Add a function's files to `texts`.  Return its name on a machine that has them in `folder`.
 
-    They are found without running them, because they may need secrets that only that machine has.
+    The files are found without running them, because they may need secrets that only that machine
+    has.
     """
     where, _, name = function.rpartition(":")
     if not (where and name.isidentifier()) or (where.endswith(".py") and not Path(where).is_file()):

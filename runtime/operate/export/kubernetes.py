@@ -255,7 +255,10 @@ def _manifest(role: Role, file: ClusterFile, image: str, maps: list[str]) -> str
 
 
 def _key_folders(role: Role) -> Iterator[dict[str, str]]:
-    """Yield the files of a folder for each node.  Commands in its pod use its key as a client's."""
+    """Yield the TLS files of each node's folder.
+
+    The node's key is also the client key for commands that run in its pod.
+    """
     for node in role.nodes:
         yield {"key": "ca.pem", "path": f"{node}/ca.pem"}
         for name in (node, "client"):

@@ -143,8 +143,8 @@ class Judge:
     ) -> tuple[State | None, list[tuple[str, Row]]]:
         """Return the state after some steps, and the rows of invariants that are new in them.
 
-        The step None is the start.  The state None is that of a run which has broken an assumption.
-        The claims say nothing about such a run.
+        A step that is None stands for the start of the run.  The returned state is None if the run
+        has broken an assumption.  The claims say nothing about such a run.
         """
         found: list[tuple[str, Row]] = []
         for step in steps:

@@ -131,7 +131,7 @@ class ChangedRole:
         ]
 
     def _atoms(self, rule: ir.Rule) -> list[ir.Atom]:
-        """Return the atoms of a rule without its rosters, which a broadcast to a log drops."""
+        """Return a rule's atoms without rosters, which a broadcast loses when it uses a log."""
         kinds = self.declared_after
         return [one for one in atoms_of(rule) if kinds[one.collection].kind != "roster"]
 
@@ -220,7 +220,7 @@ class ChangedRole:
 
     @cached_property
     def _seals(self) -> Mapping[str, str]:
-        """For each inserted collection of sealed rows: the one that lists the complete parts."""
+        """Maps each inserted collection of sealed rows to the collection of its complete parts."""
         return {rows: complete for guard in self._guards for rows, complete in guard.sealed}
 
     @cached_property

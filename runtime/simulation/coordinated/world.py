@@ -95,7 +95,7 @@ class JudgedWorld(ServiceWorld):
         super()._restart(node, disk_lost)
 
     def _object(self, objections: list[Objection]) -> None:
-        """Make violations of some objections, and empty their list."""
+        """Record the objections as violations, and empty the list."""
         found = [Violation(*one[:4], self.now, one.text) for one in objections]
         objections.clear()
         self.violations += found

@@ -125,7 +125,7 @@ class _Reads:
                     yield name, line, text.format(line=line, table=table, when=when)
 
     def _occasions(self, rule: ir.Rule, planned: RulePlan) -> Iterator[tuple[str, str, list[Step]]]:
-        """Yield the operations that make a rule run, when they do, and the steps."""
+        """Yield each operation that runs a rule, a text that says when, and the rule's steps."""
         service = self._service
         for path in filter(rule.head.startswith, _PATHS):
             names = (one for one in service.operations if rule.head.startswith(f"{path}{one}."))

@@ -62,7 +62,9 @@ AGREEMENT: frozenset[Word] = frozenset({"monotone", "eventual", "convergent"})
 """Verdicts that promise equal replicas, unless a node shows something of its own."""
 FLAGGED: Word = "needs coordination"
 STATES = 3_000
-"""The most states that are explored for all green verdicts; half as many beside a race search."""
+"""The most states that are explored for all green verdicts together.  The limit is halved if races
+are searched, too.
+"""
 FIRST_TICKS, RACE_TICKS, MOST_TICKS = 300, 70, 4_000
 """The budget of ticks for the race search: a base amount, an amount for each collection, and the
 maximum.

@@ -294,7 +294,7 @@ class ExploredNode:
             )
 
     def _name(self, rejected: str, row: Row, failure: TickFailed) -> str:
-        """Return how to name the rows of a collection that were rejected for this reason."""
+        """Return the name for a rejected row: its collection after `REJECTED` or `FAILING`."""
         match failure.rows:
             case [(first, there), (second, new)] if first == second and there != new:
                 keys = [n for n, column in enumerate(self.columns[first]) if column.key]

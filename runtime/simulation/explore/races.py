@@ -413,9 +413,9 @@ class RaceSearch:
         return Race(goal.collection, witness, shown, first.has_faults or second.has_faults)
 
     def _shows(self, point: Point, first: Replayed, second: Replayed, is_alone: bool) -> bool:
-        """Return whether what a point of order warns of has happened in two runs.
+        """Return whether two runs show the problem that a point of order warns of.
 
-        A point `is_alone` if the verdict that differs has no other one.
+        `is_alone` says that the point is the only one of the verdict whose collection differs.
         """
         for node, head in heads_of(point, self.whole):
             wire = head.wire or head.name

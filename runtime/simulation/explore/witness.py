@@ -117,7 +117,7 @@ class WitnessSchedule:
         return replace(self, ticks=tuple(reversed(kept)))
 
     def senders_unlike(self, other: WitnessSchedule) -> set[str]:
-        """Return the nodes that send something which they never send in another schedule."""
+        """Return the nodes that send a message here, but never in the `other` schedule."""
         sent = {(tick.node, message) for tick in other.ticks for message in tick.sent}
         return {one.node for one in self.ticks if any((one.node, m) not in sent for m in one.sent)}
 

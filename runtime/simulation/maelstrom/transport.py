@@ -43,7 +43,7 @@ class MaelstromPeer:
         self._heard: tuple[float, float] | None = None
         """The peer's clock in its last message, and this node's clock when that message arrived."""
         self._unanswered_since: float | None = None
-        """When the oldest frame was sent that the peer has not answered."""
+        """The time at which the oldest unanswered frame was sent."""
 
     @property
     def unreachable(self) -> bool:

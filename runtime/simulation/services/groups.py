@@ -55,7 +55,9 @@ class Groups(Replicas):
         self.history.is_partitioned = self.history.has_whole_log = True
         self._group_of = {node: number for number, nodes in enumerate(groups) for node in nodes}
         self._merged: dict[tuple[int, int, str], int] = {}
-        """For a group, a position of its log and an id: the position in the merged log."""
+        """Maps (group, position in that group's log, id of a call) to the position in the merged
+        log.
+        """
         self._furthest = [0] * len(groups)
         self._reads_clock = any(map(machine.reads_clock, machine.operations))
 

@@ -129,7 +129,7 @@ class ServiceHistory:
     """If true, `log` has the calls of all groups, and `bases` has only the final tables."""
     has_whole_log: bool = False
     rested: int = 0
-    """An event that came before the final tables were read."""
+    """The number of an event that happened before the final tables were read."""
     begun: dict[int, int] = field(default_factory=dict)
     """For each position, an event before which no replica has run it."""
     times: dict[str, set[float]] = field(default_factory=dict)

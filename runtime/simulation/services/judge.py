@@ -251,7 +251,7 @@ class _Replay:
                     yield Finding("stale rows were too old", text)
 
     def _final(self, exchange: Exchange, answer: RecordedAnswer) -> Iterator[Finding]:
-        """Check that an answer is the last word on its call."""
+        """Check that the log does not contradict an answer later."""
         id = exchange.call.id
         done = self.done.get(id, [])
         if answer.kind != "ok":

@@ -90,7 +90,8 @@ class RealService:
             watch = self._nodes[name].watch(journal.JOURNAL)
 
     async def _read_rest(self) -> None:
-        for name in self._running():  # a watch may lag behind
+        # Read the journals directly, because their watches may lag behind.
+        for name in self._running():
             rows: list[Any] = await self._nodes[name].contents(journal.JOURNAL)
             for row in rows:
                 self._note(name, *row)

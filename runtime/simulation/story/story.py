@@ -100,7 +100,7 @@ class Story:
 
     @property
     def told(self) -> frozenset[str]:
-        """The collections about which the story itself says what they must hold.
+        """The collections whose expected rows the story itself states.
 
         A story may want an invariant to be violated, or something never to come.
         """

@@ -16,7 +16,7 @@ from bloomish.ir.walk import walk
 from bloomish.runtime.simulation.world.stated import stated
 
 Place = tuple[str, str, object]
-"""A column: program, collection, position.  Or a variable: program, rule, name."""
+"""Either a column, as (program, collection, position), or a variable, as (program, rule, name)."""
 
 BESIDE = {"<": (-1, 0), "<=": (0, 1), ">": (1, 0), ">=": (0, -1)}
 """For each comparison with a constant: the offset of a number that passes, and of a number that

@@ -1,4 +1,4 @@
-"""Made-up values of every column type, from plain ones: drawn at random, or taken in turn."""
+"""Makes up values of every column type from plain values, which are random or taken in turn."""
 
 from __future__ import annotations
 
@@ -114,7 +114,10 @@ def near_values(
 def numbered_values(
     nodes: Sequence[str], constants: Collection[object], number: int
 ) -> PlainValues:
-    """Take the value with this number: the constants come first, then others."""
+    """Return a function that gives the `number`-th value of each plain type.
+
+    The program's constants come first in that order, and then other values.
+    """
 
     def take(name: ir.PlainName) -> object:
         known = constants_of_type(name, constants)

@@ -121,13 +121,13 @@ class SimulatedCluster:
 
     @cached_property
     def _as_nodes(self) -> Mapping[int, tuple[ir.Program, SuspendedViews]]:
-        """The programs as nodes run them, by the identity of the programs as they were given."""
+        """The programs with the rules of a real node, by the `id` of each original program."""
         programs = {id(member.program): member.program for member in self.members}
         return {key: _as_node(program) for key, program in programs.items()}
 
     @cached_property
     def _probed(self) -> Mapping[int, ir.Program]:
-        """The programs with their probes, by the identity of the programs without."""
+        """The programs with their probes, by the `id` of each original program."""
         programs = {id(member.program): member.program for member in self.members}
         return {key: _as_simulated(program) for key, program in programs.items()}
 

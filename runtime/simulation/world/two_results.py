@@ -25,7 +25,8 @@ class ResultWatcher:
 
     def __init__(self) -> None:
         self._known: dict[tuple[object, str], tuple[object, object, str]] | None = None
-        """By function and text of the arguments: the arguments, the result, and its text."""
+        """Maps a function and the text of its arguments to the arguments, the result and its text.
+        """
         self._found: dict[str, str] = {}
         self._reported: set[str] = set()
 

@@ -218,7 +218,7 @@ class RowMaker:
         return tuple(row)
 
     def numbered(self, number: int, all_numbers: bool) -> Iterator[tuple[Collection[object], int]]:
-        """Yield the constants of each column, and which value the row with this number takes."""
+        """Yield for each column its constants, and the index of the value for row `number`."""
         columns = self.collection.columns
         key = promised_key(self.collection)
         rest = number

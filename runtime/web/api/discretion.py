@@ -30,7 +30,7 @@ class Discretion:
         self._public: tuple[str, ...] | None = None
 
     async def problem(self, fault: BloomishError, call: str, caller: str | None) -> Problem:
-        """Return what a caller may learn of an error.  A log gets the rest."""
+        """Return the part of an error that a caller may see.  The rest goes into a log."""
         problem = Problem.of(fault)
         if isinstance(fault, (BadCall, SessionLost)):
             return problem

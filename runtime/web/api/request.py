@@ -24,7 +24,10 @@ PATIENCE = 30
 
 
 class StrictRequest(Request):
-    """A request whose methods raise Problem.  So `authorize` reads the body as the call does."""
+    """A request whose methods raise Problem.
+
+    `authorize` gets this request, too, so it reads the body in the same way as the call.
+    """
 
     def __init__(self, scope: Scope, receive: Receive, max_body: int) -> None:
         super().__init__(scope, receive)

@@ -1,4 +1,4 @@
-"""What has happened in a cluster between two looks at it: traffic, and changes of nodes."""
+"""What has happened in a cluster between two polls: traffic, and changes of nodes."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ KEPT, RECENT = 600.0, 60.0
 CHANGES = 20
 """How many changes of nodes are kept."""
 ALL = ""
-"""The key of all calls together.  That of an operation is `ROLE NAME`."""
+"""The key under which all calls are counted together.  The key of one operation is `ROLE NAME`."""
 OUTCOMES = ("ok", "refused", "failed")
 _BECAME = {
     "down": "does not answer",
@@ -82,10 +82,10 @@ class History:
         self._time = 0.0
         self._statuses: Statuses = {}
         self._counts: dict[str, Status] = {}
-        """The last counts of each node.  A node inside a long call misses some looks."""
+        """The last counts of each node.  A node that is inside a long call misses some polls."""
 
     def add(self, time: float, statuses: Statuses) -> None:
-        """Take the statuses of the next look."""
+        """Record the statuses of the next poll."""
         interval = Interval(time, time - self._time)
         roles = {group: role for role, all_ in declared_roles(statuses).items() for group in all_}
         for name, status in statuses.items():

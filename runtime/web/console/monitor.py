@@ -1,4 +1,4 @@
-"""Looks at the nodes of a cluster, no more often than needed however many pages are open."""
+"""Polls the nodes of a cluster.  All open pages share one poll."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class Monitor:
             return self._looked
 
     async def last(self) -> tuple[ClusterFile, Statuses]:
-        """Return the last look, and do not wait for a node that hangs now."""
+        """Return the result of the last poll, without waiting for a node that hangs now."""
         return self._looked or await self.look()
 
     async def state(self, after: float) -> dict[str, Any]:
