@@ -54,7 +54,10 @@ class Reach:
 
     @property
     def anchor(self) -> Origin | None:
-        """The key in whose group a commit runs, because it may have too many rows to carry."""
+        """The key in whose group a commit runs, if any.
+
+        This key may have too many rows to send to another group.
+        """
         keys = [one.key for one in self.rows if not one.bounded and not one.key.ranging]
         return max(keys, key=keys.count, default=None)
 

@@ -16,7 +16,9 @@ from bloomish.ir.binding import is_positive
 
 
 def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
-    """Return the rules that may derive more in an empty tick, each with the events it negates.
+    """Return the rules that may derive more in an empty tick, each with a set of events.
+
+    These are the events whose absence the rule can notice, such as those that it negates.
 
     A rule has None instead of events if no row shows that the empty tick is due.  The rules of
     protocols have None too, because they wake their node themselves.  The nodes of a Dedalus

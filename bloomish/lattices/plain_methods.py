@@ -1,4 +1,4 @@
-"""The methods of values that are no lattices: texts, tuples, numbers and times.  Python's own."""
+"""The methods of plain values: texts, tuples, numbers and times.  They behave as in Python."""
 
 from __future__ import annotations
 

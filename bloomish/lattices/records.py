@@ -20,7 +20,7 @@ from bloomish.lattices.structure import ARITY, expand
 Naming = Callable[[Any], Any]
 
 _classes: dict[tuple[str, tuple[object, ...]], type[Any]] = {}
-"""Name and fields -> the record or Enum that this process has declared last."""
+"""Maps a name and its fields to the record or Enum class that this process has declared last."""
 
 
 class _List(list[Any]):
@@ -106,7 +106,7 @@ def naming(
 ) -> Naming | None:
     """Return the function that gives the parts of a value their classes; None if none has one.
 
-    `near` has the global names of the code that gets the value.  Its classes go first.
+    `near` has the global names of the code that gets the value.  A class found there is preferred.
     """
     if isinstance(type_, ir.Plain):
         return _plain_naming(type_, near)

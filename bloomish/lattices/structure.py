@@ -52,7 +52,10 @@ def is_chain(type_: ir.Type | None) -> bool:
 
 
 def takes_none(type_: ir.Type) -> bool:
-    """Return whether a head gives None to a column of this type.  If not, it derives no row."""
+    """Return whether a column of this type can hold None.
+
+    If it cannot, a rule whose head would put None there derives no row.
+    """
     return isinstance(type_, ir.Lattice) or type_ == ANY or is_optional(type_)
 
 

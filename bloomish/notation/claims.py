@@ -36,7 +36,7 @@ ONLY_TABLES = "claims count no ticks, and only their tables outlast a step"
 
 
 class Across(Collection):
-    """A collection of the claims that shows one of the nodes."""
+    """A collection of the claims that shows a collection of all nodes: see `across`."""
 
     __slots__ = ("_source", "_view")
     _view: View
@@ -44,7 +44,7 @@ class Across(Collection):
 
 
 class Assumption(Collection):
-    """A collection of the claims whose rows exclude a run."""
+    """A collection of the claims.  A run in which it has a row is excluded from the claims."""
 
     __slots__ = ()
 

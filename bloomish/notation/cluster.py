@@ -54,7 +54,7 @@ class Cluster:
         return f"Cluster({inside})"
 
     def claiming(self, claims: type[Claims]) -> Cluster:
-        """Return this cluster with invariants about all of its nodes, instead of earlier ones.
+        """Return this cluster with invariants about all its nodes, replacing earlier claims.
 
         `bloomish prove` proves them, and `sim` and `explore` test them.  No node runs their rules.
         """
@@ -95,7 +95,7 @@ class Cluster:
         return program
 
     def _check_rosters(self) -> None:
-        """Refuse a roster of a role that the cluster has not."""
+        """Refuse a roster of a role that the cluster does not have."""
         for role in self.roles.values():
             for collection in compiled(role.program).program.collections:
                 if collection.kind == "roster" and collection.role not in self.roles:

@@ -97,7 +97,7 @@ class Collection(Declared, Operand):
         return Atom(self, tuple(exprs), uses, omitted, is_short=is_short)
 
     def stale(self, *, seconds: float) -> Self:
-        """Let a replica of a service answer by the old rows of this table for some seconds."""
+        """Let a replica of a service answer from rows of this table up to `seconds` old."""
         is_number = type(seconds) in (int, float)
         if (
             self._root is not None

@@ -209,7 +209,7 @@ def is_record(written: Any) -> bool:
     return isinstance(written, type) and records.fields_of(written) is not None
 
 
-@cache  # each `Line(...)` in a rule asks
+@cache  # cached: each `Line(...)` in a rule calls this
 def _field_types(cls: Any) -> tuple[Any, ...]:
     """Return the annotations of a record; a field without one is `Any`."""
     try:

@@ -277,7 +277,10 @@ class _Builder:
 
 
 def _contents(embedding: Embedding) -> ir.Program:
-    """Return what an embedding brings.  Each subclass of its owner asks again."""
+    """Return the collections and rules that an embedding adds.
+
+    The result is cached, because each subclass of the embedding class needs it again.
+    """
     if embedding._contents is None:
         program = ir.Program("", (), ())
         roles, columns = tuple(embedding._roles.items()), tuple(embedding._columns.items())
@@ -313,7 +316,7 @@ def _only_one(
     python: Any,
     span: ir.Span,
 ) -> None:
-    """One name, one function or lattice: the IR knows them by name."""
+    """Refuse two functions or lattices with one name, because the IR knows them by name."""
     if known[1] is not python:
         what = "functions" if isinstance(decl, ir.FunctionDecl) else "lattices"
         raise ProgramError(

@@ -46,7 +46,7 @@ class Embedding:
         self._added: dict[str, Collection] = {}
 
     def _within(self, outer: Embedding) -> Embedding:
-        """Return the embedding as the program shows it that embeds the embedding program."""
+        """Return this embedding as seen from a program that embeds its owner under `outer`."""
         inner = Embedding(self._programs, self._span, self._roles, self._columns)
         inner._name, inner._outer, inner._root = self._name, outer, outer._root
         inner._added = self._added
@@ -161,8 +161,9 @@ def use(*programs: type[Any], **replaced: Any) -> Any:
 
     `use(Replicated, replica="server")` lists the nodes of the role `server` wherever Replicated
     speaks of the role `replica`. `use(Keeper, part={"job": str})` puts typed columns in place of
-    the column `part`, into which Keeper never looks. Several programs may share a name: what they
-    have in common is there once. `use()` is a name for collections of your own.
+    the column `part`, into which Keeper never looks. Several programs may be embedded under one
+    name. The declarations that they have in common are then there only once. `use()` is a name for
+    collections of your own.
     """
     for one in programs:
         if not hasattr(one, "_bloomish_scope"):
@@ -189,7 +190,7 @@ def _listed(programs: tuple[type[Any], ...]) -> str:
 def _check_replaced(
     programs: tuple[type[Any], ...], name: str, role: str | None, columns: tuple[ir.Column, ...]
 ) -> None:
-    """Refuse to replace a role or a column that no program has, or by what does not fit."""
+    """Refuse to replace a role or a column if no program has it, or the new one does not fit."""
     collections = [collection for program in programs for collection in program.ir.collections]
     roles = {c.role for c in collections if c.kind == "roster"}
     free = {c.name for one in collections for c in one.columns if c.type == ir.Plain("Any")}

@@ -1,4 +1,4 @@
-"""Words for what Python's own spelling cannot say in a rule: `when`, `greatest`, `one_of`, ..."""
+"""Functions for what Python's syntax cannot say in a rule: `when`, `greatest`, `one_of`, ..."""
 
 from __future__ import annotations
 

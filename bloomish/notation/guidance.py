@@ -1,7 +1,7 @@
 """What claims can tell the prover: premises of lemmas, contracts of functions, and what to ignore.
 
-A contract is assumed, after generated calls have tested it.  All else only decides whether a proof
-is found.  It cannot make a false claim provable.
+A contract is assumed, after generated calls have tested it.  All other guidance only decides
+whether a proof is found.  It cannot make a false claim provable.
 """
 
 from __future__ import annotations
@@ -166,7 +166,7 @@ def arbitrary(*collections: Any) -> None:
 
 
 class Called(NamedTuple):
-    """A function of which contracts speak."""
+    """A function that contracts make statements about."""
 
     declared: ir.FunctionDecl
     python: Callable[..., Any]

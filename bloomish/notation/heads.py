@@ -111,7 +111,8 @@ def with_fetch(rule: ir.Rule, columns: tuple[ir.Column, ...]) -> ir.Rule:
     """Return a drop or a `set` that fetches from its table the columns that its head lacks."""
     if not rule.sets and ir.Wild() not in rule.args:
         return rule
-    # If the table could bind a variable of the head, a wrong one would match all rows.
+    # Check the body before the fetch is added.  Otherwise the fetch could bind a mistyped variable
+    # of the head, which would then match all rows.
     order_body(rule)
     prefix = "old_"
     while any(name.startswith(prefix) for name in variables_of(rule)):

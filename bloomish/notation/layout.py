@@ -1,4 +1,4 @@
-"""Find out which classes have to be written for a program, and what it can refer to instead.
+"""Decides which classes the printer must write for a program, and which it can import.
 
 A program as data holds everything in one place, but it remembers the classes in which it was
 written and the modules that it embeds. A module that has not been changed need not be written
@@ -52,7 +52,8 @@ class Part:
 class Layout:
     """The classes to be written, by their sources, the program's own last.
 
-    `owners` maps collections and `use` paths to the class that a rule names before them.
+    `owners` maps each collection and `use` path to the class that rules name before it, as in
+    `Owner.name`.
     """
 
     parts: dict[str, Part]
@@ -181,7 +182,9 @@ class _Placing:
             if collection in covered:
                 continue
             home = layout.owners[path] if path else self._home(collection.span)
-            if home not in layout.parts:  # a path of a class that is not written: name it outside
+            # The path belongs to a class that is not printed, so declare the collection in the main
+            # class.
+            if home not in layout.parts:
                 home = self.main
             if not path or path not in layout.parts[home].paths:
                 layout.owners[collection.name] = home
@@ -196,7 +199,7 @@ class _Placing:
             part.items = [*_in_order(part, spans), *_extended(promised, part)]
 
     def _home(self, span: ir.Span, names: Iterable[str] = ()) -> str:
-        """Return the class in whose text a span is, if all these names are known there."""
+        """Return the class whose source text contains a span, if all `names` are known in it."""
         home, start = self.main, 0
         for source, part in self.layout.parts.items():
             if part.span.file == span.file and start < part.span.line <= span.line:
@@ -231,8 +234,8 @@ def path_of(name: str) -> str:
 def _in_order(part: Part, paths: Mapping[str, ir.Span]) -> list[str | Item]:
     """Return the items by the lines of the text, each after what it names.
 
-    What was inserted may have no line. Its declarations come first then, and rules that came
-    before all others come last.
+    Inserted items may have no line. Inserted declarations then come first. Inserted rules that
+    preceded all others come last.
     """
     lines: dict[str | Item, float] = {}
     latest: dict[type, float] = {}

@@ -18,7 +18,7 @@ from bloomish.notation.source import enclosing, fail, place, span_at, statement_
 
 
 class Operand:
-    """Everything of ours that a user may put between operators."""
+    """The base class of everything that a user may put between the operators of a rule."""
 
     __slots__ = ()
 

@@ -1,4 +1,4 @@
-"""The names that a printed program uses: variables, imports, and what Python cannot name."""
+"""The names in a printed program: variables, imports, and stand-ins for invalid identifiers."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ class Names(Writer):
         return name
 
     def imported(self, module: str, name: str) -> str:
-        """Import a name under one that is free in this file."""
+        """Import a name, under an alias if the name is taken in this file."""
         names = self.imports.setdefault(module, {})
         if name not in names:
             known = name

@@ -1,7 +1,7 @@
 """Tuple patterns: `letter((n, who))` binds `n` and `who` to the items of a tuple.
 
-The program as data has no patterns.  A variable takes the whole tuple, and conditions its items:
-`letter(item_1) & (n == field(item_1, 0, int)) & (who == field(item_1, 1, str))`.
+The program as data has no patterns.  A variable takes the whole tuple, and conditions bind its
+items: `letter(item_1) & (n == field(item_1, 0, int)) & (who == field(item_1, 1, str))`.
 
 A record, `Line(item=i, qty=n)`, brings its own type.  So it is also a pattern in an `Any` column,
 in `each`, and on one side of `==`.

@@ -110,7 +110,7 @@ class _File(Names):
         return "\n\n\n".join(["\n\n".join(blocks), *records, *self.blocks]) + "\n"
 
     def add(self, program: ir.Program) -> str:
-        """Write the classes of a program; return how to refer to its own."""
+        """Write the classes of a program, and return the name of the program's own class."""
         layout = self.layouts[program]
         self.options = ['notation="dedalus"'] if program.notation == "dedalus" else []
         references = _References(self.imported)
@@ -348,7 +348,7 @@ def _module_doc(name: str) -> str:
 
 
 def _folders(modules: Iterable[str]) -> list[str]:
-    """Return the folders of modules that only programs beside the target can import.
+    """Return the folders of the imported modules that lie beside the target, outside any package.
 
     With these on its path, the printed program works in any folder.
     """

@@ -82,7 +82,7 @@ def _collections(parameter: str, given: Any, wanted: str) -> tuple[Collection, .
 
 
 def _sealed(sealed: Any) -> tuple[tuple[Collection, Collection], ...]:
-    """Return the pairs of `sealed={rows: complete}`; refuse columns that `rows` has not."""
+    """Return the pairs of `sealed={rows: complete}`; refuse columns that `rows` does not have."""
     if sealed is None:
         return ()
     pairs: tuple[tuple[Any, Any], ...] = ((sealed, None),)

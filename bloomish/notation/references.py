@@ -1,6 +1,6 @@
 """`reference`: columns that name a row of another table.
 
-The program as data has no such word.  `of_issue = reference(comments, "issue", to=issues)` becomes
+The IR has no node for `reference`.  `of_issue = reference(comments, "issue", to=issues)` becomes
 
     of_issue = invariant(issue=int)
     of_issue(issue) <= comments(issue=issue) & notin(issues(issue, _))
@@ -43,7 +43,7 @@ class ForeignKey(Collection):
         self._source, self._places, self._target, self._cascades = source, places, target, cascades
 
     def _rule(self) -> Stated:
-        """Return the rule that finds the references without a row."""
+        """Return the rule that finds the references to a missing row."""
         source, target, span = self._source, self._target, self._data.span
         key = tuple(ir.Var(column.name) for column in self.columns)
         at = dict(zip(self._places, key, strict=True))

@@ -151,7 +151,7 @@ class Operation(WithParts):
         attempts: int | None = None,
         concurrency: int | None = None,
     ) -> Self:
-        """Limit a task: the time of an attempt, the attempts for a row, and its functions at once.
+        """Limit a task: the seconds per attempt, the attempts per row, and the concurrent runs.
 
         When the attempts for a row are used up, the task's part `failed` is called with the row
         and the last error.

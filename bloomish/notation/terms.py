@@ -450,7 +450,7 @@ def _set(values: set[Any] | frozenset[Any]) -> Term:
 
 
 def operand(value: Any, of: str) -> Term:
-    """Return a term that has a value, which `_` and aggregates have not."""
+    """Return a term that has a value.  Refuse `_` and aggregates, which have none."""
     term = lift(value)
     if isinstance(term, Wild):
         fail("VAR03", f"`_` has no value that {of} could use", "use a variable that the body binds")

@@ -1,6 +1,6 @@
 """`or_zero`: a count or a sum that is 0 for a group without matches.
 
-The program as data has no such word.  `left(e, count()) <= event(e) & or_zero(free(e, _))` becomes
+The IR has no node for `or_zero`.  `left(e, count()) <= event(e) & or_zero(free(e, _))` becomes
 
     left(e, count()) <= event(e) & free(e, _)
     left_matched(e) <= event(e) & free(e, _)

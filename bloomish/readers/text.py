@@ -117,7 +117,8 @@ def lines(
     """Yield each line of a stream as soon as it has arrived, or raise BadText.
 
     With `report`, call it for a line that cannot be decoded, and yield an empty line instead.
-    Whenever all lines that have arrived are out and the stream is `idle`, yield an empty text.
+    Whenever all lines that have arrived have been yielded and the stream is `idle`, yield an empty
+    text.
     """
     chunks = iter(partial(getattr(stream, "read1", stream.read), _CHUNK), b"")
     head = b""
@@ -142,7 +143,8 @@ def lines(
                 if "\0" in line and (not verbatim or "\0" in "".join(line.split('"')[in_cell::2])):
                     raise BadText(f"{name}:{number}: this line has a NUL\n  help: {_NUL}")
                 text = line if line.isascii() else legacy.decoded(line, number)
-                yield text if in_cell else text.lstrip("\ufeff")  # `cat` leaves each file's mark
+                # Files that were joined by `cat` keep their byte order marks.
+                yield text if in_cell else text.lstrip("\ufeff")
             except BadText as fault:
                 if report is None:
                     raise

@@ -1,8 +1,8 @@
 """Finds the other mistakes of a program file, after Python has stopped at the first.
 
-The wrong statement is left out, and its class runs again.  So is whatever names something that was
-left out: its errors would only follow from the first.  Of the rest of the file, only declarations
-run, so that nothing starts with half a program.
+The wrong statement is left out, and its class runs again.  Any statement that uses a name which was
+left out is left out too, because its errors would only follow from the first.  Of the rest of the
+file, only declarations run, so that nothing starts with half a program.
 """
 
 from __future__ import annotations

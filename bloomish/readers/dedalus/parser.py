@@ -100,7 +100,7 @@ class _Parser:
         return self._tokens[self._at - 1][0]
 
     def takes(self, word: str) -> bool:
-        """Go on if the next token is this one, and return whether it was."""
+        """Consume the next token if it is `word`, and return whether it was."""
         found = self.here == word
         self._at += found
         return found
@@ -110,7 +110,7 @@ class _Parser:
             raise self.wrong(f"`{word}`")
 
     def since(self, first: int) -> ir.Span:
-        """Return the span of the tokens since the first one."""
+        """Return the span from the token at the index `first` to the last consumed token."""
         last = max(min(self._at, len(self._tokens)) - 1, first)
         return self._places.at(self._tokens[first].start(), self._tokens[last].end())
 
@@ -206,7 +206,7 @@ class _Parser:
         return ir.Aggregate(name, value)  # type: ignore[arg-type]  # its name was checked
 
     def expression(self, level: int = 0) -> ir.Expr:
-        """Return an expression of the signs from some level on."""
+        """Parse an expression whose operators have at least the precedence `level`."""
         if level == len(_OPERATORS):
             return self.constant()
         left = self.expression(level + 1)

@@ -83,7 +83,8 @@ def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, l
                 what = f"column {place + 1} of `{one.name}` is used as {found}, so it has no type"
                 warnings.append(Warn(one.span, what))
     schema = Schema(_carried(program))
-    for check in (heads, safety, recursion):  # all but the types, which never are an error
+    # Run all checks except that of types, which are never an error in Dedalus.
+    for check in (heads, safety, recursion):
         check(schema, Values())
     return schema.program, warnings
 

@@ -26,7 +26,10 @@ Needed = Mapping[str, tuple[int, ...]]
 def with_demand(
     rules: Sequence[ir.Rule], facts: Sequence[ir.Facts]
 ) -> tuple[list[ir.Rule], list[ir.Facts]]:
-    """Add rules and facts that say for which values clauses are needed, and which one counts."""
+    """Add the rules and facts that say for which values each clause is needed.
+
+    Also add the guards by which a later clause of a function overrides an earlier one.
+    """
     later = overriding(rules)
     stated = {fact.collection for fact in facts}
     guards = defaultdict(list, later.guards)
@@ -73,7 +76,10 @@ def _called(relation: str, args: Sequence[ir.Expr], span: ir.Span) -> list[ir.Li
 
 
 def _runnable(body: Sequence[ir.Literal]) -> tuple[ir.Literal, ...]:
-    """Return the literals that can run, unlike a pattern that a later call fills."""
+    """Return the literals whose variables can be bound.
+
+    A pattern that only a later call would fill is left out.
+    """
     try:
         order(body)
     except UnboundVariables as stuck:
@@ -82,10 +88,10 @@ def _runnable(body: Sequence[ir.Literal]) -> tuple[ir.Literal, ...]:
 
 
 def _loosen(rules: list[ir.Rule], calls: Iterable[int]) -> None:
-    """Let those of some calls that close a cycle through a negation ask for more values.
+    """Make the `calls` that close a cycle through a negation ask for more values, to break it.
 
     All calls of a relation share its rows. So in `f[X] + f[Y]` the second call would wait for the
-    first, which waits for all calls if `f` negates something. The `calls` are no recursive ones.
+    first, which waits for all calls if `f` negates something. `calls` has no recursive calls.
     """
     cycles = cycles_of(rules)
     wrong = {
@@ -162,13 +168,14 @@ def _can_run(rule: ir.Rule, given: Iterable[int], needed: Needed) -> bool:
 
 
 def _at(places: Iterable[int], args: Sequence[ir.HeadArg]) -> tuple[ir.Expr, ...]:
-    """Return the arguments at these places; the total of an aggregate is no key."""
+    """Return the arguments at these indices, without aggregates, which are never keys."""
     chosen = (args[place] for place in places)
     return tuple(arg for arg in chosen if not isinstance(arg, ir.Aggregate))
 
 
 def _needs(relation: str) -> str:
-    return f"needs_{relation}."  # no clause can name it, and it is no function
+    # No clause can use this name, and it does not look like the name of a function.
+    return f"needs_{relation}."
 
 
 def given(collection: str) -> str:

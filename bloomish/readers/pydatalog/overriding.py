@@ -27,7 +27,7 @@ class Overriding:
     """What the clauses of functions need, so that only one gives a value for a key."""
 
     guards: dict[int, list[ir.Literal]] = field(default_factory=dict)
-    """By the place of a rule among all rules."""
+    """The guards to add to each rule, by the rule's index among all rules."""
     helpers: list[ir.Rule] = field(default_factory=list)
     alarms: list[tuple[ir.Atom, ir.Rule]] = field(default_factory=list)
     """Rules that fail for a key, each with its function and that key."""
@@ -122,7 +122,7 @@ def _without_calls(
 
 
 def _alarm(earlier: _Applies, later: _Applies, place: int) -> tuple[ir.Atom, ir.Rule]:
-    """Return a rule that fails where pyDatalog would go back from a later to an earlier clause."""
+    """Return a rule that fails where pyDatalog would fall back to an earlier clause."""
     rule = earlier.rule
     keys = tuple(one for one in rule.args[:-1] if not isinstance(one, ir.Aggregate))
     missing = ir.Atom(rule.head, (*keys, ir.Wild()), negated=True, span=rule.span)

@@ -142,7 +142,10 @@ class Source:
         self.defined |= {head.collection, *(x.collection for x in body.literals if is_positive(x))}
 
     def _rule(self, atom: ir.Atom, body: Body) -> None:
-        """Add a rule. A negation about unknown values would mean something else in pyDatalog."""
+        """Add a rule.
+
+        Refuse a negation of unbound variables, which means something else in pyDatalog.
+        """
         keys = atom.args[:-1] if is_function(atom.collection) else ()
         known = frozenset().union(*map(variables_of, keys))
         for literal in body.literals:

@@ -66,7 +66,8 @@ class Builder:
     functions: dict[str, None] = field(default_factory=dict)
     """Functions that nothing is known about."""
     lookups: set[str] = field(default_factory=set)
-    """Collections with one row for each reader, which matter only by their last column."""
+    """Collections that have exactly one row for each row that reads them. An atom on one is needed
+    only if its last column is used."""
     beliefs: set[str] = field(default_factory=set)
     """The names of helper atoms that only assert that some values identify a row.  They are removed
     from the final rules."""
@@ -118,7 +119,8 @@ class Builder:
         """Return a collection name that is an identifier, and that nothing else has."""
         stem = _identifier(wanted)
         number = self._ordinals[f"name {stem}"] = self._ordinals[f"name {stem}"] + 1
-        return unique(f"{stem}_{number}" if number > 100 else stem, self.taken)  # no long search
+        # After 100 equal names, start from the number, to avoid a long search for a free name.
+        return unique(f"{stem}_{number}" if number > 100 else stem, self.taken)
 
     def part(self, what: str) -> str:
         """Return a name for a helper of the current view."""
@@ -211,7 +213,7 @@ class Builder:
     def _tie(
         self, number: int, args: tuple[ir.HeadArg, ...], body: Body, used: set[str]
     ) -> Clause | None:
-        """Return what is left to chance if a literal picks rows by their order, or None."""
+        """Return a clause that describes the tie if a literal picks rows by an ambiguous order."""
         atom = body[number]
         choice = self.choices.get(atom.collection) if isinstance(atom, ir.Atom) else None
         if choice is None or not isinstance(atom, ir.Atom) or atom.collection not in used:
@@ -230,7 +232,7 @@ class Builder:
     def _left_open(
         self, given: Iterable[ir.HeadArg], needed: Iterable[ir.HeadArg], body: Body
     ) -> list[ir.Expr]:
-        """Return the columns in some expressions that others do not determine."""
+        """Return the columns in the expressions `needed` that `given` does not determine."""
         covers, found, pending = determined(given, body, self.keys), [], [*needed]
         while pending:
             one = pending.pop(0)
@@ -241,7 +243,7 @@ class Builder:
         return found
 
     def leave_to_chance(self, head: str, ties: Iterable[Clause]) -> None:
-        """Note for the rules of a collection what they leave to chance."""
+        """Record `ties`, the choices that are left to chance, for all rules of a collection."""
         for rule in self.rules_of.get(head, ()):
             self.notes[rule.name] += tuple(dict.fromkeys(ties))
 
@@ -279,7 +281,9 @@ class Builder:
         outer: Frame | None = None,
         kind: ir.Kind = "scratch",
     ) -> tuple[str, tuple[ir.Expr, ...]]:
-        """Add a collection with rows of a query; return its name, and what selects the rows.
+        """Add a collection with the rows of a query.
+
+        Return its name, and the outer values by which a reader selects its rows.
 
         A subquery with `x = outer.y` gets a first column x, which the reader compares with y. If it
         uses the outer row in any other way, it joins that row.
@@ -330,7 +334,7 @@ class Builder:
         return reduce(self.keyed, relation.keys, found)
 
     def _any_of(self, name: str, values: Sequence[Value]) -> Value:
-        """Return a variable that can have each of some values."""
+        """Return a variable whose type can hold each of `values`."""
         types = {value.type for value in values if value.expr != NULL}
         type_: ir.PlainName = "float" if types == {"int", "float"} else "Any"
         null = any(value.null for value in values)

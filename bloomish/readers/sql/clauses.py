@@ -18,7 +18,7 @@ from bloomish.readers.sql.places import Clauses
 
 
 def text_of(node: exp.Expr, dialect: str = "") -> str:
-    """Return an expression as SQL, or in another form, because sqlglot cannot write everything."""
+    """Return an expression as SQL, or in a fallback form if sqlglot cannot write it."""
     try:
         return node.sql(dialect, unsupported_level=ErrorLevel.IGNORE)
     except (AttributeError, ValueError):
@@ -26,7 +26,7 @@ def text_of(node: exp.Expr, dialect: str = "") -> str:
 
 
 def shortened(node: exp.Expr, most: int = 50) -> str:
-    """Return the text of an expression, without what is too much for a message."""
+    """Return the text of an expression, cut to `most` characters for a message."""
     text = text_of(node)
     return text if len(text) <= most else f"{text[: most - 4]} ..."
 
@@ -64,9 +64,9 @@ class Clause:
 class Choice:
     """A clause that picks rows by their order.
 
-    Its atom begins with `order` columns that the order compares, and `arguments` of its function.
-    It ends with the row, and whether it is picked. `by_row` says that the picked rows themselves
-    show, and not only the arguments.
+    Its atom begins with the columns that the order compares, `order` of them, and then the
+    `arguments` of its function. It ends with the row, and whether the row is picked. `by_row` says
+    that the result shows the picked rows themselves, and not only the arguments.
     """
 
     order: int
@@ -76,7 +76,7 @@ class Choice:
     span: ir.Span
 
     def tie(self, missing: Sequence[str]) -> Clause:
-        """Return what to say if equal rows differ in the result."""
+        """Return the clause to report if rows that tie in the order give different results."""
         what = f"rows with equal {self.shown} are picked by chance"
         if not self.shown:
             what = "nothing orders the rows, so they are picked by chance"
@@ -118,7 +118,10 @@ def determined(given: Iterable[ir.HeadArg], body: Iterable[ir.Literal], keys: Ke
 
 
 def volatile(node: exp.Expr, places: Clauses) -> Clause | None:
-    """Return why an expression has another value each time, apart from its parts; or None."""
+    """Return why an expression itself has a different value each time, or None.
+
+    Its parts are not looked at.
+    """
     name = node.name.lower() if isinstance(node, exp.Anonymous) else ""
     if isinstance(node, exp.Func) and not name:
         name = node.sql_name().lower()

@@ -117,7 +117,10 @@ def _asks(
     builder: Builder,
     want: bool,
 ) -> ir.Atom:
-    """Return a literal that asks for a row that compares as wanted, or denies that one exists."""
+    """Return the literal for EXISTS, IN, ANY or ALL.
+
+    It either asks for a row that passes the comparison, or says that no such row exists.
+    """
     every = isinstance(node.expression, exp.All)
     exists = want is not every
     rows = []

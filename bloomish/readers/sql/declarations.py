@@ -143,7 +143,8 @@ def _column(name: str, item: exp.ColumnDef | None, places: Clauses) -> SqlColumn
     nullable = null is None or bool(null.args.get("allow_null"))
     computed: exp.Expr | None = item.find(exp.ComputedColumnConstraint)
     generated = item.find(exp.GeneratedAsIdentityColumnConstraint)
-    if generated is not None and generated.args.get("expression"):  # otherwise it is a number
+    # Without an expression, it is a serial number.
+    if generated is not None and generated.args.get("expression"):
         computed = generated
     default = item.find(exp.DefaultColumnConstraint)
     value = default.this if default is not None else None

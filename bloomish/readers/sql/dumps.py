@@ -72,7 +72,7 @@ def guessed(text: str) -> str:
 
 
 def statements_only(text: str, dialect: str, with_rows: bool) -> str:
-    """Return a script without all that is not a statement; and without rows, if none are wanted."""
+    """Return a script with only its statements. Unless `with_rows`, leave out its data too."""
     text = _UNDO.sub("", text)
     text = _RETURN.sub(lambda found: f"CREATE OR REPLACE VIEW {found[2]} AS{blank(found[1])}", text)
     if dialect == "mysql":
@@ -131,7 +131,8 @@ class _Splitter:
         inserts = "" if _WITH_INSERT.match(text, start) else r"|INSERT\b"
         end, following = self._end(start, bool(routine or block), rf"^[ \t]*(?:{_NEXT}{inserts})")
         body = text[start:end]
-        if routine or block or self._is_data(body):  # a remark before it still needs a statement
+        # The statement is blanked, but a remark before it still needs a statement to belong to.
+        if routine or block or self._is_data(body):
             hides = _DEFINES.search(body if block else re.sub(not_code(self.dialect), "", body))
             body = ("BLOCK WITH_VIEWS" if hides else "COMMIT") + "\n" * body.count("\n")
         elif executed := _EXECUTED.match(body):
@@ -145,7 +146,10 @@ class _Splitter:
             self._put("\n" * text.count("\n", following, data.end()), data.end())
 
     def _is_data(self, body: str) -> bool:
-        """Return whether a statement inserts many or further rows, which no check needs."""
+        """Return whether a statement is bulk data, which no check needs.
+
+        That is a long INSERT, or a further INSERT into a table that already has one.
+        """
         if self.with_rows or not (head := _ROWS.match(body)):
             return False
         if len(body) < 2000 and head[0] not in self.filled:

@@ -87,7 +87,7 @@ class Groups:
             one.expr: replace(one, expr=builder.var(key.name or "key", key.sql()))
             for key, one in values.items()
         }
-        """By the value of a key: what the frame has for it."""
+        """Maps the value of each group key to the value that stands for it in the grouped frame."""
         slots = {slot: self.shown.get(one.expr) for slot, one in rows.columns.items()}
         self.frame = rows.also(
             body=[],
@@ -269,7 +269,8 @@ def meant(node: exp.Expr, items: Items, frame: Frame | None = None) -> exp.Expr:
 def _ungrouped(select: exp.Select, groups: Groups, builder: Builder) -> list[Asked]:
     """Return the columns outside of GROUP BY, and the calls of unknown functions with them.
 
-    Some dialects allow such columns, and take any value. The functions must be aggregates.
+    Some dialects allow such columns, and take any value of the group. A function that is called
+    with such a column must be an aggregate.
     """
     rows, known = groups.rows, groups.frame.known
     found: dict[exp.Expr, Asked] = {}

@@ -56,8 +56,8 @@ class Row:
 class SqlRelation:
     """A table, view or query, with a name for each value of its rows.
 
-    `distinct` rows only form a set together. So other queries read them from a collection. `keys`
-    are columns that the tests of a dbt project declare unique.
+    With `distinct`, duplicates must be removed across all `rows`. So other queries read such a
+    relation from a collection. `keys` are columns that the tests of a dbt project declare unique.
     """
 
     names: tuple[str, ...]
@@ -115,7 +115,7 @@ class Frame:
 
 
 def is_larger(expr: ir.Expr, parts: int) -> bool:
-    """Return whether an expression has more than some parts, without looking at all of them."""
+    """Return whether an expression has more than `parts` parts, without visiting all of them."""
     return next(islice(walk(expr), parts, None), None) is not None
 
 

@@ -1,7 +1,7 @@
-"""Clauses that no rule can follow exactly: windows, LIMIT, and all other picks by an order.
+"""Clauses that no rule can translate exactly: windows, LIMIT, and other picks by an order.
 
-The analysis judges each as an aggregate over every row that it looks at. So it changes whenever
-these rows do, and it is constant if they are.
+The analysis judges each such clause as an aggregate over every row that it looks at. So its result
+changes whenever these rows do, and is constant if they are.
 """
 
 from __future__ import annotations
@@ -32,10 +32,12 @@ def picked(
     ties: bool = True,
     by: Sequence[exp.Expr] = (),
 ) -> list[Frame]:
-    """Return the frames under the condition that an order picks their row, or one for each `by`.
+    """Return the frames, each with the condition that an order picks its row.
 
-    The order has expressions by their texts. WITH TIES keeps all equal rows, so that nothing is
-    left to chance.
+    With `by`, the order picks one row for each value of these expressions.
+
+    `order` maps the text of each sort expression to the expression. WITH TIES keeps all equal rows,
+    so that nothing is left to chance.
     """
     chance: Chance = "row" if ties else ""
     chosen = _over_all(frames, clause, builder, by, order, chance, numbers=bool(by))
@@ -56,7 +58,7 @@ def _over_all(
 ) -> list[Value]:
     """Return a value for each frame that depends on all rows with the same values of `by`.
 
-    If the value `numbers` the rows, it identifies one of them.
+    With `numbers`, the value is a row number, so it identifies one of these rows.
     """
     rows = []
     for frame in frames:

@@ -138,7 +138,7 @@ def query_at(found: Words) -> int | None:
 
 
 def _definition(found: Words, query: exp.Expr) -> exp.Expr | None:
-    """Return the statement that some words begin, with a query and without their options."""
+    """Return the CREATE or ALTER that `found` begins, with `query` and without its options."""
     kind = kind_at(found) or 0
     head = {one.key for one in found[:kind]}
     if not isinstance(query, exp.Query) or "RECURSIVE" in head or position(found[1:], "CREATE"):

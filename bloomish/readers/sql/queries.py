@@ -224,7 +224,7 @@ def _set_operation(node: exp.SetOperation, outer: Frame | None, builder: Builder
         what = f"{len(left.names)} columns cannot be combined with {len(right.names)}"
         builder.gap(node.right, what)
     if isinstance(node, exp.Union):
-        if builder.exact and every:  # equal rows of one side must have become one before
+        if builder.exact and every:  # Each side must first remove its own duplicates.
             left, right = (
                 builder.stored(one, builder.part("distinct"), outer) if one.distinct else one
                 for one in (left, right)

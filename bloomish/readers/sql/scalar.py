@@ -37,7 +37,7 @@ def compiled(expression: str) -> Compute:
     """Return a function that computes an expression. Raise `Unsupported` if there is none."""
     try:
         return _compile(sqlglot.parse_one(expression, read="duckdb"))
-    except (ParseError, TokenError) as error:  # other dialects have expressions that DuckDB has not
+    except (ParseError, TokenError) as error:  # some expressions exist only in other dialects
         raise Unsupported from error
 
 
@@ -100,7 +100,7 @@ _LENIENT: dict[type[exp.Expr], Callable[..., Any]] = {
     exp.Nullif: lambda one, other: None if one == other else one,
     exp.Coalesce: lambda *values: next((one for one in values if one is not None), None),
 }  # fmt: skip
-"""Functions that take NULL for a value."""
+"""Functions that treat NULL as an ordinary argument."""
 _CASTS: dict[str, Callable[[Any], Any]] = {"TEXT": str, "VARCHAR": str, "DOUBLE": float}
 
 

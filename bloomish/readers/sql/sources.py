@@ -65,7 +65,10 @@ def from_clause(select: exp.Select, outer: Frame | None, builder: Builder) -> li
 
 
 def source(node: exp.Expr, left: Frame, builder: Builder) -> list[Frame]:
-    """Return the ways in which one item of FROM gives a row; LATERAL sees the `left` one."""
+    """Return the ways in which one item of FROM gives a row.
+
+    A LATERAL item sees the frame `left`.
+    """
     if isinstance(node, exp.Final):
         builder.gap(node, "FINAL is not supported")
         node = node.this
@@ -193,7 +196,7 @@ def _join(lefts: list[Frame], node: exp.Expr, join: exp.Join, builder: Builder) 
     if method not in ("", "NATURAL", "ASOF"):
         builder.gap(node, f"{method} JOIN is not supported")
     known_clauses(join, builder)
-    if isinstance(node, exp.Lateral | exp.Unnest):  # it reads the row before it
+    if isinstance(node, exp.Lateral | exp.Unnest):  # it reads the row of the items to its left
         lefts = [builder.one_frame(lefts, "joined")]
     rights = source(node, lefts[0], builder)
     names = [identifier(column) for column in join.args.get("using") or ()]
@@ -249,7 +252,10 @@ def _partners(
 def _alone(
     row: Frame, partners: list[Frame], whole: Frame, node: exp.Expr, kind: str, builder: Builder
 ) -> Frame:
-    """Return a row that has no partner. `whole` has all columns and identities of a joined row."""
+    """Return the frame of an outer join's row that has no partner.
+
+    `whole` has all columns and identities of a joined row.
+    """
     matches = [(one.body, ()) for one in partners]
     name, compared = builder.helper(builder.part("match"), matches, (), row)
     what = f"{kind} JOIN removes a row without a partner when the partner arrives"

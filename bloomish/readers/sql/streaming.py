@@ -26,7 +26,7 @@ _SAME = {
     r"^\s*EXECUTE\s+STATEMENT\s+SET\s+BEGIN\b": "",
     r"\bEMIT\s+(ON\s+WINDOW\s+CLOSE|FINAL)\b": "FOR UPDATE",  # see `closes`
 }
-"""Words with the same meaning."""
+"""Patterns of dialect syntax, each with a replacement that sqlglot can read."""
 _NEEDLESS = (
     r",\s*WATERMARK\s+FOR\b(\([^()]*\)|[^(),])*",
     r"\bNOT\s+ENFORCED\b",
@@ -74,8 +74,9 @@ def is_continuous(text: str) -> bool:
 def closes(select: exp.Select) -> bool:
     """Return whether groups only appear when their window of time has closed.
 
-    EMIT ON WINDOW CLOSE says so, which is read as FOR UPDATE: no other query with groups has that.
-    Flink always does it for the windows of GROUP BY TUMBLE(...) and FROM TABLE(TUMBLE(...)).
+    EMIT ON WINDOW CLOSE says so. `plain` rewrites it as FOR UPDATE, which no other query with
+    groups has. Flink always waits like this for the windows of GROUP BY TUMBLE(...) and FROM
+    TABLE(TUMBLE(...)).
     """
     group, from_ = select.args.get("group"), select.args.get("from_")
     if group is None or from_ is None:

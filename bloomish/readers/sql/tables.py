@@ -53,7 +53,8 @@ def table(declared: Table, builder: Builder, changing: Clause | None = None) -> 
         fed("insert", name, "<=")
     if changing is not None and exact:
         fed("delete", name, "<-")
-    elif changing is not None:  # the analysis reads what was inserted, without what was deleted
+    elif changing is not None:
+        # For the analysis, the table is its inserted rows minus its deleted rows.
         gone = builder.declare(builder.name(f"deleted_{declared.name}"), typed, "table")
         fed("delete", gone, "<=")
         builder.clauses[gone] = changing

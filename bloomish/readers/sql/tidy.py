@@ -21,8 +21,8 @@ Body = tuple[ir.Literal, ...]
 def tidy(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body] | None:
     """Return the same rule in a shorter form, or None if it never derives anything.
 
-    `lookups` are collections that have a row for every reader. Without their value, they say
-    nothing.
+    `lookups` are collections that have a row for every row that reads them. So an atom on one can
+    be dropped if its value is not used.
     """
     literals: list[ir.Literal] = []
     for literal in dict.fromkeys(body):

@@ -53,7 +53,8 @@ def value(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
             return _column(node, frame, builder)
         case exp.Literal() if not builder.exact and _VARIABLE.search(node.name):
             return _opaque(node, [])
-        case exp.Anonymous(name="dbt_surrogate_key") if not builder.exact:  # it identifies them
+        # A surrogate key identifies its arguments, as a tuple of them does.
+        case exp.Anonymous(name="dbt_surrogate_key") if not builder.exact:
             parts = (value(one, frame, builder).expr for one in node.expressions)
             return Value(ir.TupleExpr(tuple(parts)))
         case exp.Null() | exp.Boolean() | exp.Literal() | exp.Neg(this=exp.Literal()):
@@ -81,7 +82,7 @@ def value(node: exp.Expr, frame: Frame, builder: Builder) -> Value:
 
 
 def _opaque(node: exp.Expr, parts: Iterable[Value]) -> Value:
-    """Return a value of which only is known what it is computed from."""
+    """Return an unknown value, of which only the `parts` that it is computed from are known."""
     values = ir.TupleExpr(tuple(dict.fromkeys(one.expr for one in parts)))
     return Value(ir.Call("sql_value", (ir.Const(text_of(node)), values)))
 
@@ -182,7 +183,7 @@ def _named(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
                 return found
     name, table = identifier(node.this), identifier(node.args.get("table"))
     if not table and (meant := dict(frame.items).get(name)) is not None:
-        others = [one for one in frame.items if one[0] != name]  # a name does not see itself
+        others = [one for one in frame.items if one[0] != name]  # an alias cannot refer to itself
         found = value(meant, replace(frame, items=others), builder)
         if is_larger(found.expr, EXPRESSION):
             what = f"{name} exceeds the limit of {EXPRESSION:,} parts of an expression"
@@ -255,7 +256,7 @@ def of_own_row(query: exp.Expr, builder: Builder) -> bool:
 
 
 def _from_own_row(query: exp.Expr, frame: Frame, builder: Builder) -> Value:
-    """Return the value of such a subquery, which is a function of the row."""
+    """Return the value of a subquery that `of_own_row` accepts: a function of the outer row."""
     parts: list[Value | None] = []
     for node in query.walk():
         if volatile(node, builder.places):
@@ -288,7 +289,10 @@ def _has_one_row(node: exp.Expr) -> bool:
 
 
 def _asked(node: exp.Expr, query: exp.Expr, frame: Frame, builder: Builder) -> Value:
-    """Return EXISTS or IN as a value. Its truth changes like a number of rows."""
+    """Return EXISTS or IN as a value.
+
+    The analysis treats it like a count of the subquery's rows.
+    """
     builder.judged_only(node, f"{node.key.upper()} as a value")
     relation = builder.query(query, frame, builder)
     counted = _looked_up(node, relation, "count", frame, builder)

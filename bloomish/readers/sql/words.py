@@ -1,4 +1,4 @@
-"""A statement as nested lists of words, for the declarations that each database writes its own way.
+"""A statement as nested lists of words, to read declarations that differ between databases.
 
 Tables, keys and indexes come with hundreds of options for storage, which no parser knows in full.
 What a verdict needs of them can be found by keywords and brackets alone.
@@ -51,7 +51,7 @@ def words(text: str, dialect: str) -> list[Word]:
 
 
 def after(found: Words, *phrases: str) -> Words | None:
-    """Return the words after the first of some phrases that they begin with, or None."""
+    """If `found` begins with one of the `phrases`, return the words after it; otherwise None."""
     for phrase in map(str.split, phrases):
         if [one.key for one in found[: len(phrase)]] == phrase:
             return found[len(phrase) :]
@@ -59,7 +59,7 @@ def after(found: Words, *phrases: str) -> Words | None:
 
 
 def without(found: Words, *phrases: str) -> Words:
-    """Return the words without those of some phrases that they begin with."""
+    """Return `found` without any leading `phrases`."""
     while (rest := after(found, *phrases)) is not None:
         found = rest
     return found

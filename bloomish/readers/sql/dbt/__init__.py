@@ -1,4 +1,4 @@
-"""Turns templates and the models of dbt projects into SQL, without running anything of theirs.
+"""Turns templates and the models of dbt projects into SQL, without running their code.
 
 `process.rendered` is the way in. It renders in a child process, so no module here imports sqlglot.
 """

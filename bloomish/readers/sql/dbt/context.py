@@ -30,7 +30,7 @@ _EXPRESSION = re.compile(r"\s*\{\{((?:(?!\}\}).)*)\}\}\s*", re.S)
 
 
 class Names:
-    """An object whose attributes a function gives."""
+    """An object whose attributes are looked up by a function."""
 
     def __init__(self, find: Callable[[str], Any]) -> None:
         self._find = find
@@ -105,7 +105,10 @@ class Context:
         self.sandbox.postponed = None
 
     def value(self, setting: Any) -> Any:
-        """Return a setting of a YAML file, which may be a template. What is unknown is a mark."""
+        """Return a setting of a YAML file, which may be a template.
+
+        An unknown value becomes a mark: see `sandbox.py`.
+        """
         if not isinstance(setting, str) or not re.search(r"\{[{%]", setting):
             return setting
         whole = _EXPRESSION.fullmatch(setting)

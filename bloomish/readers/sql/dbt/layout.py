@@ -44,7 +44,10 @@ def read_yaml(path: Path, loader: Any = yaml.SafeLoader) -> dict[Any, Any]:
 
 
 def absolute(path: str | Path) -> Path:
-    """Return the full path of a file. Links stay, because packages are often installed as links."""
+    """Return the full path of a file.
+
+    Symbolic links are not resolved, because packages are often installed as links.
+    """
     return Path(os.path.abspath(path))
 
 

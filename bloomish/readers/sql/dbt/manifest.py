@@ -20,7 +20,8 @@ _OF_ONE_RUN = re.compile(
     r"\b(run_query|statement|run_started_at|datetime|invocation_id"
     r"|get_single_value|get_query_results_as_dict)\b"
 )
-"""Words of templates whose compiled code holds the time or the data of one run as constants."""
+"""If a template has one of these words, its compiled code holds the time or the data of one run as
+constants."""
 
 
 class Manifest:

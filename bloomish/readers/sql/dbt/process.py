@@ -37,7 +37,8 @@ def rendered(texts: Iterable[tuple[str, str]], dialect: str = "") -> dict[str, M
             found[model.file] = model
             del pending[model.file]
             pending |= dict.fromkeys(model.needs)
-        if pending:  # the child takes the files in this order, so the first one made it die
+        # The child has died. It takes the files in this order, so the first pending file killed it.
+        if pending:
             file = next(iter(pending))
             what = f"this template takes longer than the limit of {TEMPLATE_SECONDS} seconds"
             if status != -signal.SIGPROF:

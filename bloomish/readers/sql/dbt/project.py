@@ -46,7 +46,10 @@ class Package:
         """The files that all models depend on."""
 
     def configured(self, place: tuple[str, ...], section: str) -> dict[str, Any]:
-        """Return what `dbt_project.yml` sets for a model: in a package, its folders, its name."""
+        """Return the settings of `dbt_project.yml` for a model.
+
+        `place` has the model's package, its folders and its name.
+        """
         found: dict[str, Any] = {}
         level = mapping(self.layout.settings.get(section))
         for step in (*place, ""):
@@ -114,7 +117,10 @@ def _keys(entry: dict[str, Any], column: Any = None) -> Iterator[list[str]]:
 
 
 def tested_key(test: str, given: dict[str, Any]) -> list[str]:
-    """Return the columns that are unique if a test passes. A test that may pass anyhow has none."""
+    """Return the columns that are unique if a test passes.
+
+    Return none for a lenient test, which may pass despite duplicates.
+    """
     lenient = given.get("where") or str(given.get("error_if", "!=0")).replace(" ", "") != "!=0"
     if lenient or str(given.get("severity", "error")).lower() != "error":
         return []

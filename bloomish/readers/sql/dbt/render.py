@@ -19,7 +19,7 @@ from bloomish.readers.sql.limits import TEMPLATE_MEMORY, TEMPLATE_SIZE
 from bloomish.readers.text import read_text, suffix
 
 MOMENT = "${run_started_at}"
-"""What stands for the time of the run in a literal."""
+"""The placeholder for the time of the run in a literal."""
 _DIALECTS = {"sqlserver": "tsql", "synapse": "tsql", "glue": "spark"}
 """Adapters whose dialect has another name."""
 _ANEW = ("view", "table", "ephemeral", "materialized_view", "dynamic_table", "streaming_table")
@@ -122,7 +122,7 @@ class _Rendering:
                 model.keys[model.name] = self.project.keys(model.name)
 
     def _configured(self) -> list[dict[str, Any]]:
-        """Return the settings of YAML files, the strongest last."""
+        """Return the settings of YAML files, with those of the highest precedence last."""
         if self.project is None or self.package is None or not self.model.in_project:
             return []
         section = "snapshots" if self.snapshots else "models"

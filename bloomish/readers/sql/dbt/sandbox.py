@@ -125,7 +125,10 @@ class Sandbox(SandboxedEnvironment):
         return value
 
     def _true(self, value: Any) -> Any:
-        """Return a value of which only the truth counts. A text with a known part is true."""
+        """Return a value of which only the truth counts.
+
+        A text with a known part is true even if it also has marks.
+        """
         return (
             value if isinstance(value, str) and MARK.sub("", value).strip() else self.known(value)
         )
@@ -134,7 +137,10 @@ class Sandbox(SandboxedEnvironment):
         self.postponed = []
 
     def _setting(self, _: None, value: Any) -> Any:
-        """Return an argument of `config`, or the mark that has decided it: most do not matter."""
+        """Return an argument of `config`, or the mark on which its value depends.
+
+        An unknown setting is no error here, because most settings do not affect a verdict.
+        """
         marks, self.postponed = self.postponed or [], None
         return self.worst(marks) or value
 
@@ -145,7 +151,7 @@ class Sandbox(SandboxedEnvironment):
         with suppress(TypeError, ValueError, LookupError, AttributeError):
             if self.worst([result := compute()]) == mark:
                 return result
-        # Otherwise SQL around it is lost.
+        # If the mark was only a part of a text, the SQL around it is lost too.
         whole = mark in (one for one in given if isinstance(one, str))
         one = self._unknowns[mark]
         return (
@@ -244,7 +250,7 @@ def _filtered(node: nodes.Expr, name: str, *args: nodes.Expr) -> nodes.Expr:
 
 
 def _without_slices(node: Any) -> Any:
-    """Return `x[a:b]` as a filter, because Jinja computes slices past the sandbox's hooks."""
+    """Return `x[a:b]` as a filter, because Jinja's slices bypass the sandbox's hooks."""
     if isinstance(node, list):
         return [*map(_without_slices, node)]
     if not isinstance(node, nodes.Getitem) or not isinstance(node.arg, nodes.Slice):

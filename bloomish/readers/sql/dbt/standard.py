@@ -24,7 +24,10 @@ def _argument(value: Any) -> str:
 
 
 def _function(name: str, most: int | None = None, unit: int | None = None) -> Callable[..., str]:
-    """Return a macro that calls a function with its first arguments. One may be a `unit`."""
+    """Return a macro that calls a SQL function with at most its first `most` arguments.
+
+    `unit` is the index of an argument that names a unit of time, if there is one.
+    """
 
     def macro(*args: Any, **named: Any) -> str:
         given = [*enumerate(args), *named.items()][:most]
