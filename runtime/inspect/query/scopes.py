@@ -16,9 +16,10 @@ _RESULTS = " results"
 
 
 class Walker(ABC, Generic[T]):
-    """Rewrites a query in place, and finds something of type `T` about each expression.
+    """Rewrites a query in place, and computes a value of type `T` for each expression.
 
-    `nothing` says that nothing is known, and `unknown` are the columns of any other table.
+    `nothing` is the value for an expression about which nothing is known.  `unknown` has the
+    columns to assume for a table that is not known.
     """
 
     def __init__(self, tables: Mapping[str, Columns[T]], nothing: T, unknown: Columns[T]) -> None:

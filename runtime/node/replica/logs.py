@@ -117,7 +117,7 @@ class LogState:
     kept_for: tuple[str, ...] = ()
     """The collections for which the log keeps its commands until every member has applied them."""
     kept_commands: int = 0
-    """How many commands the log keeps for that reason."""
+    """How many commands the log keeps because of `kept_for`."""
     own_tables: tuple[str, ...] = ()
     """The tables behind the log that no other replica can give back."""
     copied_tables: tuple[str, ...] = ()

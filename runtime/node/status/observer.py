@@ -30,7 +30,10 @@ KEPT = " (`rejected_rows()` of a client shows the row)"
 
 
 class Observer:
-    """Watches the steps of one node.  `switch` stops it for another version of the program."""
+    """Watches the steps of one node.
+
+    It calls `switch` to stop the node when its log demands another version of the program.
+    """
 
     def __init__(
         self,

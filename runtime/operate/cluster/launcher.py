@@ -78,8 +78,8 @@ class Launcher(Protocol):
 class LocalProcess:
     """A node's process on this machine.
 
-    What it prints is held back until the node is ready. If it does not get so far, this text is the
-    reason, and appears in the exception.
+    Its output is held back until the node is ready.  If the node fails to start, that output
+    appears in the exception as the reason.
     """
 
     def __init__(self, process: asyncio.subprocess.Process, output: int) -> None:

@@ -479,7 +479,7 @@ class RaceSearch:
         return self._watching(replace(self.whole, members=tuple(members.values())), "reference")
 
     def _conflicts(self, point: Point, first: Replayed, second: Replayed) -> bool:
-        """Return whether a row for the rule of a point has caused a key conflict in its head."""
+        """Return whether a key conflict in the head of a point's rule has rejected its input."""
         return any(
             (node, head.name, name) in first.conflicts | second.conflicts
             for node, head in heads_of(point, self.whole)
