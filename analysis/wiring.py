@@ -90,7 +90,7 @@ class Unit:
 
     @property
     def group(self) -> tuple[int, ...]:
-        """The places of the head columns that name the group of the rule's aggregates."""
+        """The indices of the head columns that name the group of the rule's aggregates."""
         return group_of(self.rule.args)
 
     @property

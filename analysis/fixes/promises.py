@@ -121,7 +121,7 @@ def _names(args: Iterable[ir.HeadArg]) -> frozenset[str]:
 
 
 def _places(args: Iterable[ir.HeadArg], names: frozenset[str]) -> set[int]:
-    """Return the places of these variables."""
+    """Return the indices of these variables."""
     return {n for n, arg in enumerate(args) if isinstance(arg, ir.Var) and arg.name in names}
 
 

@@ -24,8 +24,8 @@ from bloomish.checks.passes import check
 from bloomish.ir.errors import ProgramError
 
 RULES = 1_000
-"""The most rules that all trials of fixes together may judge.  Further points get only general
-advice."""
+"""The maximum number of rules that all trials of fixes together may judge.  Further points get only
+general advice."""
 
 
 def with_tried_fixes(report: Report, target: ir.Program | ir.Deployment) -> Report:

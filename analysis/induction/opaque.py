@@ -118,7 +118,7 @@ class Opaque:
         return sorts.any if container.sort == sorts.any else sorts.keys(container.sort)
 
     def has(self, container: Term, key: Sequence[Term]) -> Term:
-        """Return that a set or an `Any` has an element, or that a map has a key."""
+        """Return the formula that a set or an `Any` has an element, or that a map has a key."""
         return self._theory.unknown(("opaque", "has"), [container, *key], "Bool")
 
     def entry(self, container: Term, key: Sequence[Term]) -> list[Term]:

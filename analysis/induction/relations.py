@@ -199,7 +199,7 @@ class Relations:
         return cell
 
     def _is_below(self, value: Sequence[Term], top: Sequence[Term], column: Column) -> Term:
-        """Return that a value of a chain is no better than another one."""
+        """Return the formula that a value of a chain is no better than another one."""
         pairs: list[tuple[Value, Value]] = [
             (mine, theirs) if up else (theirs, mine)
             for mine, theirs, up in zip(value, top, column.rising, strict=True)

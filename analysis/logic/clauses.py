@@ -116,12 +116,12 @@ class Match(NamedTuple):
 
 
 def plain_places(collection: ir.Collection) -> list[int]:
-    """Return the places of the columns that are no lattices."""
+    """Return the indices of the columns that are no lattices."""
     return [i for i, c in enumerate(collection.columns) if not isinstance(c.type, ir.Lattice)]
 
 
 def cell_places(collection: ir.Collection) -> list[int]:
-    """Return the places of the lattice columns."""
+    """Return the indices of the lattice columns."""
     return [i for i, c in enumerate(collection.columns) if isinstance(c.type, ir.Lattice)]
 
 
@@ -151,7 +151,7 @@ class Encoder:
         return self.whole if isinstance(expr, ir.TickNumber) else "Real"
 
     def is_node(self, role: str, address: Term) -> Term:
-        """Return that an address is that of a node of a role."""
+        """Return the formula that an address is that of a node of a role."""
         if role in self.nodes:
             return or_(*(equal(address, self.theory.text(node)) for node in self.nodes[role]))
         return self.theory.unknown("in", [self._roster(role), address], "Bool")
@@ -235,7 +235,7 @@ class Encoder:
         cells = [clause.row[place] for clause in clauses]
 
         def somewhere(test: Callable[[Value], Term]) -> Term:
-            """Return that some row with the key has a cell that passes a test."""
+            """Return the formula that some row with the key has a cell that passes a test."""
             both = zip(clauses, cells, keys, strict=True)
             return or_(*(clause.where(test(cell)).some(key, xs) for clause, cell, key in both))
 
@@ -419,7 +419,7 @@ class Encoder:
         return Clause([x.term], there, [x, found._replace(bottom=FALSE)])
 
     def _agrees(self, scope: Scope, arg: ir.Expr, value: Value, type_: ir.Type) -> Term:
-        """Return that a column with this value matches an argument of an atom."""
+        """Return the formula that a column with this value matches an argument of an atom."""
         if isinstance(arg, ir.Wild):
             return TRUE
         if isinstance(arg, ir.Const):
@@ -432,7 +432,7 @@ class Encoder:
     def _found(
         self, scope: Scope, atom: ir.Atom, collection: ir.Collection, relation: Relation
     ) -> Term:
-        """Return that some row matches an atom whose variables are all bound."""
+        """Return the formula that some row matches an atom whose variables are all bound."""
         rows = self.rows(collection, relation)
         own, given = [], []
         for arg, value, column in zip(atom.args, rows.row, collection.columns, strict=True):

@@ -50,7 +50,7 @@ class Scope:
     bound: dict[str, Value] = field(default_factory=dict)
 
     def truth(self, expr: ir.Expr) -> Term:
-        """Return that a condition holds."""
+        """Return the formula that a condition holds."""
         return self.values.cast(self.value(expr), BOOL).term
 
     def column(self, expr: ir.Expr, type_: ir.Type) -> Value:
@@ -64,7 +64,7 @@ class Scope:
             pairs = [(self.column(k, entry[0]), self.column(v, entry[1])) for k, v in expr.items]
 
             def atoms(key: Term, *atom: Term) -> Term:
-                """Return that a pair of the map has this key, and this atom in its value."""
+                """Return the formula that the map has this key, with this atom in its value."""
                 has = (
                     and_(equal(key, k.term), values.has_atom(v, entry[1], atom)) for k, v in pairs
                 )

@@ -33,7 +33,7 @@ _CENTURY = 100 * 365 * 86_400
 
 
 def fails(encoder: Encoder, rule: ir.Rule, moment: Moment) -> Term:
-    """Return that a rule fails in a moment; raise Unsupported."""
+    """Return the formula that a rule fails in a moment; raise Unsupported."""
     variables, holds, scope = encoder.match(rule, moment)
     sources: dict[str, ir.Expr] = {}
     in_rows = {name for one in rule.body if isinstance(one, ir.Atom) for name in ranged(one)}
@@ -68,7 +68,7 @@ def fails(encoder: Encoder, rule: ir.Rule, moment: Moment) -> Term:
 
 
 def _itself(scope: Scope, node: ir.HeadArg | ir.Literal) -> Term:
-    """Return that an operation raises although its operands have values."""
+    """Return the formula that an operation raises although its operands have values."""
     if not isinstance(node, (ir.Binary, ir.Call, ir.Method, ir.Field)):
         return FALSE
     operands = [scope.value(part) for part in parts(node)]

@@ -53,12 +53,12 @@ def _connect(symbol: str, neutral: Term, deciding: Term, parts: Iterable[Term]) 
 
 
 def and_(*parts: Term) -> Term:
-    """Return that all parts hold."""
+    """Return the formula that all parts hold."""
     return _connect("and", TRUE, FALSE, parts)
 
 
 def or_(*parts: Term) -> Term:
-    """Return that some part holds."""
+    """Return the formula that some part holds."""
     return _connect("or", FALSE, TRUE, parts)
 
 
@@ -68,12 +68,12 @@ def some_of(parts: Iterable[Term]) -> Term:
 
 
 def not_(part: Term) -> Term:
-    """Return that a formula does not hold."""
+    """Return the formula that a formula does not hold."""
     return FALSE if part == TRUE else TRUE if part == FALSE else apply("not", part)
 
 
 def implies(premise: Term, conclusion: Term) -> Term:
-    """Return that the conclusion holds if the premise does."""
+    """Return the formula that the conclusion holds if the premise does."""
     return or_(not_(premise), conclusion)
 
 
@@ -92,14 +92,17 @@ def compare(symbol: str, left: Term, right: Term) -> Term:
 
 
 def equal(left: Term, right: Term) -> Term:
-    """Return that two terms are equal.  Terms of different sorts are compared as reals."""
+    """Return the formula that two terms are equal.
+
+    Terms of different sorts are compared as reals.
+    """
     if left.sort != right.sort:
         left, right = _real(left), _real(right)
     return TRUE if left == right else apply("=", left, right)
 
 
 def all_equal(left: Sequence[Term], right: Sequence[Term]) -> Term:
-    """Return that two rows of terms are equal."""
+    """Return the formula that two rows of terms are equal."""
     return and_(*(equal(a, b) for a, b in zip(left, right, strict=True)))
 
 
@@ -116,7 +119,7 @@ def _binders(variables: Sequence[Term]) -> str:
 
 
 def exists(variables: Sequence[Term], body: Term) -> Term:
-    """Return that a formula holds for some values of these variables."""
+    """Return the formula that a formula holds for some values of these variables."""
     if not variables or body in (TRUE, FALSE):
         return body
     return Term(f"(exists ({_binders(variables)}) {body.text})")

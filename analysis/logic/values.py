@@ -130,14 +130,17 @@ class Values:
         return "Bool" if plain == BOOL else self.whole if plain == INT else "Real"
 
     def of_type(self, type_: ir.Type, make: Callable[[Sort], Term], bottom: bool = True) -> Value:
-        """Return any value of a column, made of terms from `make`; None only with `bottom`."""
+        """Return an arbitrary value of a column, made of terms from `make`.
+
+        The value may be None only if `bottom` is set.
+        """
         optional = bottom and is_chain(type_) and type_ != ir.Lattice("Bool")
         return Value(make(self.sort(type_)), carrier(type_), make("Bool") if optional else FALSE)
 
     def function_of(
         self, name: Hashable, args: Sequence[Term], type_: ir.Type, bottom: bool = True
     ) -> Value:
-        """Return any value of a column that depends only on a name and on these terms."""
+        """Return an arbitrary value of a column that depends only on a name and on these terms."""
         parts = iter(range(2))
         return self.of_type(
             type_, lambda sort: self.theory.unknown((name, next(parts)), args, sort), bottom
@@ -242,7 +245,7 @@ class Values:
         return self.unknown("cast", [value], plain, bottom=optional and not value.is_certain)
 
     def same(self, left: Value, right: Value) -> Term:
-        """Return that two values are identical, as a join compares them."""
+        """Return the formula that two values are identical, as a join compares them."""
         if left.type != right.type:
             left, right = self.cast(left, ANY), self.cast(right, ANY)
         if isinstance(left.type, ir.Lattice) and left.term != right.term:
@@ -265,7 +268,10 @@ class Values:
         return [self.sort(part) for part in parts(carrier(type_), "SetUnion")] or ["Real"]
 
     def has_atom(self, value: Value, type_: ir.Type, atom: Sequence[Term]) -> Term:
-        """Return that a value of a lattice has an atom.  A `Max` has all numbers up to its own."""
+        """Return the formula that a value of a lattice has an atom.
+
+        A `Max` has all numbers up to its own.
+        """
         if value.atoms is not None:
             return value.atoms(*atom)
         if is_chain(type_) and isinstance(type_, ir.Lattice):
@@ -279,12 +285,12 @@ class Values:
         return self.theory.unknown(key, [value.term, *atom], "Bool")
 
     def below(self, low: Value, high: Value, type_: ir.Type) -> Term:
-        """Return that a value of a lattice has no atom that another one lacks."""
+        """Return the formula that a value of a lattice has no atom that another one lacks."""
         atom = self.theory.variables(self.atom_sorts(type_))
         return forall(atom, implies(*(self.has_atom(one, type_, atom) for one in (low, high))))
 
     def is_bottom(self, value: Value, type_: ir.Type) -> Term:
-        """Return that a value of a lattice has no atom."""
+        """Return the formula that a value of a lattice has no atom."""
         if is_chain(type_) and type_ != ir.Lattice("Bool"):
             return value.bottom
         atom = self.theory.variables(self.atom_sorts(type_))

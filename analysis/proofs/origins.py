@@ -132,7 +132,7 @@ class Question(Encoder):
         return rows
 
     def node(self, role: Role) -> Term:
-        """Return the address of any node of a role."""
+        """Return the address of an arbitrary node of a role."""
         self.theory.assume(self.is_node(role.name, here := self.theory.constant()))
         return here
 

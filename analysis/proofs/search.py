@@ -25,7 +25,7 @@ DEPTH, UNFOLDED, FACTS = 7, 60, 24
 """The most levels and collections that an origin formula unfolds, and the most facts that a formula
 lists."""
 HOPS = 5
-"""The most passing collections through which a message is followed."""
+"""The maximum number of passing collections through which a message is followed."""
 FEW, SOME, USUAL, MOST = 30_000, 50_000, 150_000, 1_500_000
 """The solver's steps for one search.  A million take about a second.  Most proofs need few."""
 

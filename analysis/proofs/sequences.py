@@ -192,7 +192,7 @@ def _keeps_keys_apart(
                 continue
             ranks = (x for x in rule.args if isinstance(x, ir.Aggregate) and x.name == "index")
             if any(rank.by != keys[0] for rank in ranks):
-                return False  # a rank counts the rows of other groups
+                return False  # the rank would count the rows of other keys
             by_key = keys[0] in rule.args or not mentions(rule, ir.Aggregate)
             if not (head is first and collects and by_key):
                 sides.append((head, rule.args))

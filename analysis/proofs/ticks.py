@@ -72,7 +72,7 @@ class Node:
 
         @cache
         def arrivals(place: Place) -> Sequence[Relation]:
-            """Return any rows that the origin of a place allows, if its kind may arrive."""
+            """Return arbitrary rows that the origin of a place allows, if its kind may arrive."""
             wanted = timers if place.kind == "periodic" else messages
             return [self.question.free(place, self.here, keyed=False)] if wanted else []
 
@@ -110,7 +110,7 @@ class Node:
 
         @cache
         def sending(role: Role) -> Tick:
-            """Return any tick of the one node of a role."""
+            """Return an arbitrary tick of the one node of a role."""
             sender = Node(role, question)
             logs = [one for one in role.places.values() if one.sequence and one.promise]
             slot, others = sender.slot(logs), sender.batch()

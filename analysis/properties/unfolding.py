@@ -21,8 +21,8 @@ from bloomish.ir import transform
 from bloomish.ir.walk import mentions, variables_of
 
 MOST = 12
-"""The most alternatives into which one rule is unfolded.  A rule that would need more stays
-unchanged."""
+"""The maximum number of alternatives into which one rule is unfolded.  A rule that would need more
+stays unchanged."""
 
 
 class Unfolding:

@@ -18,7 +18,7 @@ from bloomish.analysis.result import Report
 from bloomish.ir.text import collection_text, rule_text
 
 READABLE = 80
-"""The most boxes of a group."""
+"""The maximum number of boxes in one group of the picture.  A larger group is split."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,9 +28,9 @@ from bloomish.ir.errors import counted, where
 
 WIDTH = 100
 VERDICTS, POINTS, PLACES, INVARIANTS = 15, 3, 10, 5
-"""The most lines of a default report.  VERDICTS: for verdicts that need coordination, and again for
-the others.  POINTS: for points of order in full.  PLACES: for the places of further points.
-INVARIANTS: for invariants, and again for notes."""
+"""The maximum numbers of lines in a default report.  VERDICTS: for verdicts that need coordination,
+and again for the others.  POINTS: for points of order in full.  PLACES: for the places of further
+points.  INVARIANTS: for invariants, and again for notes."""
 DISAGREEMENT = {
     "Run": "another run may end differently",
     "Inst": "replicas may differ for a while",

@@ -100,7 +100,7 @@ class Writes:
         return or_(*(self.does[kind](*key) for kind in kinds if kind in self.does))
 
     def sets(self, place: int, key: Sequence[Term], value: Term | None = None) -> Term:
-        """Return that the call sets a column of a key: to this value, or to any."""
+        """Return the formula that the call sets a column of a key: to this value, or to any."""
         places = [*range(self.size), *([] if value is None else [place])]
         given = [*key, *([] if value is None else [value])]
         clauses = map(self._clause, self.setting.get(place, ()))
@@ -325,6 +325,6 @@ class Outcome:
         return and_(*alike)
 
     def races(self, other: Outcome) -> Term:
-        """Return that the order of two calls decides what a key holds."""
+        """Return the formula that the order of two calls decides what a key holds."""
         shared = (table for table in self.writes if table in other.writes)
         return or_(*(one for t in shared for one in self.writes[t].races(other.writes[t])))

@@ -20,7 +20,8 @@ from bloomish.ir.scalars import BY_NAME
 from bloomish.lattices.structure import is_optional
 
 ROWS = 2
-"""The most rows of a table, and elements of a set or map, in the solver's first example."""
+"""The maximum number of rows in a table, and of elements in a set or map, in the solver's first
+example."""
 
 Row = tuple[Any, ...]
 Reader = Callable[[], Any]

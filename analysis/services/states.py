@@ -432,11 +432,11 @@ class Machine:
         return or_(*found)
 
     def some(self, name: str, state: State) -> Term:
-        """Return that a derived collection has a row."""
+        """Return the formula that a derived collection has a row."""
         return self.encoder.rows(self.written.collections[name], self.relation(name, state)).some()
 
     def legal(self, invariants: Sequence[str], state: State) -> Term:
-        """Return that invariants hold, and can be computed."""
+        """Return the formula that invariants hold, and can be computed."""
         if self.filled is not None:
             invariants = [n for n in invariants if self.footprints.may_have_rows(n, self.filled)]
         rules = (rule for name in invariants for rule in self.footprints.rules[name])
@@ -444,7 +444,7 @@ class Machine:
         return not_(broken)
 
     def same(self, collection: ir.Collection, one: Relation, other: Relation) -> Term:
-        """Return that two relations have the same rows."""
+        """Return the formula that two relations have the same rows."""
         xs = self.theory.variables(self.encoder.sorts(collection))
         cells = (self.values.same(one.cells[i](*xs), other.cells[i](*xs)) for i in one.cells)
         there = one.has(*xs)

@@ -16,7 +16,7 @@ from bloomish.ir.errors import where
 from bloomish.ir.walk import conjuncts, mentions, variables_of
 
 _PATHS = 200
-"""The most chains of rules that are followed from one rule."""
+"""The maximum number of chains of rules that are followed from one rule."""
 _MAY_END = (ir.Aggregate, ir.Random, ir.Call, ir.Method, ir.Field, ir.When)
 """The expressions that can give another value, or no row, in a later round."""
 _BELOW = {">": 1, ">=": 1, "<": -1, "<=": -1}

@@ -94,7 +94,8 @@ class Monotonicity:
         self.marks: set[ir.FunctionDecl | ir.LatticeDecl] = set()
         """The user's functions and lattices whose `monotone` or `morphism` marks were trusted."""
         self.mixes = False
-        """Whether a method may keep any one of 1, 1.0 and True."""
+        """Whether the rule calls a method that treats 1, 1.0 and True as one value: see
+        `MIXING`."""
         self._moving: dict[str, Motion] = {}
         self._whole: set[str] = set()
         self._is_tested = False

@@ -116,7 +116,7 @@ def order(
     bound: Iterable[str] = (),
     done: Collection[int] = (),
 ) -> list[int]:
-    """Return the places of the body's literals in an order in which each can run.
+    """Return the indices of the body's literals in an order in which each can run.
 
     Tests run as soon as they can.  Of the other literals that can run, the one with the greatest
     `prefer(place, bound)` goes first, and the earliest among equals.  The literals at the places

@@ -150,7 +150,7 @@ class Written:
         return rule.head, "merge" if rule.op == "<+" and self.merges(rule.head) else "put"
 
     def set_columns(self, table: str) -> list[int]:
-        """Return the places of the columns of a table that some rule sets."""
+        """Return the indices of the columns of a table that some rule sets."""
         rules = (rule for rule in self.program.rules if rule.head == table)
         return sorted({place for rule in rules for place in set_places(rule)})
 

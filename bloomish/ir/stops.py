@@ -10,12 +10,12 @@ from bloomish.ir.errors import BloomishError
 
 
 def ordered_places(body: Sequence[ir.Literal]) -> list[int]:
-    """Return the places of the atoms that are read in order."""
+    """Return the indices of the atoms that are read in order."""
     return [n for n, one in enumerate(body) if isinstance(one, ir.Atom) and one.order is not None]
 
 
 def stopping_place(rule: ir.Rule) -> int | None:
-    """Return the place of the atom whose rows a rule may stop reading, if it has one.
+    """Return the index of the atom whose rows a rule may stop reading, if it has one.
 
     Raise BloomishError if the rule has the `StopAfter` of another rule.
     """

@@ -6,7 +6,7 @@ from bloomish import ir
 
 
 def set_places(rule: ir.Rule) -> list[int]:
-    """Return the places of the columns that a rule sets."""
+    """Return the indices of the columns that a rule sets."""
     return [place for place, name in enumerate(rule.sets, len(key_of(rule))) if name]
 
 

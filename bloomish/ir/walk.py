@@ -101,7 +101,7 @@ def conjuncts(test: ir.Expr) -> list[ir.Expr]:
 
 
 def group_of(args: Sequence[ir.HeadArg]) -> tuple[int, ...]:
-    """Return the places of the head columns that name the group of the aggregates.
+    """Return the indices of the head columns that name the group of the aggregates.
 
     These are the columns without an aggregate.  But `index` keeps every row of its group, so the
     rows share only what `per` names.

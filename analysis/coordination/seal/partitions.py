@@ -67,7 +67,7 @@ def partition(
 
 
 def _is_single_row(system: System, stream: Stream) -> bool:
-    """Return whether a part of a stream holds a single row, because all columns divide it."""
+    """Return whether each part of a stream is a single row, because all columns name the part."""
     declared = system.nodes[stream.node]
     return len(stream.part) == len(declared.columns) - (declared.kind == "channel")
 

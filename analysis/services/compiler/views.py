@@ -133,7 +133,7 @@ class Views:
         return not self.cycle(name) and all(map(selects, self.rules(name)))
 
     def identity(self, name: str) -> list[int]:
-        """Return the columns by which the rows of a view can be computed apart from each other."""
+        """Return the columns that split a view into parts that can be computed independently."""
         columns = self._columns(name)
         keyed = any(one.key or isinstance(one.type, ir.Lattice) for one in columns)
         return [

@@ -10,7 +10,7 @@ from typing import Any
 from bloomish.notation.functions import Function, function
 
 LONGEST = 1_000_000
-"""The most characters in a computed constant, and the most items of `range_`."""
+"""The maximum number of characters in a computed constant, and of items in `range_`."""
 
 
 @function

@@ -15,10 +15,11 @@ TEMPLATE_SIZE = 1_000_000
 BRACKETS = 100
 """The deepest nesting of brackets."""
 DEPTH = 500
-"""The most levels of a statement's syntax tree.  A chain of AND, OR or UNION counts as a few
+"""The maximum depth of a statement's syntax tree.  A chain of AND, OR or UNION counts as a few
 levels."""
 EXPRESSION = 5_000
-"""The most parts of an expression, after the aliases of its SELECT list are expanded."""
+"""The maximum number of parts of an expression, after the aliases of its SELECT list are
+expanded."""
 
 
 @contextmanager

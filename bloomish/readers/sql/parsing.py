@@ -126,7 +126,7 @@ def kind_at(found: Words) -> int | None:
 
 
 def query_at(found: Words) -> int | None:
-    """Return the place of the query by which a statement defines a view or a table, or None."""
+    """Return the index of the query by which a statement defines a view or a table, or None."""
     kind = kind_at(found)
     if kind is None or (found[0].key == "ALTER" and found[kind].key != "VIEW"):
         return None

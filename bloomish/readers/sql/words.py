@@ -83,5 +83,5 @@ def items(found: Words) -> Iterator[Words]:
 
 
 def position(found: Words, *keys: str) -> int | None:
-    """Return the place of the first word that is one of some keywords, or None."""
+    """Return the index of the first word that is one of some keywords, or None."""
     return next((place for place, one in enumerate(found) if one.key in keys), None)
