@@ -345,6 +345,8 @@ def to_extension(value: Any) -> tuple[int, bytes]:
     scalar = BY_CLASS.get(type(value)) or scalar_of(value)
     if scalar is None:
         raise TypeError(f"{value!r} ({type(value).__name__}) cannot be sent")
+    if scalar.cls is datetime and value.tzinfo is UTC:  # a shortcut for the most frequent case
+        return scalar.code, _NARROW.pack(0, _since_epoch(value))
     number, exponent = scalar.to_number(scalar.normal(value)), 0
     if scalar.cls is Decimal:
         exponent = int(_ROUNDED.normalize(number).as_tuple().exponent)

@@ -14,6 +14,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 from functools import cache, partial
 from itertools import chain, dropwhile
 from typing import Any, Literal, NamedTuple
@@ -61,7 +62,11 @@ BATCH = 1000
 
 Other rows are read one by one, so that none waits for later lines.
 """
-_BUILTIN: dict[ir.Type, Callable[[str], object]] = {ir.Plain("int"): int, ir.Plain("str"): str}
+_BUILTIN: dict[ir.Type, Callable[[str], object]] = {
+    ir.Plain("int"): int,
+    ir.Plain("str"): str,
+    ir.Plain("datetime"): datetime.fromisoformat,
+}
 """For these types, Python's own constructors give the same result as our parsers for most cells,
 and are faster.
 """
@@ -354,11 +359,12 @@ class _Table:
         """Return the values of one column in some rows, or raise ValueError."""
         column, place = self._reader.columns[at], self._order[at]
         cells, builtin = by_column[place], _BUILTIN.get(column.type)
+        conform = self._reader.conform[at]
         if builtin and place != ABSENT and not may_be_empty(column):
             with suppress(ValueError):
-                if are_simple(values := [*map(builtin, cells)]):
-                    return values
-        return [*map(self._reader.conform[at], map(self._parsers[at], cells))]
+                values = [*map(builtin, cells)]
+                return values if are_simple(values) else [*map(conform, values)]
+        return [*map(conform, map(self._parsers[at], cells))]
 
     def _one_by_one(self, records: Iterable[Record], layout: Layout) -> Iterator[Row | BadRow]:
         reader = self._reader
