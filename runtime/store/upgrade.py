@@ -15,7 +15,7 @@ import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from bloomish import ir
 from bloomish.checks.partition import moved_answers
@@ -28,12 +28,14 @@ from bloomish.ir.upgraded_calls import misread_calls, misread_state
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.selection import Comparison
 from bloomish.runtime.store.copies import put_in_place, require_whole
 from bloomish.runtime.store.database import FORMAT, META, NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.errors import StoreError, is_locked, store_error
 from bloomish.runtime.store.format2 import read_format_2
 from bloomish.runtime.store.hidden import hidden_conflicts, with_hidden
 from bloomish.runtime.store.history import misread_rows, with_past_version
+from bloomish.runtime.store.lazy_rows import selected
 from bloomish.runtime.store.migrations import (
     Tables,
     edited_migrations,
@@ -304,26 +306,27 @@ def upgraded(
             else first_rows(new, after[name], values)
         )
     if EARLIER in after and (changes := [*changed_signatures(old, new, goes_back)]):
-        result |= _with_signatures(changes, result)
+        result[EARLIER] = _earlier_signatures(changes, result)
     return result
 
 
-def _with_signatures(changes: Sequence[tuple[str, Change]], tables: Tables) -> dict[str, list[Any]]:
-    """Return some tables of a service, with the signatures that its operations had until now."""
-    found: dict[str, list[Any]] = {name: list(tables[name]) for name in (EARLIER, TIME, BATCHES)}
-    number = 1 + max((number for _, number, _, _ in found[EARLIER]), default=0)
-    time = max((time for (time,) in found[TIME]), default=0.0)
+def _earlier_signatures(changes: Sequence[tuple[str, Change]], tables: Tables) -> list[Row]:
+    """Return the rows of EARLIER, with the signatures that the operations had until now."""
+    found: list[Any] = [*tables[EARLIER]]
+    number = 1 + max((number for _, number, _, _ in found), default=0)
+    time = max((time for (time,) in cast("Any", tables[TIME])), default=0.0)
+    has_keys = _has_keys(tables)
     for name, change in changes:
-        if change.is_recalled or _has_keys(found):
-            found[EARLIER].append((name, number, time, change.text))
+        if change.is_recalled or has_keys:
+            found.append((name, number, time, change.text))
         else:  # no id is left to recall
-            found[EARLIER] = [row for row in found[EARLIER] if row[0] != name]
+            found = [row for row in found if row[0] != name]
     return found
 
 
 def _has_keys(tables: Tables) -> bool:
     """Return whether a service remembers a key that a caller gave."""
-    return any(given for given, *_ in tables.get(BATCHES, ()))
+    return bool(selected(tables.get(BATCHES, ()), [Comparison(0, "==", True)]))
 
 
 def check_upgrade(

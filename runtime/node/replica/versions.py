@@ -28,6 +28,7 @@ from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.programs.log.restoring import has_state
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+from bloomish.runtime.evaluate.garbage import collector_paused
 from bloomish.runtime.node.replica.digests import PREFIX, code_digest, digest, known_digests
 from bloomish.runtime.node.replica.kept_code import keep_code, kept_modules
 from bloomish.runtime.node.replica.membership import log_prefixes, membership_inputs
@@ -291,7 +292,8 @@ def switch_store(
 
     def from_memory(stored: Mapping[str, LazyRows]) -> Tables:
         held = {n: stored[n].also_in(evaluator, one) for n, one in durable_tables(old).items()}
-        tables = convert({**stored, **held})
+        with collector_paused():
+            tables = convert({**stored, **held})
         sources = filter(None, (getattr(rows, "held", None) for rows in tables.values()))
         evaluator.keep_only({one.collection for one in sources if one.evaluator is evaluator})
         return tables
