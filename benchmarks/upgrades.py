@@ -12,10 +12,13 @@ import logging
 import subprocess
 import sys
 import time
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
+from statistics import median
 from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
 import psutil
 
@@ -27,6 +30,7 @@ from bloomish.runtime.node.step.upkeep import TIDY_DELAY
 
 log = logging.getLogger(__name__)
 NAMES = ("hotel-0", "hotel-1", "hotel-2")
+BLOOMISH = [sys.executable, "-m", "bloomish"]
 AT_ONCE, PATIENCE = 10_000, 600.0
 ROWS_PER_SECOND = 70_000
 """The replicas write their new tables faster than that."""
@@ -55,32 +59,48 @@ BOOKING = """
 """
 FIRST = {"version": "0", "cents": "int", "price": "3", "column": "", "more": ""}
 WIDER = FIRST | {"column": ", adults=Default(int, 2)", "more": BOOKING}
+RULES, COLUMN, BACK = "changed rules", "a new column", "a rollback"
+AGAIN, MIGRATED = "the release again", "a migration"
 VERSIONS = {
-    "changed rules": FIRST | {"version": "1"},
-    "a new column": WIDER | {"version": "2"},
-    "a rollback": FIRST | {"version": "1"},
-    "the release again": WIDER | {"version": "2"},
-    "a migration": WIDER | {"version": "3", "cents": "float", "price": "0.03", "more": MIGRATION},
+    RULES: FIRST | {"version": "1"},
+    COLUMN: WIDER | {"version": "2"},
+    BACK: FIRST | {"version": "1"},
+    AGAIN: WIDER | {"version": "2"},
+    MIGRATED: WIDER | {"version": "3", "cents": "float", "price": "0.03", "more": MIGRATION},
 }
 WRITTEN = 100
-"""The release with the new column fills that column in one of so many rows."""
+"""The release with the new column fills that column in every 100th row."""
+TURNS = 5
+"""How often the column is added and rolled back.  Single pauses differ by a factor of two."""
+
+
+class _Switch(NamedTuple):
+    """The pause at one switch, and the megabytes of a replica before and during the switch."""
+
+    pause: float
+    usual: float
+    most: float
 
 
 def figures(quick: bool) -> Iterable[Row]:
     """Yield the pauses, and the memory during a migration."""
-    size = 10**5 if quick else 10**6
+    size, turns = (10**5, 1) if quick else (10**6, TURNS)
+    titles = [RULES, *[COLUMN, BACK] * turns, AGAIN, MIGRATED]
     with TemporaryDirectory() as folder, ExitStack() as stack:
-        found = asyncio.run(_Replicas(Path(folder), stack).upgrades(size))
-    for name in ("changed rules", "a new column"):
-        yield at_most(f"longest pause, {name}, {size:,} rows", "s", found[name][0], 1)
-    name, back = f"longest pause, a rollback of that column, {size:,} rows", found["a rollback"][0]
-    yield beside(name, "s", back, "its upgrade", found["a new column"][0], at_most=1)
+        found = asyncio.run(_Replicas(Path(folder), stack).upgrades(size, titles))
+    pause = {title: median(one.pause for one in some) for title, some in found.items()}
+    for title in (RULES, COLUMN):
+        yield at_most(f"longest pause, {title}, {size:,} rows", "s", pause[title], 1)
+    pairs = zip(found[BACK], found[COLUMN], strict=True)
+    note = "turns: " + ", ".join(f"{back.pause:.2f} and {up.pause:.2f}" for back, up in pairs)
+    name = f"longest pause, a rollback of that column, {size:,} rows"
+    yield beside(name, "s", pause[BACK], "its upgrade", pause[COLUMN], at_most=1, note=note)
     name = f"longest pause when the hidden column comes back, {size:,} rows"
-    yield beside(name, "s", found["the release again"][0], "a migration", found["a migration"][0])
-    pause, usual, most = found["a migration"]
+    yield beside(name, "s", pause[AGAIN], MIGRATED, pause[MIGRATED])
     log.info("PostgreSQL")
     name, altered = f"longest pause, a migration of {size:,} rows", asyncio.run(_altered(size))
-    yield beside(name, "s", pause, "PostgreSQL, ALTER TABLE", altered, at_most=5)
+    yield beside(name, "s", pause[MIGRATED], "PostgreSQL, ALTER TABLE", altered, at_most=5)
+    ((_, usual, most),) = found[MIGRATED]
     yield beside("memory during that migration", "MB", most, "before it", usual, at_most=2)
 
 
@@ -99,7 +119,7 @@ class _Replicas:
         if name in self._processes:
             self._processes[name].terminate()
             self._processes[name].wait()
-        command = [sys.executable, "-m", "bloomish", "node", name, "--cluster", "cluster.toml"]
+        command = [*BLOOMISH, "node", name, "--cluster", "cluster.toml"]
         with (self._folder / f"{name}.log").open("a") as output:
             process = subprocess.Popen([*command, "--data", name], cwd=self._folder, stderr=output)
         self._processes[name] = self._stack.enter_context(process)
@@ -109,8 +129,13 @@ class _Replicas:
         async with connect(name, cluster=self._file, timeout=PATIENCE) as node:
             await _version(node)
 
-    async def upgrades(self, size: int) -> dict[str, tuple[float, float, float]]:
-        """Return the pause of each upgrade, and the megabytes of a replica before and during it."""
+    def _drop_hidden(self) -> None:
+        """Drop what a rollback has hidden, so that the column is new to the next release."""
+        words = ["drop-hidden", "bookings", "--cluster", self._file]
+        subprocess.run([*BLOOMISH, *words], check=True, capture_output=True)
+
+    async def upgrades(self, size: int, titles: Sequence[str]) -> dict[str, list[_Switch]]:
+        """Install these VERSIONS one after another.  Return the switches to each."""
         self._install(FIRST)
         for name in NAMES:
             self._start(name)
@@ -118,10 +143,13 @@ class _Replicas:
         async with connect(NAMES[0], cluster=self._file, timeout=PATIENCE) as node:
             for first in range(0, size, AT_ONCE):
                 await node.ask("fill", [*range(first, first + AT_ONCE)], timeout=60)
-        found = {}
-        for title, parts in VERSIONS.items():
+        found = defaultdict[str, list[_Switch]](list)
+        for title in titles:
             log.info("%s", title)
-            if title == "a rollback":
+            parts = VERSIONS[title]
+            if title == COLUMN and COLUMN in found:
+                self._drop_hidden()
+            if title == BACK:
                 async with connect(NAMES[0], cluster=self._file, timeout=PATIENCE) as node:
                     await node.ask("book", [*range(0, size, WRITTEN)], timeout=60)
             self._install(parts)
@@ -129,12 +157,12 @@ class _Replicas:
                 self._start(name)
                 await self._call(name)
             after = TIDY_DELAY + size / ROWS_PER_SECOND
-            found[title] = await self._switch(int(parts["version"]), after)
+            found[title].append(await self._switch(int(parts["version"]), after))
             for name in NAMES:
                 await self._call(name)
         return found
 
-    async def _switch(self, version: int, after: float) -> tuple[float, float, float]:
+    async def _switch(self, version: int, after: float) -> _Switch:
         replica = psutil.Process(self._processes[NAMES[0]].pid)
         sizes, pause = [replica.memory_info().rss / 1e6], 0.0
 
@@ -153,7 +181,7 @@ class _Replicas:
                 pause = max(pause, time.monotonic() - began)
                 await asyncio.sleep(0.01)
         watching.cancel()
-        return pause, sizes[0], max(sizes)
+        return _Switch(pause, sizes[0], max(sizes))
 
 
 async def _version(node: RemoteNode) -> int:
