@@ -59,7 +59,6 @@ class Bank:
         self.restart(*(names or [*self.site.nodes]))
         for node in self.site.nodes.values():
             until(lambda node=node: runs_its_newest(node))
-        until(lambda: any(map(leads, self.site.nodes.values())))  # or else a backup warns
 
     def refusal(self, source, name="bank-0"):
         self.write(source)
@@ -84,11 +83,6 @@ def runs_its_newest(node):
     status = node.status()
     (log,) = status["logs"]
     return log["version"] == log["newest"] and not status["why_not_ready"]
-
-
-def leads(node):
-    (log,) = node.status()["logs"]
-    return log["leads"] and log["quorum"]
 
 
 @contextmanager

@@ -223,11 +223,6 @@ def cursor_option(parameters: Sequence[str], name: str = "cursor") -> str:
     return cursor_option(parameters, f"{name}_") if name in parameters else name
 
 
-def packed(change: records.TableChange) -> records.TableChange:
-    """Return a change as an edit carries it."""
-    return change._replace(old=pack(change.old), new=pack(change.new))
-
-
 def callable_inputs(collections: Mapping[str, CollectionInfo]) -> list[str]:
     """Return the names of the operations and queries of a service."""
     return [

@@ -25,8 +25,8 @@ from bloomish.runtime.client.service.wire import (
     Attempts,
     Signature,
     callable_inputs,
-    packed,
 )
+from bloomish.runtime.operate.edits.editor import PackedChange
 from bloomish.runtime.simulation.services.history import Exchange, Finding, RecordedAnswer
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Call, Machine
@@ -197,7 +197,8 @@ class Clients:
         """Begin an edit of an operator."""
         facts = self._world.cluster.member(node).program.facts
         version = next(str(one.rows[0][0]) for one in facts if one.collection == VERSION)
-        edit = Edit(WRITE, version, Note("", "", "", ""), tuple(map(packed, changes)), ())
+        sent = tuple(PackedChange.of(one).as_sent() for one in changes)
+        edit = Edit(WRITE, version, Note("", "", "", ""), sent, ())
         id = f"edit {next(self._numbers)}"
         call = self._machine.call_of(EDIT, DatedEdit(0, edit), id, 0.0)
         self.under_way, self.last_call = self.under_way + 1, self._world.now

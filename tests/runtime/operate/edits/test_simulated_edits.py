@@ -10,9 +10,9 @@ from bloomish.analysis.services.compiler.edits import early_tables
 from bloomish.ir.service import Written
 from bloomish.programs.serving.records import EDIT, WRITE, Edit, Note, TableChange
 from bloomish.runtime.client.service.tokens import NEW
-from bloomish.runtime.client.service.wire import packed
 from bloomish.runtime.node.status.health import health
 from bloomish.runtime.node.status.service_status import service_status
+from bloomish.runtime.operate.edits.editor import PackedChange
 from bloomish.runtime.simulation.random.runs import run_seed
 from tests.operations.mistakes import Careless
 from tests.operations.runs import software
@@ -107,7 +107,7 @@ def test_an_older_copy_of_a_disk_logs_no_free_call_after_an_edit(is_noticed):
     run.world.run(1)
     leader, old = run.world.all[A], run.world.all[B]
     copy, ((version,),) = deepcopy(old.disk), leader.evaluator.contents("serving.version")
-    change = packed(TableChange("notes", (), [("loaded",)]))
+    change = PackedChange.of(TableChange("notes", (), [("loaded",)])).as_sent()
     edit = Edit(WRITE, version, Note("", "", "", ""), (change,), ())
 
     def row(word):
