@@ -1,4 +1,4 @@
-"""Draws the numbers that `random()` gives behind a log. They are the same in every process."""
+"""Computes `random()` for rules behind a log. The numbers are the same in every process."""
 
 from hashlib import blake2b
 

@@ -1,8 +1,9 @@
 """Leader election by majority: no term has two leaders.
 
-A node that its user nominates runs for a term after all that it knows. Each node votes for the
-first candidate of a term, and writes that vote to disk before it sends it. A candidate with the
-votes of a majority leads the term. If the votes are split, the term has no leader.
+When its user nominates a node, the node runs for the term after the latest one that it knows. Each
+node votes for the first candidate of a term, and writes that vote to disk before it sends it. A
+candidate with the votes of a majority leads the term. If the votes are split, the term has no
+leader.
 
 This is proved for any number of nodes: `bloomish prove programs/election.py`. The proof assumes
 that disks survive. It assumes nothing about inputs.

@@ -32,7 +32,9 @@ beats, limit, peer = variables("beats limit peer")
 FIRST_PATIENCE = 4
 """The first timeout, in beats of the timer."""
 LONG = 15
-"""No timeout grows from here. Otherwise an hour of bad network would slow down later takeovers."""
+"""A timeout stops growing at this many beats. Otherwise an hour of bad network would slow down
+later takeovers.
+"""
 
 
 class FailureDetector(Program):

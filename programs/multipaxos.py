@@ -15,7 +15,7 @@ from bloomish import (
 from bloomish.programs.log.membership import Epochs, Watching
 from bloomish.programs.log.paxos import Log, Reads
 
-# Programs and stores of earlier releases look for these here.
+# Programs and stores of earlier releases import these names from this module.
 from bloomish.programs.log.functions import (  # noqa: F401
     NEVER, Ballot, Batch, Vote, Votes, above, after, gaps,
 )
@@ -31,7 +31,7 @@ every, least, parts, question, replica, row, sender, session, value = variables(
 SESSIONS = 10_000
 """How many sessions of a client the replicas remember: those with the greatest numbers."""
 SWEEP = 256
-"""After how many rounds they look for sessions that expire."""
+"""Every this many rounds, the replicas look for sessions that expire."""
 
 
 class Command(NamedTuple):
@@ -65,7 +65,7 @@ class SavedValue(NamedTuple):
 
 
 class SavedSession(NamedTuple):
-    """A row of `sessions` in a snapshot. One of `first_session` ends after its session."""
+    """A row of `sessions` in a snapshot. A `first_session` row has only the first three fields."""
 
     table: str
     client: Address
@@ -140,7 +140,8 @@ class Replica(Reads, Store):
         Store.request(_, client, session, number, _, _, _, _, _)
         & sessions(client, session, done, _, _) & (done >= number)
     )
-    # A command changes a value, and the last answer of its session.
+    # A command changes the value of its key, and the last answer of its session. So these two are
+    # its keys in the log.
     Log.propose(Command(client, session, number, op, key, a, b), (key, (client, session))) <= (
         Store.request(_, client, session, number, op, key, a, b, _)
         & notin(known(client, session, number)) & (op != "get")
@@ -153,7 +154,7 @@ class Replica(Reads, Store):
         known(client, session, number) & sessions(client, session, number, ok, value)
     )
 
-    # --- reads, at the leader. The answer goes back the way on which the question has come.
+    # --- reads, at the leader. The answer goes back through the replica that forwarded the question
 
     Reads.ask(Question(sender, client, session, number, key)) <= (
         Store.request(_, client, session, number, "get", key, _, _, sender)
@@ -204,7 +205,7 @@ class Replica(Reads, Store):
 
     sweeping = scratch(yes=bool)
     sessions_of = scratch(client=Address, count=int)
-    crowded_client = scratch(client=Address)    # its sessions are too many
+    crowded_client = scratch(client=Address)    # a client with more than `SESSIONS` sessions
     too_many = scratch(client=Address, sessions=Any)
     swept = scratch(client=Address, session=int)
     refused_call = scratch(client=Address, session=int, number=int)

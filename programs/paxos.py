@@ -80,7 +80,7 @@ class Acceptor(Paxos):
         Paxos.accept(_, instance, ballot, _, value) & promised(instance, ballot)
     )
 
-    # The vote travels with the promise. Without it, the promise would be a lie.
+    # A promise carries the acceptor's last vote, because the leader must propose that value again.
     Paxos.promise(leader, instance, ballot, here, cast) <~ (
         Paxos.prepare(_, instance, ballot, leader)
         & promised(instance, ballot) & vote(instance, cast)
@@ -133,7 +133,7 @@ class Node(Acceptor, Learner):
     propose = input(instance=str, value=str)
     wish = table(instance=str, value=str, durable=True)
     own = scratch(instance=Key(str), value=str)
-    contended = scratch(instance=str)       # values that this node wants decided
+    contended = scratch(instance=str)  # the instances that this node, as the leader, wants decided
 
     attempt = table(instance=Key(str), ballot=Max((int, Address)), durable=True)
     promises = table(
@@ -197,8 +197,8 @@ class Node(Acceptor, Learner):
         & Paxos.nodes(node)
     )
 
-    # The leader tells the others until they confirm that they know. If the leader itself was away
-    # when this was decided, the others tell it.
+    # The leader repeats the decision to the others until they confirm it. If the leader was away
+    # when the value was decided, the others tell the leader.
     Paxos.inform(node, instance, value, here) <~ (
         Learner.decided(instance, value) & detector.leader(here) & Paxos.nodes(node)
         & notin(knows(node, instance))
@@ -323,8 +323,9 @@ class Agreement(Claims):
     )
     no_majority(instance, value) <= learned(instance, value) & notin(elected(instance, value))
 
-    # Last, P2b: if a proposal has a majority or may still get one, no higher one has another value.
-    # For a proposal that comes late, this needs that a majority has passed each proposed ballot.
+    # Last, P2b: if a proposal has a majority, or may still get one, then no higher proposal has
+    # another value. To cover a proposal that is made late, the proof also shows that a majority has
+    # promised each proposed ballot, or a higher one.
     willing = scratch(instance=Key(str), ballot=Key(Ballot), value=Key(str), who=SetUnion(Address))
     lagging = scratch(instance=Key(str), ballot=Key(Ballot), who=SetUnion(Address))
     proposed_too_early = invariant(instance=str, ballot=Ballot)

@@ -32,7 +32,7 @@ class Commit(Paxos):
     """The messages between nodes and participants, besides those of Paxos."""
 
     participants = roster("participant")
-    health = use(FailureDetector)           # between participants and nodes, both ways
+    health = use(FailureDetector)           # participants and nodes watch each other
 
     start = channel(to=Address, tx=str)
     prepare_tx = channel(to=Address, tx=str, node=Address)

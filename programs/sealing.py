@@ -16,12 +16,11 @@ a node's client has ended, the node reports how many rows it has sent to each ot
 many it has received from each. This report is a snapshot of one moment. If the numbers of all nodes
 match, everything is over.
 
-Why is that correct? Suppose that some rows were sent after their sender's snapshot, and take the
-first of them. Its sender sent it because of a row that it received after its own snapshot. That row
-was sent earlier, so it was sent before the snapshot of its own sender. It is therefore counted as
-sent, but not as received. The numbers match only if another row was counted as received, but not as
-sent. Such a row was sent after a snapshot, and before the first one that was. That is a
-contradiction.
+Why is that correct? Call a row *late* if it was sent after its sender's snapshot. Suppose that late
+rows exist, and take the earliest one. Its sender sent it because of a row that it received after
+its own snapshot. That row was sent earlier, so it is not late. It is therefore counted as sent, but
+not as received. The numbers then match only if another row was counted as received, but not as
+sent. That row would be late, and earlier than the earliest late row. That is a contradiction.
 
 The module never looks into the columns `partition` and `row`. Insertion replaces them by the
 columns of the channel.

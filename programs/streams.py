@@ -7,9 +7,9 @@
 - The *frontier* of a channel is the least mark of all its producers.
 - A window is *closed* when no row can change it any more. Its result is then emitted, once.
 
-Each bound here takes effect one tick after it is known. So a row that came with it is in its table,
-even if a rule stores that row with `<+`.
-The exception is a producer that stores no rows: it sends its mark in the tick of the watermark.
+Each of these bounds takes effect one tick after it is known. So a row that arrived together with
+the bound is already in its table, even if a rule stores that row with `<+`. The exception is a
+producer that stores no rows: it sends its mark in the tick of the watermark.
 
 Sources: Akidau et al., "The Dataflow Model" (VLDB 2015); Murray et al., "Naiad: A Timely Dataflow
 System" (SOSP 2013); Malewicz et al., "Pregel" (SIGMOD 2010).
@@ -25,7 +25,7 @@ name, node, old, rows, stamp, step, time, window = variables(
 )
 
 FIRST, LAST, NEVER = -(1 << 60), 1 << 60, 1 << 61
-"""The stamps of all rounds lie between the first two. A node without work reports the third."""
+"""The stamps of all rounds lie between `FIRST` and `LAST`. A node without work reports `NEVER`."""
 
 
 class Rising(Program):
@@ -41,7 +41,7 @@ class Rising(Program):
 
 
 class Late(Program):
-    """Counts the rows that came behind their watermark, for each input."""
+    """Counts for each input the late rows: those whose time was already below the watermark."""
 
     rows_in_tick = scratch(input=Key(str), rows=int)
     rows_in_all = table(input=Key(str), rows=int, durable=True)
@@ -57,7 +57,7 @@ class Marks(Program):
 
 
 class Marking(Marks):
-    """Tells the `consumers` each new value of `least`: the least time that it may still send."""
+    """Tells the `consumers` each new value of `least`, the least time that this node may send."""
 
     consumers = scratch(node=Address)
     least = scratch(time=Any)
@@ -73,7 +73,7 @@ class Frontier(Marks):
     marks = table(producer=Key(Address), time=Any, durable=True)
     silent = scratch(producer=Address)
     frontier = scratch(time=Any)
-    holders = scratch(producer=Address)     # the frontier rises when these send their next marks
+    holders = scratch(producer=Address)     # the producers whose next marks the frontier waits for
 
     newest(node, max_(time)) <= Marks.mark(_, node, time)
     marks(node, time) <+ newest(node, time) & notin(marks(node, _))
@@ -85,7 +85,7 @@ class Frontier(Marks):
 
 
 class Closing(Rising):
-    """Has each of the `windows` in `due` for one tick: the first in which it is below `given`."""
+    """Derives each of the `windows` in `due`, in the first tick in which it is below `given`."""
 
     windows = scratch(window=Any)
     due = scratch(window=Any)
@@ -105,9 +105,10 @@ class Closing(Rising):
 class Rounds(Program):
     """All `peers` close the same stamps, in rising order. A *stamp* is a round of one rule.
 
-    In the tick in which it closes a stamp, a node sends that stamp's rows. Behind these, it reports
-    the least stamp for which it has work, or may have given work to others. When a node has all
-    reports, it has all these rows, too. It then closes the least stamp that was reported.
+    In the tick in which it closes a stamp, a node sends that stamp's rows. After these rows, it
+    reports the least stamp for which it has work, or may have given work to others. The channel is
+    FIFO, so a node that has all reports also has all these rows. It then closes the least stamp
+    that was reported.
     """
 
     peers = scratch(node=Address)

@@ -42,7 +42,7 @@ from bloomish import (
 )
 
 Ticket = (int, int)
-"""A ticket: the number of the coordinator's restarts, and a number since the last one."""
+"""A ticket: how often the coordinator has started, and a serial number within that start."""
 
 
 class Transactions(Program):
@@ -119,7 +119,7 @@ class Coordinator(Transactions):
     members = scratch(node=Address)         # nodes that may take part: keepers and others
     members(node) <= Transactions.keepers(node)
 
-    # More members only change which transactions are rejected.
+    # Adding members is safe, because it only changes which transactions are rejected.
     protocol(
         by=("one coordinator", "unanimous votes", "a commit that is stored before it is sent"),
         extensible=members,
@@ -183,7 +183,8 @@ class Coordinator(Transactions):
 
     # --- a transaction starts when it is first in line for everything that it needs
 
-    telling = table(ticket=Key(Ticket), parts=Any, durable=True)   # committed, and not known to all
+    # A transaction that is committed, and that some participant has not acknowledged.
+    telling = table(ticket=Key(Ticket), parts=Any, durable=True)
     wants = scratch(ticket=Ticket, node=Address, key=Any)
     in_front = scratch(node=Address, key=Any, ticket=Ticket)
     behind = scratch(ticket=Ticket)
@@ -294,11 +295,13 @@ class Participant(Transactions):
     unable = scratch(ticket=Ticket)
     in_doubt = scratch(ticket=Ticket, coordinator=Address, parts=Any)
 
-    # If a `prepare` makes its tick fail, the node puts one without parts in its place.
+    # If a `prepare` makes its tick fail, the node replaces it by a `prepare` without parts, which
+    # gets the vote no.
     untried = scratch(ticket=Ticket)
     untried(ticket) <= asked(ticket, _, ())
 
-    # A ticket was aborted if a later one has its lock. Its declined parts would disturb that one.
+    # If a later ticket holds one of its keys, a ticket was already aborted. Its parts are not
+    # tried, because declining them could disturb the later transaction.
     locking = scratch(ticket=Ticket, key=Any)
     overtaken = scratch(ticket=Ticket)
     locking(ticket, field(part, 3, Any)) <= asked(ticket, _, parts) & each(part, parts)
@@ -324,7 +327,8 @@ class Participant(Transactions):
     )
     settled(ticket, False) <+ unable(ticket)
 
-    # A participant that says no knows the outcome. One that says yes asks for it.
+    # A participant that votes no knows that the transaction aborts. One that votes yes repeats its
+    # vote until the outcome arrives.
     Transactions.vote(coordinator_, here, ticket, False) <~ (
         asked(ticket, coordinator_, _) & unable(ticket)
     )

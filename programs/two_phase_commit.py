@@ -57,7 +57,7 @@ class Coordinator(Commit):
     give_up = input(tx=str)                 # the client does not want to wait any longer
     result = output(tx=str, commit=bool)
 
-    open = table(tx=str)                    # undecided; a crash loses it
+    open = table(tx=str)                    # undecided transactions; a crash loses them
     yes = table(tx=Key(str), voters=SetUnion(Address))
     unanimous = scratch(tx=str)
     rejected = scratch(tx=str)
@@ -83,7 +83,8 @@ class Coordinator(Commit):
     open(tx) <- rejected(tx)
     yes(tx, voters) <- yes(tx, voters) & notin(open(tx))
 
-    # A decision stands forever. Otherwise a second `begin` could count the votes of the first.
+    # A decision is kept forever. Otherwise a second `begin` of the same name could count the votes
+    # for the first.
     past_decision(tx, True) <+ unanimous(tx)
     past_decision(tx, True) <= committed(tx)  # a store of release 0.5 has only `committed`
     past_decision(tx, False) <+ rejected(tx)
@@ -109,7 +110,8 @@ class Coordinator(Commit):
         Commit.vote(_, tx, participant, True) & notin(open(tx)) & notin(past_decision(tx, True))
     )
 
-    # The last vote decides. A client that asks again gets the answer again.
+    # The client gets the commit in the tick of the last vote. A client that asks again gets the
+    # same answer.
     result(tx, True) <= Commit.vote(_, tx, _, True) & unanimous(tx)
     result(tx, commit) <= begin(tx) & past_decision(tx, commit)
     result(tx, False) <= rejected(tx)

@@ -35,8 +35,8 @@ Replicas exchange these messages:
   `give_up_wish`.
 - `wished`: add or remove this replica, if this is still the epoch.
 
-A round that has called a function is synced before it is answered. Otherwise a replica could
-answer, forget the round in a crash, and renounce the command.
+A round that has called a Python function is synced before it is answered. Otherwise a replica could
+answer, forget the round in a crash, and then promise never to finish that command: see `stalls.py`.
 
 A few collections have another name on disk and in messages than in the rules, because stores and
 replicas of earlier releases use it. `named` gives that name.

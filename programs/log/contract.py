@@ -1,4 +1,4 @@
-"""The promise of `ordering`, without the protocol: a small model for exploration.
+"""A small model of what `ordering.py` guarantees, without its protocol. It is for exploration.
 
 The first replica numbers each command once, and tells the others. Every replica delivers one slot
 per tick. Messages may be delayed, reordered and repeated, but none is lost and no node fails. The
@@ -90,7 +90,7 @@ class Agreed(Agreement, InRounds):
     log(slot, command) <+ Agreement.entry(_, slot, command)
     applying(slot, command) <= applied(slot) & log(slot, command) & notin(busy(_))
     InRounds.due(slot, command) <= applying(slot, command)
-    # A delivery is an event: if two equal commands follow each other, both take effect.
+    # This rule makes a delivery an event, so that two equal commands in a row both take effect.
     InRounds.due(slot, command) <= applying(slot, command) & Agreement.entry(_, slot, command)
     applied(slot + 1) <+ applying(slot, _)
 

@@ -1,6 +1,7 @@
 """The Python functions of the log's rules, and the types that they take.
 
-They stand apart from the rules, so a node with a remembered program need not build the rules again.
+They are in a file of their own, so that a node that loads its program from the cache need not build
+the rules again.
 """
 
 from typing import Any, NamedTuple
@@ -21,7 +22,7 @@ class Ballot(NamedTuple):
 
 
 class Batch(NamedTuple):
-    """What a slot holds: `size` many `Round`s. Without any, its content may be a `Change`."""
+    """What a slot holds: `content` has `size` rounds. If `size` is 0, it may be a `Change`."""
 
     size: int
     content: Any

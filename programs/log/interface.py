@@ -1,8 +1,8 @@
 """What a runtime may know of a log: its records, and the names of some collections.
 
 Replicas also run the stored rules of earlier releases. So no name here may change, and none of
-these collections may change its columns. A name follows the path under which a program embeds the
-log or the sender.
+these collections may change its columns. The full name of a collection is the path under which a
+program embeds the log or the sender, followed by the name here.
 """
 
 from typing import Any, NamedTuple
@@ -11,7 +11,7 @@ from bloomish import Address
 
 
 class Member(NamedTuple):
-    """A replica with its disk. The disks of founders have no name."""
+    """A replica with the name of its disk. In the first epoch, all disk names are empty."""
 
     replica: Address
     disk: str
@@ -37,23 +37,29 @@ class Reached(NamedTuple):
 # --- what a runtime and an operator insert
 
 NEW_DISK = "new_disk"
-"""Gets a name that no other disk has, before the first tick on an empty disk. Founders get none."""
+"""The input that gets a unique name for an empty disk, before its first tick. The founders of a
+cluster get no name.
+"""
 ADD, REMOVE = "add", "remove"
-"""Get a row for every replica that an operator adds or removes."""
+"""The inputs that get a row for every replica that an operator adds or removes."""
 RUNS, OFFERS = "runs", "offers"
-"""Get the version of the program that a node runs, and the newest one that it has."""
+"""The inputs that get the version of the program that a node runs, and the newest version that it
+has.
+"""
 FOUNDED = "founded_as"
-"""Gets the identity of a new cluster and its salt, before the first tick of a founder."""
+"""The input that gets the identity and the salt of a new cluster, before a founder's first tick."""
 SUGGESTED = "suggested_identity"
-"""Gets an identity for a cluster that an earlier release has founded without one."""
+"""The input that gets an identity for a cluster that an earlier release founded without one."""
 STARTED = "disk_start"
-"""Gets the time in microseconds, and whether the disk is empty, before each first tick."""
+"""The input that gets the time in microseconds, and whether the disk is empty, at each start."""
 STALL = "stall"
-"""Gets the rank of a command that this replica cannot finish, why, and the beats of its pause."""
+"""The input that gets the rank of a command that this replica cannot finish, the reason, and the
+number of beats until the next try.
+"""
 GIVE_UP = "give_up"
-"""Gets the position of a round whose stalled commands the operator gives up."""
+"""The input that gets the position of a round whose stalled commands the operator gives up."""
 REPAIR_FROM = "repair_from"
-"""Gets the member whose state shall replace that of this replica."""
+"""The input that gets the member whose state shall replace the state of this replica."""
 INPUTS = (
     NEW_DISK, ADD, REMOVE, RUNS, OFFERS, FOUNDED, SUGGESTED, STARTED, STALL, GIVE_UP, REPAIR_FROM,
 )
@@ -61,110 +67,153 @@ INPUTS = (
 # --- the cluster
 
 IDENTITY, ADOPTED = "identity", "adopted_identity"
-"""Have the identity that the cluster has begun with, or "", and the one it has adopted, or ""."""
+"""The tables with the cluster's original identity, and with the identity that it adopted later.
+Either may be "".
+"""
 SALT = "cluster_salt"
-"""Has the salt. Without a row, the salt is the identity that the cluster has begun with."""
+"""The table with the salt. If it is empty, the salt is the cluster's original identity."""
 
 # --- members and versions
 
 CONFIGURATION = "roll"
-"""Has the `Configuration`, once the replica knows one."""
+"""The table with the `Configuration`, once the replica knows one."""
 FOUNDERS, MEMBERS = "replicas", "members"
-"""Have the nodes of the first epoch, and those of the current one."""
+"""The collections with the nodes of the first epoch, and with the nodes of the current epoch."""
 DISK, VOTING = "disk", "voting"
-"""Have the name of this replica's disk, and the epoch if that disk has a vote."""
+"""`DISK` has the name of this replica's disk. `VOTING` has the epoch, if that disk has a vote."""
 RUNNING, NEWEST = "running", "newest"
-"""Have one row: 0, and the version that this replica runs, or has offered last."""
+"""Tables with the single row `(0, version)`: the version that this replica runs, and the version
+that it has offered last.
+"""
 SWITCH, ABLE, DEMANDED = "switch", "able", "demanded"
-"""Have the version that a node should run, those that it can run, and the one of the log."""
+"""The collections with the version that a node should switch to, the versions that it can run, and
+the version that the log demands.
+"""
 
 # --- older copies of a disk: see `witnesses.py`
 
 UNCONFIRMED, STALE = "unconfirmed_disk", "stale_disk"
-"""Have a row until a majority has confirmed the disk, and the members that know a later state."""
+"""`UNCONFIRMED` has a row until a majority has confirmed the disk. `STALE` has the members that
+know a later state of the disk.
+"""
 ABSTAINS = "abstains"
-"""Has a row while the disk is unconfirmed or stale."""
+"""The collection that has a row while the disk is unconfirmed or stale."""
 VOTED_STALE = "voted_stale"
-"""Has each replica that has voted with an older copy of its disk, and the member that knew."""
+"""The table of replicas that have voted with an older copy of their disk, each with the member that
+knew a later state.
+"""
 
 # --- stalls and repairs: see `stalls.py` and `repairs.py`
 
 STALLED = "stalled"
-"""Has the position, the rank and the reason of each command that this replica stalls in."""
+"""The collection with the position, the rank and the reason of each command that this replica
+cannot finish.
+"""
 STALLED_COMMAND = "stalled_command"
-"""Has the rank of each such command, and the command."""
+"""The collection with the rank of each stalled command, and the command itself."""
 MISSING_PROMISE = "missing_promise"
-"""Has the rank of each command that this replica has renounced, and the members that have not."""
+"""For each command that this replica has renounced: its rank, and the members that have not
+renounced it.
+"""
 REPAIR, REPAIRS = "repair", "repairs"
-"""Have the giver and its silent beats during a repair, and how many repairs have ended."""
+"""During a repair, `REPAIR` has the replica whose state is copied, and for how many beats it has
+been silent. `REPAIRS` counts the completed repairs.
+"""
 BEAT_SECONDS = 0.1
 """The time between two beats."""
 
 # --- progress
 
 CURRENT, APPLIED = "current", "applied"
-"""Begin with the slot, and with the round, that this replica applies next."""
+"""The tables whose first column is the next slot, and the next round, that this replica applies."""
 ROUND, STEP = "current_round", "step"
-"""Have the round that this tick applies, and a row in each tick that may apply one."""
+"""`ROUND` has the round that this tick applies. `STEP` has a row in each tick that may apply a
+round.
+"""
 LINE = "line"
-"""Has the rounds of the current slot, each with its commands."""
+"""The collection with the rounds of the current slot, each with its commands."""
 HEARD = "heard"
-"""Has each member with the slot that it has reported."""
+"""The table with the slot that each member has last reported."""
 TRUNCATING = ("bound", "silent")
 """The collections that keep the log from deleting what an unsuspected member lacks."""
 LEADER, SUSPECT = "detector.leader", "detector.suspect"
-"""Have the replica that seems to lead, and those that seem to be down."""
+"""The collections with the replica that seems to lead, and the replicas that seem to be down."""
 READY, FREE = "ready", "free"
-"""At a leader that a majority has accepted: its ballot, and its ballot with its next slot."""
+"""At a leader that a majority has accepted, `READY` has its ballot, and `FREE` has its ballot with
+its next free slot.
+"""
 HEARTBEATS = ("FailureDetector.heartbeat", "MultiPaxos.progress", "Witnesses.mark_claim")
-"""How the channels end on which nodes send all the time, whether anything happens or not."""
+"""Name suffixes of the channels on which nodes send all the time, even when they are idle."""
 OWN_TO_A_DISK = (DISK, "promised", APPLIED)
 """Tables that a replica may never take from another disk, or from an older copy of its own."""
 
 # --- snapshots. A runtime may transfer them itself, without the rules of `snapshots.py`
 
 COPYING, REACHES, PART = "imaged", "reaches", "part"
-"""While a snapshot is made: the replica that wants it, how far it goes, and its rows."""
+"""While a snapshot is made, these collections have the replica that wants it, how far it goes, and
+its rows.
+"""
 GIVING, KEPT_PARTS = "giving", "kept"
-"""Have the snapshot that this replica offers, with the number of its rows, and these rows."""
+"""`GIVING` has the snapshot that this replica offers, with the number of its rows. `KEPT_PARTS` has
+those rows.
+"""
 OFFER, SHUNNED = "offer", "shunned_giver"
-"""Have the offers of snapshots that arrive, and the givers whose offers this replica ignores."""
+"""`OFFER` has the arriving offers of snapshots. `SHUNNED` has the replicas whose offers are
+ignored.
+"""
 LACKS_STATE = "lacks_state"
-"""Has a row while a new replica waits for its first snapshot."""
+"""The collection that has a row while a new replica waits for its first snapshot."""
 TAKING = "taking"
-"""Has a row while this replica takes a snapshot."""
+"""The table that has a row while this replica receives a snapshot."""
 MORE, PIECE = "more", "piece"
-"""Carry the request for a block, and its rows."""
+"""The channels for the request of a block of a snapshot, and for the rows of that block."""
 BLOCK = 100
 """How many rows of a snapshot travel together."""
 BUSY, INSTALLED = "busy", "installed"
-"""Have a row while the effects of a command are incomplete, and when a snapshot is installed."""
+"""`BUSY` has a row while the effects of a command are incomplete. `INSTALLED` has a row in the tick
+that installs a snapshot.
+"""
 
 # --- delivering commands: see `rounds.py`
 
 DUE, DELIVER, SKIP = "due", "deliver", "skip"
-"""Have the commands of this tick, those that take effect, and the ranks of those that must not."""
+"""`DUE` has the commands of this tick, and `DELIVER` the commands that take effect. `SKIP` gets the
+ranks of the commands that must not take effect.
+"""
 KEEP = "keep"
-"""Has the commands that a sender sends once, for as long as they are derived."""
+"""The collection of standing commands: a sender repeats each until the log has it, for as long as a
+rule derives it.
+"""
 LOCAL_ORDER = "each node takes its own arrivals in turn"
-"""The promise of `turns.py`. Two nodes need not deliver the same commands."""
+"""The guarantee that `turns.py` declares in `protocol`. Two nodes need not deliver the same
+commands.
+"""
 ENTRANCES = ("submit", KEEP, "propose", "touched", BUSY)
-"""Where a program hands rows to a log or a sender. These stay safe if some rows are missing."""
+"""The collections through which a program hands rows to a log or a sender. The log stays safe if
+some of their rows are missing.
+"""
 
 # --- senders: see `ordering.py`
 
 SESSION, RESERVED = "disk_session", "reserved"
 """Durable tables of a sender: the session of its disk, and the numbers that it may have used."""
 OUTSTANDING = "outstanding"
-"""Has the commands that no log has yet."""
+"""The table with a sender's commands that are not in the log yet."""
 LOWEST, OLDEST = "lowest", "oldest"
-"""Have the lowest number among them, and its block."""
+"""The collections with the lowest outstanding number, and with that number's block."""
 BASE, COUNTED = "base", "counted"
-"""Have the next number before this tick, and how many numbers this tick has used."""
+"""The collections with a sender's next number before this tick, and with how many numbers this tick
+has used.
+"""
 DATED = "#t"
-"""Stands between the node and the time in a session. It sorts after those without a time."""
+"""The separator between the node and the time in the name of a session. Such names sort after the
+names without a time.
+"""
 
 
 def session_of(node: str, disk: str, now: float | None = None) -> str:
-    """Return the session of a node with a new disk. Only sessions with a time expire others."""
+    """Return the name of the session of a node with a new disk.
+
+    Only a session with a time can make older sessions expire.
+    """
     return f"{node}#{disk}" if now is None else f"{node}{DATED}{int(now * 1000):012x}{disk}"

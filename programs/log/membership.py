@@ -33,11 +33,11 @@ after, epoch, joins, leader, member, name, node, now, replica, replicas, version
 
 Roll = Configuration        # its name in earlier releases
 PATIENCE = 20
-"""How many beats a leader may wait for the same thing."""
+"""After this many beats of waiting for the same thing, a leader counts as failed."""
 
 
 class Wish(NamedTuple):
-    """A replica shall join with this disk, or leave."""
+    """A requested change of the members: a replica shall join with this disk, or leave."""
 
     joins: bool
     replica: Address
@@ -47,8 +47,8 @@ class Wish(NamedTuple):
 class Members(Program):
     """What replicas tell others about themselves.
 
-    A replica that leads and gets nowhere *fails*: its links may be cut, or it may lack the state.
-    Then it tells everybody. The next leader is a replica that has failed less often.
+    A leader that makes no progress *fails*: its links may be cut, or it may lack the state. It then
+    tells everybody. The next leader is a replica that has failed less often.
     """
 
     protocol(by="the log")
@@ -86,8 +86,8 @@ class Watching(Members):
 class Epochs(Members):
     """The replicas of the current epoch, as one of them knows them.
 
-    The leader of the log makes `proposed` an entry. A replica that applies it adds it to
-    `configuration`.
+    The leader of the log turns a row of `proposed` into an entry. A replica that applies that entry
+    adds it to `configuration`.
 
     To change the replicas, insert into `add` or `remove` at any of them. Repeat that if the replica
     crashes or takes a snapshot before `members` shows the result.
@@ -142,7 +142,7 @@ class Epochs(Members):
 
     # --- a leader that waits for the same thing for too long has failed
 
-    awaited = scratch(what=int)         # at every beat, what this node waits for as the leader
+    awaited = scratch(what=int)         # at every beat: what this node waits for as the leader
     patience = table(what=Key(int), beats=int)
 
     patience(what, 1) <+ awaited(what) & notin(patience(what, _))

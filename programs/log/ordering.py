@@ -55,12 +55,13 @@ base, end, last, least, made, one, reason, sessions, yes = variables(
 )
 
 BLOCK = 10_000
-"""How many numbers are reserved on disk at once, beyond those in use."""
+"""How many numbers beyond those in use a sender reserves on disk at once."""
 STEP = 8
-"""How many numbers are settled together, so that the memory of replicas is cleaned up less often.
+"""A sender declares its numbers settled in steps of this size, so that replicas clean up `seen`
+less often.
 """
 WINDOW = 500
-"""How many numbers a block has. Commands of the first two blocks are sent at the same time."""
+"""How many numbers a block has. A sender sends only the commands of its two oldest blocks."""
 SEEN, LOWS = "ordering: seen", "ordering: lows"
 """The names of this module's own rows in a snapshot."""
 SHOWN = 64
@@ -76,7 +77,7 @@ class Numbered(NamedTuple):
 
 
 class Entry(NamedTuple):
-    """An entry of a replicated log. Its sender has settled all numbers below `low`."""
+    """An entry of a replicated log. Its sender's numbers below `low` are logged or given up."""
 
     session: Address
     number: int
@@ -97,7 +98,7 @@ class Ordering(Program):
 
     submission = channel(to=Address, session=Address, number=int, low=int, command=Any)
     logged = channel(to=Address, session=Address, number=int)
-    # `logged`, for a session that is just the node's name.
+    # The same as `logged`, for a session that is just the node's name.
     accepted = channel(to=Address, number=int)
 
 
@@ -110,7 +111,7 @@ class Submitting(Ordering):
     protocol(by="one number for each command")
 
     submit = scratch(command=Any)       # each row is one command
-    keep = scratch(command=Any)         # one command, for as long as it is derived
+    keep = scratch(command=Any)  # each row is one command, repeated for as long as it is derived
 
     disk_session = table(session=Address, durable=True)
     sender = scratch(session=Address)                   # this node with this disk
@@ -205,10 +206,13 @@ class Acknowledging(Ordering):
 
 
 class Remembering(Program):
-    """Which commands a replica has seen. Derive `speaking` to learn whether a session has expired.
+    """Remembers which commands a replica has seen.
 
-    Only later sessions make one expire, and these stay or give way to still later ones. So the
-    answer never changes back, and does not depend on when the rows of a session are deleted.
+    Derive a session in `speaking`, and read from `expired` whether it has expired.
+
+    A session expires only because of later sessions, and these are replaced only by still later
+    ones. So an expired session stays expired, and the answer does not depend on when its rows are
+    deleted.
     """
 
     seen = table(session=Address, number=int, durable=True)
@@ -262,9 +266,10 @@ class Outbox(Submitting, Sequencing):
 class Sequenced(Sequencing, Acknowledging, Remembering, InRounds):
     """A log that the first replica keeps.
 
-    It arranges the commands in rounds, numbers these, and sends each round to the others until they
-    have stored it. With n replicas, a command takes 2n messages, and is first delivered after two
-    of them. The log stops while the sequencer is down. Rounds are kept for a replica that is down.
+    The sequencer arranges the commands in rounds, numbers the rounds, and sends each round to the
+    other replicas until they have stored it. With n replicas, a command takes 2n messages, and is
+    first delivered after two of them. The log stops while the sequencer is down. Rounds are kept
+    for a replica that is down.
     """
 
     busy = scratch(yes=bool)
@@ -306,8 +311,8 @@ class Sequenced(Sequencing, Acknowledging, Remembering, InRounds):
     )
     free(slot + as_record(made, Arranged).size) <+ free(slot) & arranged(made)
 
-    # By the end of the tick, a command is on the sequencer's disk. Those that did not fit into the
-    # batch are sent again.
+    # By the end of the tick, a command is on the sequencer's disk. A command that did not fit into
+    # the batch is not acknowledged, so its sender repeats it.
     taken(as_record(entry, Numbered).session, as_record(entry, Numbered).number) <= (
         sequenced(_, entries) & each(entry, entries)
     )
@@ -354,8 +359,8 @@ class SequencedPeer(Sequenced, Outbox):
 class Windowed(Submitting):
     """Sends outstanding commands to the `target`.
 
-    It sends only those near the first one, because the leader puts all that it has into one batch,
-    and a batch must fit into a frame.
+    It sends only the oldest commands, because the leader puts all that it has into one batch, and a
+    batch must fit into a frame.
     """
 
     target = scratch(replica=Address)
@@ -387,14 +392,14 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     """A log that Multi-Paxos keeps. It works while a majority of the replicas is up.
 
     A new leader proposes again what is not in the log yet. So a command may get into the log twice.
-    Every replica skips the second one, because all replicas remember the same commands.
+    Every replica skips the second copy, because all replicas remember the same commands.
 
     Snapshots must also carry the state of the program that reads `deliver`. When `copying` holds,
     derive `part` from that state, in rows that begin with a name. When `installed` holds, replace
     the state by its rows.
 
-    The rows of `inserted_command` are the next round, and need no message. Derive them only from
-    that state, so that all replicas insert the same rounds.
+    The rows of `inserted_command` form the next round, and need no message. Derive them only from
+    the program's replicated state, so that all replicas insert the same rounds.
     """
 
     busy = scratch(yes=bool)
@@ -569,9 +574,9 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
 class ReplicatedPeer(Replicated, Windowed):
     """A replica that also sends commands.
 
-    A leader needs no message for its own commands. It takes each in the tick in which it comes, and
-    the older ones when it has become the leader. A new one cannot be known, and `outstanding` keeps
-    it, so it need not be `waiting`.
+    A leader needs no message for its own commands. It proposes a new command in the tick in which
+    it is submitted, and its older commands when it becomes the leader. A new command cannot be in
+    the log yet, and `outstanding` keeps it, so it need not be in `waiting`.
     """
 
     Windowed.target(replica) <= Replicated.log.detector.leader(replica) & (replica != here)

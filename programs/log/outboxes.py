@@ -1,10 +1,11 @@
-"""Senders that keep the promises of a durable channel or of a FIFO channel, if a log replaces it.
+"""Senders that keep the guarantees of a durable or FIFO channel when a log replaces the channel.
 
 - A *durable* sender has each command on its disk until the log has it.
 - A *FIFO* sender is durable, too. It sends the commands of a tick only when the log has those of
   all earlier ticks. So it gets the commands of one tick into the log per round trip.
 
-Each class here takes the place of the one in `ordering.py` whose name it ends with.
+Each class here replaces the class of `ordering.py` with which its name ends: `FifoOutbox` replaces
+`Outbox`.
 """
 
 from bloomish import Address, Any, Key, _, notin, scratch, table, use, variables
@@ -58,7 +59,8 @@ class TickByTick(Lasting):
     target = scratch(replica=Address)
     earliest = scratch(first=int, lowest=int)
 
-    # After a start, all kept commands are outstanding again. Those that the log has go together.
+    # After a start, all kept commands are outstanding again. Those that the log already has are no
+    # longer in `unsent`. Add them with `first = -1`, so that they are all sent together.
     Lasting.unsent(number, -1, low, command) <+ (
         Submitting.kept(command, number, low) & notin(Submitting.next(_)) & (number >= 0)
         & notin(Lasting.unsent(number, _, _, _))

@@ -1,7 +1,8 @@
 """How the values of a log fit into messages, so that all replicas hold the same ones.
 
-A message has no sets: they travel as sorted tuples, and a column of `Any` keeps them so. A message
-also has a greatest size. The engine has faster versions of these functions, in `packing.rs`.
+Messages have no sets. A set travels as a sorted tuple, and stays a tuple in a column of type `Any`.
+The size of a message is limited, too. The engine has faster versions of these functions, in
+`packing.rs`.
 
 These functions share one namespace with those of each replicated program, so their names are long.
 """
@@ -14,9 +15,9 @@ from bloomish.notation.internal import order_key, set_of
 from bloomish.programs.log.rounds import LARGEST, size_of
 
 MARK = b"\0set"
-"""Begins a marked tuple. The next item says whether the others are those of a set."""
+"""The first item of a marked tuple. The second item says whether the remaining items form a set."""
 PAGE = 4 * LARGEST
-"""About how many bytes of votes a message may have, unless it has a single one."""
+"""About how many bytes of votes a message may have, unless it has only one vote."""
 
 
 @function

@@ -110,14 +110,15 @@ class MultiPaxos(Program):
 class Log(MultiPaxos, Snapshots, Witnesses):
     """The log.
 
-    A program that embeds or inherits it derives `propose`, which counts at the leader, and reads
-    `apply`. That gives one round per tick, numbered from 1 without gaps. A command is proposed with
-    the keys that it touches: see `rounds.py`. For snapshots, the program derives `part` from its
-    state when `copying` holds, and replaces its state by `installed`. No command is applied in
-    these ticks, nor while `busy` holds.
+    A program that embeds or inherits it derives `propose`, which has an effect only at the leader,
+    and reads `apply`. That gives one round per tick, numbered from 1 without gaps. A command is
+    proposed with the keys that it touches: see `rounds.py`. For snapshots, the program derives
+    `part` from its state when `copying` holds, and replaces its state by `installed`. No command is
+    applied in these ticks, nor while `busy` holds.
 
-    While `inserted_round` holds, the next round is one of the program, and `apply` has no rows.
-    That must follow from the rounds before, so that all replicas count the same rounds.
+    While `inserted_round` holds, the next round is the program's own, and `apply` has no rows.
+    `inserted_round` must depend only on the earlier rounds, so that all replicas count the same
+    rounds.
     """
 
     propose = scratch(command=Any, keys=Any)
@@ -133,7 +134,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     vote = table(slot=Key(int), vote=Vote, durable=True)
     log = table(slot=Key(int), batch=Batch, durable=True)       # decided batches
     applied = table(number=Max(int), durable=True)              # the round to apply next
-    current = table(slot=Max(int), base=Max(int), durable=True) # its slot and base
+    # The slot to apply next, and the number of its first round.
+    current = table(slot=Max(int), base=Max(int), durable=True)
     # All slots below this one are deleted.
     truncated = named("floor", table(slot=Max(int), durable=True))
     installed = scratch(number=int, parts=Any)                  # the parts of a snapshot
@@ -154,7 +156,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     # --- the acceptor: as in single-decree Paxos, with one promise for all slots
 
     offered = scratch(leader=Address, ballot=Ballot)
-    # what leaders want this node to vote for, and what it votes for
+    # The proposals that leaders ask this node to vote for, and those that it does vote for.
     wanted = scratch(leader=Address, ballot=Ballot, slot=int, batch=Batch)
     accepted = scratch(leader=Address, ballot=Ballot, slot=int, batch=Batch)
     votes_to_report = scratch(leader=Key(Address), ballot=Key(Ballot), votes=Votes)
@@ -194,8 +196,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     Witnesses.last_vote(slot) <= vote(slot, _)
     Witnesses.deleted_votes(first - 1) <= truncated(first)
 
-    # --- the leader: it uses its own ballot while that is the highest it has heard of. Nothing here
-    # survives a crash, but the next ballot is always higher than the last one.
+    # --- the leader: it uses its own ballot while that is the highest that it has heard of. Nothing
+    # --- here survives a crash, but the next ballot is always higher than the last one
 
     campaign = table(ballot=Max(Ballot))
     leading = scratch(ballot=Ballot)
@@ -246,7 +248,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
         won(ballot, votes) & current(first, _) & each(slot, gaps(votes, first))
     )
 
-    # --- commands: all that are waiting when a slot opens share it
+    # --- commands: all commands that are waiting when a slot opens share that slot
 
     ready = scratch(ballot=Ballot)
     queue = table(command=Any, keys=Any)                # commands that wait for a slot
@@ -294,7 +296,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
         & (replica != here)
     )
 
-    # --- decisions: a majority has voted in one ballot. The others know the batch from their vote.
+    # --- decisions: a majority has voted in one ballot. `decide` carries no batch, because the
+    # --- other replicas have the batch in their vote
 
     tally = table(ballot=Key(Ballot), slot=Key(int), acceptors=SetUnion(Address))
     settled = scratch(slot=int, batch=Batch)
@@ -405,7 +408,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     step(True) <+ Epochs.detector.beat(_) & due(_, _, _)
     step(True) <+ Epochs.detector.beat(_) & inserted_round(_)
 
-    # --- a new epoch begins. What is known of later slots belongs to the old one, and is void
+    # --- a new epoch begins. Decisions for later slots were made by the old epoch, and are void
 
     special_entry = scratch(slot=int, subject=Any, text=str)    # the due entry has no commands
     changed = scratch(slot=int, replicas=Any, version=str)
@@ -435,7 +438,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     MultiPaxos.progress(replica, here, slot) <~ (
         Epochs.detector.beat(_) & current(slot, _) & Epochs.peers(replica) & (replica != here)
     )
-    # A replica that does not know yet that it was removed asks, and is answered.
+    # A removed replica may not know of its removal, and still reports its progress. Answer it, so
+    # that it catches up and finds out.
     MultiPaxos.progress(replica, here, slot) <~ (
         MultiPaxos.progress(_, replica, first) & current(slot, _) & (first < slot)
         & notin(Epochs.peers(replica))
@@ -464,7 +468,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
         & Versions.halted(_) & notin(Snapshots.taking(_, _, _, _))
     )
 
-    # The leader gives no snapshot if another replica can, because that takes time.
+    # The leader gives no snapshot if another replica can, because making a snapshot takes time.
     helped(True) <= (
         MultiPaxos.fetch(_, _, _) & leading(_) & truncated(lowest) & heard(other, slot)
         & (slot >= lowest) & (other != here) & notin(Epochs.detector.suspect(other))
@@ -501,8 +505,9 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     Epochs.wishes(one) <- installed(_, _) & Epochs.wishes(one)
 
     # A new member with a later version cannot take the state until the others have switched, and
-    # they may need its vote for that. So it takes the configuration alone, and votes. It is no
-    # member of the first epoch, and with that configuration it would seem to have the state.
+    # they may need its vote for that. So it takes only the configuration from a snapshot's offer,
+    # and votes. It ignores the configuration of the first epoch: it is not a member of that epoch,
+    # and with that configuration it would seem to have the state.
     lacks_state(True) <= notin(Epochs.configuration(_))
     lacks_state(True) <= Epochs.configuration(now) & current(slot, _) & (slot < now.epoch)
     Versions.halted(True) <= lacks_state(_)
@@ -510,7 +515,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
         Snapshots.offer(_, _, reached, _) & lacks_state(_) & Versions.running(_, version)
         & (reached.configuration.version != version) & (reached.configuration.epoch > 1)
     )
-    # Such a member holds back the truncation, and learns of each later epoch from a new snapshot.
+    # Such a new member holds back the truncation, and learns of an epoch only from a snapshot. So
+    # drop a snapshot of an earlier epoch, unless a replica is taking it.
     Snapshots.outdated(True) <= (
         Epochs.detector.beat(_) & Snapshots.giving(_, reached, _) & Epochs.configuration(now)
         & (reached.configuration.epoch < now.epoch) & notin(Snapshots.needed(_, _, _))
@@ -520,8 +526,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
         & Epochs.failures(here, times)
     )
 
-    # --- the identity and the salt of the cluster, which a new replica learns from its snapshot.
-    # --- A log that has begun without an identity adopts the first one that is an entry
+    # --- the identity and the salt of the cluster, which a new replica learns from its snapshot. A
+    # --- log that began without an identity adopts the first identity that is decided as an entry
 
     founded_as = input(identity=str, salt=str)
     suggested_identity = input(identity=str)
@@ -595,15 +601,15 @@ class Log(MultiPaxos, Snapshots, Witnesses):
 class Reads(Log):
     """Linearizable reads that need no slot, no vote and no disk.
 
-    A leader notes its next free slot, and asks the others whether they have promised nobody else.
-    If a majority says so, no later leader can have decided anything before that moment. So
-    everything decided by then is below the noted slot. Once the leader has applied all of that, its
-    state answers the read. Reads that arrive during a poll share the next one, which costs
-    2(n - 1) messages for all of them.
+    A leader notes its next free slot, and *polls* the others: it asks whether they have promised a
+    higher ballot. If a majority has not, no later leader can have decided anything before that
+    moment. So everything decided by then is below the noted slot. Once the leader has applied all
+    slots below it, its state answers the read. Reads that arrive during a poll share the next poll,
+    which costs 2(n - 1) messages for all of them.
 
-    A program that inherits it derives `ask`, which counts at the leader, and answers from its state
-    when `granted` holds. A question is lost with its leader or with its epoch, and must be asked
-    again.
+    A program that inherits it derives `ask`, which has an effect only at the leader, and answers
+    from its state when `granted` holds. A question is lost when the leader or the epoch changes,
+    and must then be asked again.
 
     Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 6.4, without leases,
     because this protocol must not rely on clocks.
@@ -616,13 +622,14 @@ class Reads(Log):
     granted = scratch(question=Any)
 
     asked = table(question=Any)
-    last = table(number=Max(int))                               # the last poll
+    last = table(number=Max(int))                               # the number of the last poll
     begun = scratch(ballot=Ballot, number=int, slot=int)
     round_ = table(ballot=Key(Ballot), number=int, slot=int)
     of_round = table(question=Any)
     backing = table(ballot=Key(Ballot), number=Key(int), acceptors=SetUnion(Address))
     backed = scratch(slot=int)
-    cleared = table(question=Any, slot=int)                     # waiting until the log is applied
+    # A confirmed read that waits until the log is applied up to `slot`.
+    cleared = table(question=Any, slot=int)
 
     last <= [(0,)]
     asked(question) <= ask(question)

@@ -1,7 +1,7 @@
-"""What the rules of a program may know of a replicated log. `interface.py` is that for a runtime.
+"""The interface of a replicated log for a program's rules. `interface.py` is that for a runtime.
 
 A program inherits `LogPort`, and names only the collections that are listed here. Most of them are
-the log's own under a second name, so the port costs no copy.
+aliases of the log's own collections, so the port copies no rows.
 """
 
 from bloomish import (
@@ -16,7 +16,9 @@ command, disk, entry, epoch, low, message, name, number, other, rank, reached = 
 current, replica, session = variables("current replica session")
 
 CATCH_UP, NEAR = 50, 10
-"""For how many beats a replica may catch up after its start, and to within how many slots."""
+"""A replica that has just started counts as catching up for at most `CATCH_UP` beats, and while it
+is more than `NEAR` slots behind.
+"""
 
 
 class LogPort(Program):
@@ -38,7 +40,7 @@ class LogPort(Program):
 
     sender = order.sender                   # (session): names this replica with its disk
     own_member = scratch(member=Member)     # this replica with its disk, whether it votes or not
-    voting_epoch = order.log.voting         # (epoch): this replica is one of its members
+    voting_epoch = order.log.voting         # (epoch): the epoch, if this replica is a member of it
     serving_epoch = scratch(epoch=int)      # this replica is a member, and runs the epoch's version
     halt = order.log.halted                 # (yes): this replica lacks the epoch's state or version
     start_time = order.log.disk_start       # (microseconds, empty): in the first tick of a start
@@ -72,7 +74,7 @@ class LogPort(Program):
     # The version that this replica offers, if it is not the epoch's.
     next_version = scratch(version=str)
     dissenter = scratch(replica=Address)    # a member that has not offered this replica's version
-    # This replica is new, and cannot take the snapshots of this member of an older version.
+    # A member with an older version, whose snapshots this new replica cannot take.
     older_member = scratch(epoch=int, replica=Address)
 
     # --- accepts
@@ -136,7 +138,7 @@ class LogPort(Program):
 
 
 class RelayPort(LogPort):
-    """Logs the commands of senders that are no nodes, and that number their commands themselves."""
+    """Logs the commands of senders that are not nodes, and that number their own commands."""
 
     # --- provides
 

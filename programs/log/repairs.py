@@ -1,4 +1,4 @@
-"""Repairs: a replica takes the snapshot of a certain other one, although it is not behind.
+"""Repairs: a replica takes the snapshot of a chosen other replica, although it is not behind.
 
 - A replica *demands* a state that has reached some position. The giver drops an older snapshot.
 - A replica whose rows are wrong is told whose state to take. It applies nothing meanwhile, so the
@@ -24,9 +24,10 @@ class Repairs(Log):
 
     # --- a state that has reached a position
 
-    wanted_state = scratch(giver=Address, position=int)     # this replica wants it
+    wanted_state = scratch(giver=Address, position=int)     # a state that this replica wants
     state_demand = channel(to=Address, taker=Address, position=int)
-    met_demand = scratch(taker=Address, position=int)       # this replica has come that far
+    # A demand whose position this replica has reached.
+    met_demand = scratch(taker=Address, position=int)
 
     state_demand(giver, here, position) <~ (
         wanted_state(giver, position) & notin(Log.taking(_, _, _, _))
@@ -40,11 +41,12 @@ class Repairs(Log):
     )
     Log.takers(taker) <= met_demand(taker, _) & notin(Log.outdated(_)) & notin(Log.damaged_state(_))
 
-    # --- a repair ends with the snapshot, or when none has begun for too long
+    # --- a repair ends when the snapshot is installed, or if no transfer has begun after `PATIENCE`
+    # --- beats
 
     repair_from = input(giver=Address)
     repair = table(one=Key(int), giver=Address, beats=int)
-    repairs = table(times=Max(int))                         # how many have ended with a snapshot
+    repairs = table(times=Max(int))  # how many repairs have installed a snapshot
     repaired = scratch(yes=bool)
 
     repairs <= [(0,)]

@@ -1,7 +1,8 @@
 """The tables with which a restored log and its senders begin.
 
 These functions get the rows of each durable table of one replica, and return the tables that
-change. `log` and `sender` are the paths of these in the program, with their dots.
+change. The arguments `log` and `sender` are the paths under which the program embeds the log and
+the sender, each with a final dot.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -20,13 +21,16 @@ WITNESSES = (
     "last_start", "last_marks", "forgotten_starts", "last_confirmed", "witnessed", STALE,
     VOTED_STALE,
 )
-"""The tables that know about the old disks."""
+"""The tables that hold facts about the disks of the old cluster."""
 PROMISES = ("renounced", "given_up", "waived")
-"""The tables that know about the stalls of the old log.  A bare `Log` has none."""
+"""The tables that hold facts about the stalls of the old log. A bare `Log` has none."""
 
 
 def has_state(log: str, tables: Tables) -> bool:
-    """Return whether the replica ever had the state of its log.  Format 2 has no configuration."""
+    """Return whether the replica ever had the state of its log.
+
+    A store of format 2 has no configuration, so an applied round counts as well.
+    """
     has_applied = any(number > 1 for (number,) in tables.get(log + APPLIED, ()))
     return has_applied or bool(tables.get(log + CONFIGURATION))
 
@@ -87,7 +91,7 @@ def undecided(sender: str, logs: Sequence[str], tables: Tables, source: str) -> 
     """Return the numbers of the kept commands of the replica `source` that its state lacks."""
     ((session,),) = tables.get(sender + SESSION) or [(source,)]
     if not session:
-        return set()  # an old export does not say whose it is, and most commands are decided
+        return set()  # an old export does not name its sender, and most commands are decided
     numbers = {number for _, number, _ in tables.get(f"{sender}kept", ())}
     numbers |= {number for number, *_ in tables.get(f"{sender}unsent", ())}
     for ordering in (log.removesuffix("log.") for log in logs):

@@ -29,7 +29,7 @@ class Round(NamedTuple):
 
 
 class Arranged(NamedTuple):
-    """What `batched` returns: how many `Round`s, these, and each `Waiting` that did not fit."""
+    """What `batched` returns: the number of rounds, the `Round`s, and the `Waiting`s left over."""
 
     size: int
     rounds: Any
@@ -79,7 +79,7 @@ def batched(queue: Any, slot: int) -> Any:
 
 
 def size_of(value: Any) -> int:
-    """Return about how many bytes a value takes in a message, and rather too many."""
+    """Estimate how many bytes a value takes in a message. The estimate errs on the high side."""
     if isinstance(value, (tuple, frozenset)):
         return 5 + sum(map(size_of, value))
     if isinstance(value, str):
@@ -125,4 +125,4 @@ class InRounds(Program):
     deliver(slot, command) <= candidate(rank, slot, command) & notin(skipped(rank))
 
 
-InTurns = InRounds      # its name in earlier releases
+InTurns = InRounds      # the name of `InRounds` in earlier releases

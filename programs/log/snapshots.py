@@ -32,7 +32,7 @@ copy, other, replica, row, rows, slot, version = variables(
 )
 
 PATIENCE = 50
-"""How many beats a taker waits for a block, and the others for a taker."""
+"""For how many beats a taker waits for a block, and the other replicas wait for a taker."""
 
 
 class Snapshots(Versions):
@@ -44,7 +44,8 @@ class Snapshots(Versions):
 
     protocol(by=("the log", "one snapshot at a time"))
 
-    # A replica that still runs earlier rules gets these two, under their earlier names.
+    # A replica that still runs the rules of an earlier release also gets these two channels, so
+    # they keep their earlier names in messages.
     offer = named(
         "offer", channel(to=Address, giver=Address, reached=Reached, rows=int), "Images.offer"
     )
@@ -88,7 +89,7 @@ class Snapshots(Versions):
     copies = table(copy=str)
     mixed = scratch(yes=bool)
     idle = table(one=Key(int), beats=int)
-    shunned_giver = scratch(giver=Address)  # this replica must not take its state
+    shunned_giver = scratch(giver=Address)  # a replica whose snapshot this one must not take
     made_by = scratch(giver=Address, version=str)
     best = scratch(offer=(Reached, Address, int))
     filled = scratch(rows=int)
@@ -164,4 +165,4 @@ class Snapshots(Versions):
     imaged = copying            # its name in earlier releases
 
 
-Images = Snapshots              # the same
+Images = Snapshots              # the name of `Snapshots` in earlier releases

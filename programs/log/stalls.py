@@ -1,8 +1,8 @@
 """Stalls: what the members do about a command that some of them cannot finish.
 
-A command may hang, or need more memory than a machine has. That says nothing about the command: a
-faster or larger replica may have finished it, and answered. So a replica *stalls*. It applies
-nothing, and asks the others at each beat whether they are past that round.
+A command may hang, or need more memory than a machine has. That does not mean that it fails
+everywhere: a faster or larger replica may have finished it, and answered. So a replica *stalls*. It
+applies nothing, and asks the others at each beat whether they are past that round.
 
 - If one is, the round stands, and the stalled replica takes its snapshot.
 - A replica may *renounce* a command: it promises on its disk never to finish it. When every member
@@ -41,7 +41,8 @@ class Stalls(Repairs):
 
     protocol(by=("the log", "a command is given up by all members or by none"))
 
-    # The runtime cannot finish this command. It tries again after so many beats; with 0, never.
+    # The runtime cannot finish the command with this rank. It tries again after `beats` beats, or
+    # never if `beats` is 0.
     stall = input(rank=int, reason=str, beats=int)
     give_up = input(position=int)
 
@@ -54,7 +55,8 @@ class Stalls(Repairs):
     paused = table(position=Key(int), rank=Key(int), reason=str, beats=int)
     renounced = table(position=Key(int), rank=Key(int), reason=Max(str), durable=True)
     given_up = table(position=Key(int), rank=Key(int), slot=int, durable=True)
-    open_promise = scratch(position=int, rank=int, reason=str)      # renounced, and not given up
+    # A command that is renounced here, and not yet given up.
+    open_promise = scratch(position=int, rank=int, reason=str)
     stalled = scratch(position=int, rank=int, reason=str)
     stalled_command = scratch(rank=int, command=Any)                # for the operator
     other_member = scratch(replica=Address)
@@ -224,7 +226,7 @@ class Stalls(Repairs):
     given_up(position, rank, slot) <+ newly_given_up(position, rank) & Repairs.current(slot, _)
     Repairs.step(True) <+ newly_given_up(_, _)
 
-    # --- all members stall, but no command has the promises of all
+    # --- all members stall, but no single command has been renounced by all of them
 
     heard_open_promise = scratch(member=Member, rank=int, reason=str)
     able_member = scratch(member=Member)  # a member that may yet finish the round

@@ -4,17 +4,19 @@ Embed `LogStatus`, and derive its collections. Then `bloomish status`, `/ready`,
 and `decided()` work for your log as they do for `multipaxos`.
 
 The votes of a log need no declaration here. They are its durable tables, except those that
-`protocol(regained=...)` names. A node syncs votes at once, and the others when it gets to it.
+`protocol(regained=...)` names. A node syncs votes at once, and the other tables later.
 """
 
 from bloomish import Address, Program, const, scratch
 
 
 class LogStatus(Program):
-    position = scratch(slot=int, furthest=int)          # applied next here, and at any replica
+    # The next slot to apply at this replica, and at the replica that is furthest ahead.
+    position = scratch(slot=int, furthest=int)
     member = scratch(replica=Address, silent=bool)      # each replica, and whether it seems down
-    leader = scratch(replica=Address, established=bool) # who seems to lead; has it a majority?
+    # The replica that seems to lead, and whether a majority has accepted it.
+    leader = scratch(replica=Address, established=bool)
     voting = scratch(yes=bool)                          # this replica has a vote
     next_command = scratch(number=int)                  # the number of this node's next command
-    undecided = scratch(number=int)                     # those of its commands that are not decided
-    heartbeats = const(channel=str)                     # channels that are in use at rest, too
+    undecided = scratch(number=int)                     # the numbers of its undecided commands
+    heartbeats = const(channel=str)  # channels that carry messages even when the log is idle

@@ -21,7 +21,9 @@ command, commands, keys, made, old, one, place, slot = variables(
 )
 
 SHOWN = 16
-"""How many delivered rounds stay in memory. Explored runs are compared if these are the same."""
+"""How many delivered rounds stay in memory. Exploration compares two runs only if these rounds are
+the same in both.
+"""
 
 
 class Turns(InRounds):

@@ -42,7 +42,7 @@ class Versions(Epochs):
     consents = table(replica=Address, version=str)
     lacking = scratch(replica=Address)          # replicas that have not offered the newest version
     in_use = scratch(version=str)               # the version of the epoch
-    demanded = scratch(version=str)             # the version of the epoch, if it is another one
+    demanded = scratch(version=str)  # the version of the epoch, if this node runs another one
     halted = scratch(yes=bool)                  # this node must not apply anything
 
     newest(0, version) <+- offers(version)
@@ -51,8 +51,8 @@ class Versions(Epochs):
         Epochs.runs(mine) & Epochs.running(_, other) & (mine != other)
         & able(version) & notin(offers(version))
     )
-    # A new member does not know the epoch yet, and may lack the version for its state. So it offers
-    # its own version to everybody who tells it that they are alive.
+    # A new member does not know the epoch yet, and may lack the version of the epoch's state. So it
+    # offers its own version to every replica that sends it a heartbeat.
     offering(replica, here, version) <~ (
         Epochs.detector.heartbeat(_, replica) & newest(_, version) & notin(in_use(version))
     )

@@ -36,7 +36,7 @@ GRACE = 20
 
 
 class Mark(NamedTuple):
-    """How far a disk has come in one start of its replica."""
+    """How far a disk has come since one start of its replica: its promise, and its last vote."""
 
     start: int
     ballot: Ballot
@@ -44,13 +44,16 @@ class Mark(NamedTuple):
 
 
 BLANK, UNCHECKED = Mark(0, NEVER, 0), Mark(-1, NEVER, 0)
-"""What a witness has of a disk that it does not know, and what no witness has."""
+"""`BLANK` is a witness's mark for a disk that it does not know. `UNCHECKED` is a mark that no
+witness has, and means that the replica has checked none.
+"""
 
 
 class Witnesses(Epochs):
     """The log derives `last_promise`, `last_vote` and `deleted_votes` from its durable tables."""
 
-    disk_start = input(start=int, empty=bool)   # before the first tick; is the disk empty?
+    # At each start: the time, and whether the disk is empty.
+    disk_start = input(start=int, empty=bool)
     mark_claim = channel(to=Address, member=Member, mark=Mark, checked=Mark)
     mark_recall = channel(to=Address, witness=Address, start=int, mark=Mark)
     stale_alarm = channel(to=Address, replica=Address, witness=Address)
@@ -72,7 +75,8 @@ class Witnesses(Epochs):
     last_marks(start, ballot, slot) <+ ended_start(start, ballot) & last_vote(slot)
     last_marks(start, ballot, slot) <+ ended_start(start, ballot) & deleted_votes(slot)
 
-    # --- a replica tells its mark, and the last one of the witness that it has checked
+    # --- a replica tells each witness its mark, and the last of that witness's marks that it has
+    # --- checked
 
     checked_mark = table(witness=Key(Address), mark=Mark)
     told_witness = scratch(witness=Address)
@@ -117,12 +121,13 @@ class Witnesses(Epochs):
     )
     witnessed(member, mark) <- witnessed(member, mark) & notin(member_disks(member))
 
-    # --- the replica checks what a witness has
+    # --- the replica checks the mark that a witness has of it
 
     recalled_mark = scratch(witness=Address, mark=Mark)
     fitting_mark = scratch(witness=Address, mark=Mark)
     missed_mark = scratch(witness=Address, mark=Mark)
-    stale_disk = table(witness=Address, durable=True)   # it knows a later state of this disk
+    # A witness that knows a later state of this disk.
+    stale_disk = table(witness=Address, durable=True)
 
     recalled_mark(witness, mark) <= mark_recall(_, witness, start, mark) & this_start(start)
     fitting_mark(witness, BLANK) <= recalled_mark(witness, BLANK)
@@ -139,13 +144,13 @@ class Witnesses(Epochs):
     told_witness(witness) <+ fitting_mark(witness, _)
     stale_disk(witness) <+ missed_mark(witness, _)
 
-    # --- it forgets the starts that all witnesses have left behind
+    # --- the replica forgets the starts that are older than the marks of all witnesses
 
     forgotten_starts = table(below=Max(int), durable=True)
     other_witness = scratch(witness=Address)
     unchecked_witness = scratch(witness=Address)
     oldest_known = scratch(start=int)
-    forgotten_below = scratch(start=int)        # no row while the clock is back before that start
+    forgotten_below = scratch(start=int)  # empty while the clock is set back to before that start
 
     other_witness(witness) <= Epochs.members(witness) & (witness != here)
     unchecked_witness(witness) <= other_witness(witness) & notin(checked_mark(witness, _))
@@ -160,12 +165,13 @@ class Witnesses(Epochs):
     last_marks(start, ballot, slot) <- (
         last_marks(start, ballot, slot) & Epochs.voting(_) & notin(other_witness(_))
     )
-    # Only a witness whose own disk went back in time has such a mark.
+    # A mark of a forgotten start counts as fitting. Only a witness whose own disk went back in time
+    # can have one.
     fitting_mark(witness, mark) <= (
         recalled_mark(witness, mark) & forgotten_below(least) & (mark.start < least)
     )
 
-    # --- it abstains until its disk is confirmed
+    # --- the replica abstains until its disk is confirmed
 
     unconfirmed_disk = table(yes=bool)
     grace_beats = table(beats=Max(int))
@@ -200,7 +206,8 @@ class Witnesses(Epochs):
     unconfirmed_disk(True) <- confirmed_now(_)
     last_confirmed(0, start) <+- confirmed_now(start)
 
-    # --- too late: it has been confirmed after the start that the witness knows
+    # --- found stale too late: the replica was confirmed, and may have voted, after the start that
+    # --- the witness knows
 
     voted_stale = table(replica=Address, witness=Address, durable=True)
 

@@ -22,7 +22,8 @@ class Broadcast(Program):
     """Keeps what it hears from clients and from other nodes."""
 
     nodes = roster("node")
-    topology = input(client=str, msg_id=int)        # proposes neighbours; every node may ask any
+    # Maelstrom proposes neighbours. They are ignored, because every node can reach every other.
+    topology = input(client=str, msg_id=int)
     topology_ok = output(client=str, msg_id=int)
     broadcast = input(client=str, msg_id=int, message=int)
     broadcast_ok = output(client=str, msg_id=int)

@@ -1,8 +1,8 @@
 """A counter that only grows.
 
-A sum cannot be merged: who hears "3" twice must not add it twice. So each node counts only what its
-own clients add, and the nodes tell each other all of these counts. The greater count of a node is
-always the newer one. The value is their sum.
+A sum cannot be merged: a node that hears "3" twice must not add it twice. So each node counts only
+what its own clients add, and the nodes tell each other all of these counts. The greater count of a
+node is always the newer one. The value is their sum.
 
 Challenge 4 of the Gossip Glomers, https://fly.io/dist-sys/4/. Source: Shapiro et al., "A
 comprehensive study of Convergent and Commutative Replicated Data Types" (2011), section 3.1.1.

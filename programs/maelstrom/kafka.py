@@ -54,7 +54,7 @@ class Kafka(Program):
     log(key, offset, message) <+ placed(_, _, _, key, offset, message)
     send_ok(client, msg_id, offset) <= placed(here, client, msg_id, _, offset, _)
 
-    # --- poll: what this node has
+    # --- poll: answer from this node's copy of the log
 
     poll_ok(client, msg_id, {}) <= poll(client, msg_id, _)
     poll_ok(client, msg_id, {key: {(offset, message)}}) <= (

@@ -23,7 +23,7 @@ class KeyValue(Program):
     read_ok = output(client=str, msg_id=int, value=Any)
     write = input(client=str, msg_id=int, key=Any, value=Any)
     write_ok = output(client=str, msg_id=int)
-    cas = input(client=str, msg_id=int, key=Any, from_=Any, to=Any)     # `from` is a Python word
+    cas = input(client=str, msg_id=int, key=Any, from_=Any, to=Any)     # `from` is a Python keyword
     cas_ok = output(client=str, msg_id=int)
     error = output(client=str, msg_id=int, code=int, text=str)
 

@@ -9,8 +9,9 @@ here, because an order and its lines share one row of `delivered`. Conditions 11
 the benchmark's first rows, and about a column that is left out. Nothing proves that `payment` keeps
 the sums equal, so it is ordered, and each check adds up the rows of its group.
 
-It can be split with `partition(by="warehouse", groups=n)`. Each order then takes the one key of the
-table `items`. To avoid that, `benchmarks/programs/tpcc.py` gives each warehouse a copy of it.
+It can be split with `partition(by="warehouse", groups=n)`. Each order then locks the single key
+that stands for the whole table `items`. To avoid that, `benchmarks/programs/tpcc.py` gives each
+warehouse a copy of that table.
 
 Source: Transaction Processing Performance Council, "TPC Benchmark C", revision 5.11, clauses 2.4 to
 2.8 and 3.3.2.
@@ -154,7 +155,7 @@ class Wholesale(Service):
     total(m, x, sum_(amount)) <= term(m, x, _, amount)
     inconsistent(m, x) <= total(m, x, amount) & (amount != 0)
 
-    # 1, 8 and 9: a warehouse has received what its districts have, and both what the history says
+    # 1, 8 and 9: a warehouse's total equals the sum over its districts, and both match the history
     term(1, (w, 0, 0), "ytd", amount) <= warehouse_ytd(w, amount)
     term(1, (w, 0, 0), d, -amount) <= district_ytd(w, d, amount)
     term(8, (w, 0, 0), "ytd", amount) <= warehouse_ytd(w, amount)
@@ -162,7 +163,7 @@ class Wholesale(Service):
     term(9, (w, d, 0), "ytd", amount) <= district_ytd(w, d, amount)
     term(9, (w, d, 0), x, -amount) <= history(w, x, d, _, amount)
 
-    # 2 and 3: the last number is that of the last order, and new orders have no gaps
+    # 2 and 3: `last_order` is the number of a district's last order, and new orders have no gaps
     inconsistent(2, (w, d, n)) <= last_order(w, d, n) & (n > 0) & notin(orders(w, d, n, _, _, _))
     inconsistent(2, (w, d, o)) <= last_order(w, d, n) & orders(w, d, o, _, _, _) & (o > n)
     inconsistent(3, (w, d, o)) <= (

@@ -1,8 +1,9 @@
 """An issue tracker with roles that can be revoked.
 
-A permission that can be revoked would order every write that it guards. Here, a replica may go by
-the old members for ten seconds. So commenting, closing, reopening and labelling need no log.
-Opening an issue takes the next number of its project, which only the log can give.
+If a permission can be revoked, every write that it guards normally has to go through the log. Here,
+a replica may use a copy of `members` that is up to ten seconds old. So commenting, closing,
+reopening and labelling need no log. Opening an issue takes the next number of its project, which
+only the log can give.
 """
 
 from datetime import datetime

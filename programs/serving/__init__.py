@@ -14,13 +14,14 @@ needs, and adds the rules that run its operations.
 | `records.py`, `functions.py` | the calls, commands and tokens; the Python functions of the rules |
 | `names.py` | how a collection keeps the name that disks and other nodes know |
 
-A module is a file with two classes. The first one is its *interface*, and has no rules. Others may
-read what it *provides*, and may also derive what it *accepts*. The second class has the rules and
-the private collections. It inherits the interfaces that it uses, and never the rules of another
-module. `programs/log/port.py` is the interface of the log.
+A module is a file with two classes. The first class is its *interface*, and has no rules. Other
+modules may read the collections that it *provides*, and may also derive those that it *accepts*.
+The second class has the rules and the private collections. It inherits the interfaces that it uses,
+and never the rules of another module. `programs/log/port.py` is the interface of the log.
 
-The *base* is the state that is a function of the log. A module lists its part of it as `BASE`, and
-snapshots carry these tables. A rule for the base reads only the base and the commands of a round.
+The *base* is the state that depends only on the log. Each module lists its tables of the base in
+`BASE`, and snapshots carry these tables. A rule for the base reads only the base and the commands
+of a round. A *beat* is a timer event, which every replica gets ten times a second.
 
 Source: Burckhardt, Leijen, Protzenko, Faehndrich, "Global Sequence Protocol" (ECOOP 2015).
 """

@@ -1,6 +1,7 @@
 """The Python functions of the protocol's rules.
 
-They stand apart from the rules, so a node with a remembered program need not build the rules again.
+They are in a file of their own, so that a node that loads its program from the cache need not build
+the rules again.
 """
 
 from hashlib import blake2b
@@ -16,7 +17,7 @@ from bloomish.programs.log.rounds import size_of
 from bloomish.programs.serving.records import Prefix
 
 LARGEST = 1 << 20
-"""About how many bytes a bundle may have, and so a call that is answered early."""
+"""About how many bytes a bundle may have. A call that is answered early must fit into a bundle."""
 LARGEST_ANSWER = (16 << 20) - (16 << 10)
 """How many bytes the rows of an answer may have. The rest of a message is for the token."""
 
@@ -50,7 +51,10 @@ class _SortedSet(tuple[Any, ...]):
 
 
 def _with_sorted_sets(value: Any) -> Any:
-    """Sort the sets whose order differs between processes.  Those of numbers keep their keys."""
+    """Sort the sets in a value, because their order differs between processes.
+
+    Sets of numbers have a stable order, and stay as they are, so that their hashes do not change.
+    """
     if isinstance(value, frozenset) and not _has_only_numbers(value):
         return _SortedSet(map(_with_sorted_sets, sorted(value, key=order_key)))
     return tuple(map(_with_sorted_sets, value)) if type(value) is tuple else value

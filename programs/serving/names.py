@@ -1,4 +1,4 @@
-"""Names that outlive a release: those in stores, in messages, and those that clients ask for.
+"""Names that outlive a release: the names in stores, in messages, and in clients' requests.
 
 Replicas of two releases work together during an update. So such a name never changes, even if the
 rules call its collection something else. Queries and traces show the lasting name.
@@ -8,10 +8,10 @@ from bloomish.notation.internal import Collection, named
 
 
 def known_as(name: str, collection: Collection) -> Collection:
-    """Return a collection that has this name outside the rules."""
+    """Give a collection the name that it has outside the rules, and return it."""
     return named(name, collection)
 
 
 def sent_as(name: str, channel: Collection) -> Collection:
-    """Return a channel that has this name in messages."""
+    """Give a channel the name that it has in messages, and return it."""
     return named("", channel, name)

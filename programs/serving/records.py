@@ -7,26 +7,32 @@ from bloomish.programs.log.interface import Member
 
 OK, REFUSED, FAILED = "ok", "refused", "failed"
 DECLINED = "declined"
-"""A free operation has refused. The log forgets that, so another attempt may still succeed."""
+"""The outcome when a free operation refuses. The log does not remember it, so another attempt may
+still succeed.
+"""
 RETRY, UNKNOWN = "retry", "unknown"
-"""The attempt had no effect; nobody knows whether it had one."""
+"""`RETRY`: the attempt had no effect. `UNKNOWN`: nobody knows whether it had an effect."""
 LOST = "lost"
-"""The token names calls that no reachable replica has."""
+"""The outcome when the token names calls that no reachable replica has."""
 FULL = "full"
-"""The service remembers as many given keys as it may."""
+"""The outcome when the service already remembers as many given ids as it may."""
 OUTDATED = "this replica has not reached a majority for longer than its stale tables allow"
 """Why a replica does not answer a query.  Another attempt is unlikely to help."""
 RECALL, CHECKED = "#recall", "#checked"
-"""How an id ends whose result a client only asks for, and one whose earlier ids it has recalled."""
+"""Suffixes of an id: see `core/signatures.py`. `RECALL`: the client only asks for the stored
+result. `CHECKED`: the client has looked up the earlier ids of this call.
+"""
 NOT_REMEMBERED = "the id is not remembered"
-"""The reason in the reply to a recall without a result."""
+"""The reason in the reply to a `RECALL` that finds no result."""
 OTHER_PARAMETERS = (
     "an upgrade has changed the parameters of this operation, and this client cannot tell whether "
     "its idempotency key was used before\n  help: call it with bloomish 0.6.0 or later"
 )
-"""Why a call with a given id fails, unless that id is checked."""
+"""Why a call with a given id fails after its parameters have changed, unless the id ends with
+`CHECKED`.
+"""
 NOT_DUE = "not due"
-"""Why a timer refuses a row that is due no more."""
+"""The reason with which a timer refuses a row that is no longer due."""
 
 CALL, BUNDLE, RETURN = "call", "bundle", "return"
 """The kinds of commands. The last one gives back escrow rights."""
@@ -41,21 +47,25 @@ ACCEPT = "accept"
 DROP = "drop"
 """The kind of command with which an operator drops hidden rows."""
 SPEND = "serving.spend"
-"""Begins the write of a pending call that says which escrow rights it spends."""
+"""The first field of a `Spending`, the write that says which escrow rights a call spends."""
 SKIP = "serving.skip"
-"""Begins the write of a pending call that says which numbers its sender has left out."""
+"""The first field of a `Skip`, the write that says which numbers a sender has skipped."""
 BARRIER, DECIDED, AUDIT = "serving.barrier", "serving.decided", "serving.audit"
 """The operations of the protocol itself."""
 EDIT = "serving.edit"
 """The operation with which an operator changes rows."""
 WRITE, TRIAL, PART = "write", "trial", "part"
-"""An edit takes effect, only asks whether it would, or sends rows ahead for a later one."""
+"""The kinds of edits. `WRITE` takes effect. `TRIAL` only asks whether it would succeed. `PART`
+sends rows ahead for a later edit.
+"""
 PASSED = "the trial has passed"
-"""Why an edit is refused that only asks whether it would succeed."""
+"""The reason with which a `TRIAL` is refused if the edit would have succeeded."""
 CHANGED = "(changed) "
-"""With the name of a table: why an edit is refused if an old row is not there. It sorts first."""
+"""The reason for refusing an edit if a row to remove is missing, followed by the table's name. It
+sorts before all other reasons.
+"""
 BLOCK = 1000
-"""The changes of a feed are read and forgotten in blocks of so many numbers."""
+"""The changes of a feed are read and deleted in blocks of this many."""
 PATIENCE = 60.0
 """After this many seconds, no client waits for an answer any more."""
 
@@ -95,16 +105,21 @@ class CallerQuery(NamedTuple):
 
 
 class Boundary(NamedTuple):
-    """Where a page begins: the first `values` of a row, with that of the column `by` in front.
+    """Where a page begins.
 
-    The page has the rows after those that begin so, and these too if it `is_inclusive`.
+    `values` are the first values of a row, with the value of the column `by` moved to the front.
+    The page has the rows that sort after all rows with these first values. If `is_inclusive` is
+    set, it also has the rows with these values.
     """
 
     values: Any
     is_inclusive: bool
 
     def for_rows_of(self, width: int) -> tuple[Any, ...]:
-        """Return it as calls carry it: wider than a row, which calls of release 0.6.0 carry."""
+        """Return the boundary as a call carries it: padded, so that it is wider than a row.
+
+        Calls of release 0.6.0 carry a whole row instead, and the width tells the two apart.
+        """
         return (*self, *[None] * width)
 
 
@@ -121,7 +136,7 @@ class Prefix(NamedTuple):
 
     @staticmethod
     def of_number(number: int) -> "Prefix":
-        """Return the prefix that has a number."""
+        """Return the prefix whose `number` this is."""
         return Prefix(*divmod(number, 1 << 32))
 
 
@@ -133,7 +148,7 @@ class Need(NamedTuple):
 
 
 class Token(NamedTuple):
-    """What a session has seen: the log before `position`, and a `Need` for some senders."""
+    """What a session has seen: the log before `position`, and the free calls in `needs`."""
 
     cluster: str
     position: int
@@ -180,7 +195,10 @@ class TableChange(NamedTuple):
 
 
 class Note(NamedTuple):
-    """Who has made an edit, as the command reports it, and what it does. Only `text` has values."""
+    """Who has made an edit, according to their own machine, and what the edit does.
+
+    Only `text` may contain values of rows.
+    """
 
     user: str
     host: str
@@ -189,7 +207,10 @@ class Note(NamedTuple):
 
 
 class Edit(NamedTuple):
-    """A `TableChange` for each table, made for this version, and the ids of the parts with more."""
+    """A `TableChange` for each table, made for `version`.
+
+    `parts` has the ids of the earlier calls that carried further changes.
+    """
 
     kind: str
     version: str
@@ -199,7 +220,7 @@ class Edit(NamedTuple):
 
 
 class DatedEdit(NamedTuple):
-    """An edit, and the epoch in which all members have drained for it; 0 if they need not."""
+    """An edit, and the epoch in which all members drained for it; 0 if it needs no drain."""
 
     epoch: int
     edit: Edit
@@ -236,7 +257,7 @@ class Acceptance(NamedTuple):
 
 
 class Dropping(NamedTuple):
-    """Drops one block of what a rollback has hidden of a table."""
+    """Drops one block of the data that a rollback has hidden in a table."""
 
     table: str
 
@@ -251,7 +272,7 @@ class Failure(NamedTuple):
 
 
 class Write(NamedTuple):
-    """How a write begins. The other values of its row follow the first one."""
+    """The first fields of a write. `first` is the row's first value, and the others follow it."""
 
     table: str
     kind: str
@@ -267,7 +288,7 @@ class Spending(NamedTuple):
 
 
 class Skip(NamedTuple):
-    """The write with which the first early calls after a start name the numbers left out."""
+    """A write of the first early calls after a start. It reports the numbers that were skipped."""
 
     table: str
     after: int
@@ -275,7 +296,7 @@ class Skip(NamedTuple):
 
 
 class Grant(NamedTuple):
-    """The escrow rights of a member to a key, which began at this position."""
+    """The escrow rights of a member to a key. `position` is where in the log they were granted."""
 
     key: Any
     member: Member
@@ -296,7 +317,7 @@ class Pending(NamedTuple):
 class Bundle(NamedTuple):
     """The pending calls of a sender up to the number `covered`.
 
-    Its other pending calls have seen the log up to `floor`, at least.
+    The sender's other pending calls have all seen the log at least up to the position `floor`.
     """
 
     sequence: int

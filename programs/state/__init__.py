@@ -1,8 +1,8 @@
 """State that the instances of a service share: maps, locks, queues, counters and others.
 
 Each structure is a short program of its own. `Map`, `Lock`, `Queue` and `Limiter` need one order
-for what happens, so `--coordinate` puts one log before them. The others never wait, and work on
-each side of a cut network.
+for their calls, so `--coordinate` puts one log before them. The other structures never wait, and
+work on each side of a network partition.
 """
 
 from bloomish import Cluster, Program, const, use
@@ -31,9 +31,10 @@ _Extensible = State
 
 
 def _unextended() -> type[Program]:
-    """Return `State` with the mark `unextended`, which the subclasses of users lack.
+    """Return `State` with the constant `unextended`, which a user's subclass of `State` lacks.
 
-    Their rules may read `map.change`. So clients use `map.put_item` only if they see the mark.
+    The rules of such a subclass may read `map.change`, which `map.put_item` bypasses. So clients
+    use `map.put_item` only if the program has this constant.
     """
 
     class State(_Extensible):       # clients know the program by this name

@@ -1,8 +1,9 @@
 """Barriers: questions that wait together share one place in a log.
 
-A question must see everything that was acknowledged before it was asked. So a replica sends a mark
-through the log. When the mark comes back, the replica has applied all of that. Then its own copy
-answers all questions that were waiting when the mark left. Later ones wait for the next mark.
+A question must see everything that was acknowledged before it was asked. So a replica sends a
+*mark*, a command that does nothing, through the log. When the mark comes back, the replica has
+applied all those earlier writes. Then its own copy answers all questions that were waiting when the
+mark left. Later questions wait for the next mark.
 
 A program that embeds `Barrier` derives `ask`, and answers what is in `ready`. It sends each tag of
 `sent` through the log, and derives `back` when the tag returns. A mark can get lost if the replica

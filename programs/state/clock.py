@@ -1,4 +1,4 @@
-"""Deadlines: what is due by the clock of some replica happens at one place in the log.
+"""Deadlines: the replicas agree through the log on when a deadline has passed.
 
 A command carries its deadline, which the replica that took the request has computed. Each replica
 compares the deadlines with its own clock, and says in the log what is due. So all replicas stay
@@ -15,7 +15,7 @@ name, present, time = variables("name present time")
 
 PERIOD = 0.2
 GRAIN = 0.125
-"""Deadlines are multiples of this, so that many of them are the same."""
+"""Deadlines are rounded up to a multiple of this many seconds, so that many of them coincide."""
 
 
 def rounded_up(time: Expression) -> Expression:
@@ -24,9 +24,13 @@ def rounded_up(time: Expression) -> Expression:
 
 
 class Clock(Program):
-    """Derive `deadlines`. Send `due` through the log, and there end all that is due by then.
+    """Finds out when deadlines have passed.
 
-    A program that embeds this one reads the time only for collections under this one's name.
+    A program that embeds it derives `deadlines`, and sends each row of `due` through the log. When
+    that row is delivered, the program ends everything that is due by that time.
+
+    The program may read `now()` only for collections that it declares inside this module, such as
+    `clock.dated` in `limiter.py`.
     """
 
     protocol(by="the place in the log at which a deadline has passed")
@@ -42,7 +46,7 @@ class Clock(Program):
 
 
 class Alarms(Clock):
-    """For what happens one by one. Derive `set`, and send each row of `rung` through the log."""
+    """A clock for single alarms. Derive `set`, and send each row of `rung` through the log."""
 
     set = scratch(time=float, name=Any)
     rung = table(time=float, name=Any)

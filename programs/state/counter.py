@@ -3,8 +3,9 @@
 Each replica counts for itself how much was added and how much was subtracted. Both numbers only
 grow. The value of the counter is the difference, over all replicas.
 
-Replicas cannot refuse together what each of them may add alone, so the value can need more than 64
-bits. It is summed in two halves. A read of such a value gets both, and `total` leaves it out.
+Each replica accepts additions on its own, so nothing can keep their sum within 64 bits. The value
+is therefore summed in two halves. If it is too large, a read gets both halves in `large`, and
+`total` has no row for it.
 
 Source: Shapiro et al., "A Comprehensive Study of Convergent and Commutative Replicated Data Types"
 (2011), section 3.1.3.
@@ -56,7 +57,7 @@ class Counter(Program):
         & (amount >= -HALF // 2) & (amount < HALF // 2)
     )
     asked(request, counter) <= read(request, counter)
-    asked(request, counter) <- asked(request, counter)      # answered in this tick
+    asked(request, counter) <- asked(request, counter)      # a read is answered in this tick
     value(request, amount) <= asked(request, counter) & total(counter, amount)
     value(request, 0) <= asked(request, counter) & notin(halves(counter, _, _))
     large(request, high, low) <= (

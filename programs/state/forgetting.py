@@ -19,7 +19,7 @@ A deleted row is a *tombstone*: a value that is greater than those that it delet
 
 A program that embeds this one derives `replicas`, `dead`, and `told` from `tell`. It inserts its
 writes into `rows` with stamps above `horizon`, and names them in `written`. It inserts a tombstone
-for each row of `bury`. A `grave` is whatever it needs to make a tombstone.
+for each row of `bury`. A `grave` is whatever data the program needs to make a tombstone.
 
 Source: Wuu, Bernstein, "Efficient Solutions to the Replicated Log and Dictionary Problems" (PODC
 1984), for forgetting what everybody is known to know.
@@ -37,13 +37,17 @@ echo, grave, key, limit, node, other, since, stamp, value, view, why, writer = v
 
 
 class Shared(Doubt):
-    """Has the name of the class in `shared.py`, because the names of its messages contain it."""
+    """The shared table.
+
+    It has the same name as the class in `shared.py`, because the names of its messages contain it.
+    """
 
     protocol(by="an answer of every member before a deletion is forgotten")
 
     replicas = scratch(node=Address)
     dead = scratch(key=Any, stamp=float, grave=Any)
-    told = scratch(key=Any, stamp=float, writer=Address, grave=Any)     # `grave` would delete it
+    # A value that has arrived; a tombstone made from `grave` would delete it.
+    told = scratch(key=Any, stamp=float, writer=Address, grave=Any)
     written = scratch(key=Any, stamp=float)
     bury = scratch(key=Any, grave=Any)
 
@@ -66,8 +70,9 @@ class Shared(Doubt):
     greeted = channel(to=Address, node=Address, view=Any, stamp=float)
     warn = channel(to=Address, node=Address, stamp=float)
     agreed = table(node=Address, view=Any, durable=True)
-    known = table(node=Address, durable=True)                           # has been a member
-    missed = table(node=Key(Address), stamp=Max(float), durable=True)   # while it was none
+    known = table(node=Address, durable=True)  # the nodes that have ever been members
+    # The greatest stamp of the deletions that a node has missed while it was not a member.
+    missed = table(node=Key(Address), stamp=Max(float), durable=True)
     members = scratch(view=Any)
     unsure = scratch(node=Address)
     newcomer = scratch(node=Address, view=Any)
@@ -139,7 +144,8 @@ class Shared(Doubt):
 
     old(key) <= told(key, stamp, _, _) & horizon(limit) & (stamp <= limit)
     old(key) <= told(key, _, _, _) & unsure(_)
-    old(key) <= told(key, _, writer, _) & notin(known(writer))      # until the writer is added
+    # Doubt a writer's values until that writer is a member.
+    old(key) <= told(key, _, writer, _) & notin(known(writer))
     doubted(key) <= old(key) & notin(rows(key, _))
     doubted(key) <= old(key) & forgotten(key)
     rows(key, value) <+ tell(_, key, value) & notin(doubted(key))
@@ -155,8 +161,10 @@ class Shared(Doubt):
         value=Any,
     )
     lacks = channel(to=Address, node=Address, key=Any, since=float)
-    echoed = table(stamp=Max(float), durable=True)      # own writes up to here have come back
-    unshared = table(key=Key(Any), stamp=Max(float), durable=True)      # but these have not
+    # The greatest stamp of this replica's own writes that another replica has sent back.
+    echoed = table(stamp=Max(float), durable=True)
+    # This replica's own writes that no other replica has sent back yet.
+    unshared = table(key=Key(Any), stamp=Max(float), durable=True)
     denials = table(key=Any, since=float, node=Address, outdated=bool)
     asking = scratch(node=Address, key=Any, since=float)
     outdated = scratch(key=Any, since=float, node=Address)
@@ -192,7 +200,8 @@ class Shared(Doubt):
     ended(key, since) <= (
         doubts(key, since, _, _, _, _) & notin(asking(_, key, since)) & notin(unsure(_))
     )
-    # Nobody has it, but nobody can have deleted it: its writer has lost its disk, or has left.
+    # No member has the key, but the value is above the horizon, so nobody can have deleted it. Its
+    # writer has lost its disk, or has left. So take the value.
     rows(key, value) <+ (
         ended(key, since) & doubts(key, since, stamp, writer, _, value) & known(writer)
         & horizon(limit) & (stamp > limit)

@@ -18,7 +18,7 @@ key, keys, latest, map, request, time, value = variables("key keys latest map re
 grave, node = variables("grave node")
 
 STEP = 1e-6
-"""Seconds between two writes that follow each other at once."""
+"""The least number of seconds by which a write is later than the value that it replaces."""
 
 
 class Latest(Program):
@@ -55,7 +55,7 @@ class Latest(Program):
     )
     size(map, count()) <= item(map, _, _)
     asked(request, map, keys) <= read(request, map, keys)
-    asked(request, map, keys) <- asked(request, map, keys)          # answered in this tick
+    asked(request, map, keys) <- asked(request, map, keys)  # a read is answered in this tick
     found(request, set()) <= asked(request, _, _)
     wanted(request, map, key) <= asked(request, map, keys) & each(key, keys)
     found(request, {(key, value)}) <= wanted(request, map, key) & item(map, key, value)

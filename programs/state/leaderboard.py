@@ -37,7 +37,7 @@ class Leaderboard(Program):
     best(board, player, score) <= shared.rows(board, player, score)
 
     asked(request, board, most) <= read(request, board, most)
-    asked(request, board, most) <- asked(request, board, most)      # answered in this tick
+    asked(request, board, most) <- asked(request, board, most)  # a read is answered in this tick
     sorted(request, most, collect((0 - score, player))) <= (
         asked(request, board, most) & shared.rows(board, player, score)
     )

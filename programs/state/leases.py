@@ -5,8 +5,8 @@ renewal, with its own timer. When that is longer than the lease, it says so in t
 renewal comes before that in the log, the lease goes on. The client measures from the moment before
 it asked for the renewal. So the client is the first to know that its lease has ended.
 
-A program that embeds `Leases` derives `live`. It sends each row of `lapsed` through the log, and
-then ends the lease if that still is its last renewal.
+A program that embeds `Leases` derives `live`, and sends each row of `lapsed` through the log. When
+that row is delivered, the program ends the lease, unless it has been renewed meanwhile.
 
 Source: Gray, Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache
 Consistency" (SOSP 1989).

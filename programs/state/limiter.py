@@ -1,8 +1,8 @@
 """Rate limits: at most `limit` permits in any `seconds`, for all replicas together.
 
-The permits of a key are numbered, and each counts until its time has passed. The next one is given
-if the one that is `limit` places before it no longer counts. So a request costs the same for any
-limit, and there is no edge between two windows at which twice as many get through.
+The permits of a key are numbered, and each one counts for `seconds`. A new permit is granted if the
+permit `limit` places before it no longer counts. So a request costs the same for any limit. Unlike
+with fixed windows, there is no boundary at which twice as many requests get through.
 
 Replicas that hear of two requests in different orders would give the last permit to both. So
 `bloomish check` flags the answers, and `--coordinate` gives all replicas one order.
@@ -53,7 +53,7 @@ class Limiter(Program):
     allowed(request) <= want(_, here, request, _, _, _, _) & notin(full(request, _))
     denied(request, seconds) <= want(_, here, request, _, _, _, _) & full(request, seconds)
 
-    # --- permits that no longer count are forgotten, and with the last one, the key
+    # --- forget the permits that no longer count. A key is forgotten with its last permit
 
     sweep = channel(to=Address, time=float)
     deadlines = scratch(deadline=float)

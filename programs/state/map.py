@@ -67,7 +67,7 @@ class Maps(Service):
 
 
 class QuickMaps(Maps):
-    """Adds an operation that writes one key. It has no sets, which cost time in a log.
+    """Adds an operation that writes one key. It needs no sets, which are slow in a log.
 
     It is not in `Maps`, where it would bypass the refusals that a user adds to `change`.
     """

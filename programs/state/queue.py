@@ -21,9 +21,9 @@ busy, call, deadline, delay, failed, first, job, later, most, name, number = var
 queue, since, time, ttl, waiting, worker = variables("queue since time ttl waiting worker")
 
 DEAD = "/dead letters"
-"""Follows the name of a queue in that of its dead letters."""
+"""Appended to the name of a queue, this gives the name of its dead-letter queue."""
 UNCOUNTED = -1
-"""In place of the most attempts: the worker has come by `take`, whose answer has no attempt."""
+"""The value of `most` for a worker that has called `take`, which does not count attempts."""
 
 
 class Queues(Service):
@@ -68,7 +68,8 @@ class Queues(Service):
         release(deadline, name) & delayed(deadline, name, queue, job)
     )
 
-    # --- workers. If there is a free job, there is no idle worker
+    # --- workers. A job goes to an idle worker at once, so a queue never has both a free job and an
+    # --- idle worker
 
     free = scratch(queue=Key(str), number=Key(int))
     idle = scratch(queue=str, worker=str)

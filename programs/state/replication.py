@@ -107,7 +107,8 @@ class replicate:
     def answer(self, operation: Operation, *values: object) -> Collection:
         """Return an output with the `request` and the answer of each call.
 
-        With `values`, it has the rest of the rows that begin with these constants.
+        With `values`, the output has only the answers that begin with these constants, and leaves
+        those columns out.
         """
         name, skipped = operation.name, len(values)
         if self._operations[name].kind == "query" and name not in self._heads:
@@ -121,7 +122,8 @@ class replicate:
     def watch(self, query: Operation) -> Collection:
         """Return a view with the arguments and the answer of all calls that a query could get.
 
-        A first parameter `call` is the id of another call, which gets its answer in this way.
+        If the query's first parameter is named `call`, it is the id of another call, and the view
+        gives that call its answer.
         """
         first, *rest = query.columns
         first = REQUEST if first.name == "call" else first
@@ -206,7 +208,7 @@ class replicate:
         return any(mentions(rule, ir.Now) for rule in reading)
 
     def _call(self, name: str, node: ir.Expr, args: Sequence[ir.Expr] = ()) -> ir.Atom:
-        """Return an atom for the calls that `node` has got, as all replicas see them."""
+        """Return an atom that matches, at any replica, the calls that `node` got from clients."""
         stamp = (STAMP,) if self._is_stamped(name) else ()
         args = args or [WILD for _ in self._collections[name].columns]
         return ir.Atom(f"calls.{name}", (WILD, node, ID_, *stamp, *args))
@@ -216,7 +218,7 @@ class replicate:
         return [ir.Atom(REFUSAL, (ID_, WILD), negated=True)] if can_refuse else []
 
     def _body(self, rule: ir.Rule, owner: str = "") -> list[ir.Literal]:
-        """Return a body for many calls at once: the rows of each one begin with its id."""
+        """Return a rule's body for many calls at once: the rows of each call begin with its id."""
         is_answer = rule.head.endswith(f".{ANSWER}")
         read = [one.collection for one in atoms_of(rule)]
         body: list[ir.Literal] = []
@@ -256,7 +258,7 @@ class replicate:
         source: ir.Rule | ir.Collection,
         op: ir.Operator = "<=",
     ) -> None:
-        """State a rule.  In one that comes from a rule of the service, `now()` is the stamp."""
+        """Add a rule. If `source` is a rule of the service, `now()` becomes the call's time."""
 
         def stamped(expr: ir.Expr) -> ir.Expr | None:
             return STAMP if isinstance(expr, ir.Now) and isinstance(source, ir.Rule) else None
@@ -274,7 +276,7 @@ class replicate:
 
 
 def _per_call(columns: Sequence[ir.Column], *first: ir.Column) -> tuple[ir.Column, ...]:
-    """Return columns with `request` before them.  Lattices merge, and keys hold, in each call."""
+    """Return the columns with `request` in front, so that keys and lattices apply per call."""
     merges = any(isinstance(one.type, ir.Lattice) for one in columns)
     if merges:
         columns = [replace(one, key=not isinstance(one.type, ir.Lattice)) for one in columns]

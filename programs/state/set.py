@@ -1,9 +1,9 @@
 """Sets from which a replica removes only what it has seen.
 
-Each replica gives its additions of an item growing numbers: the time in microseconds, if it can. A
-replica that removes the item notes the numbers that it has seen. If somebody adds the item at the
-same time, their number is greater, and the item stays. A removed item is forgotten when all members
-know of that: see `forgetting.py`.
+Each replica numbers its additions of an item in ascending order, with the time in microseconds if
+that is high enough. A replica that removes the item notes the numbers that it has seen. If somebody
+adds the item at the same time, their number is greater, and the item stays. A removed item is
+forgotten when all members know of that: see `forgetting.py`.
 
 Source: Bieniusa et al., "An Optimized Conflict-free Replicated Set" (2012), which keeps one number
 for each item and replica, instead of one tag for each addition.
@@ -58,7 +58,7 @@ class Set(Program):
 
     member(name, item) <= shared.rows(name, item, _, added, removed) & (added > removed)
     asked(request, name) <= read(request, name)
-    asked(request, name) <- asked(request, name)            # answered in this tick
+    asked(request, name) <- asked(request, name)            # a read is answered in this tick
     items(request, set()) <= asked(request, _)
     items(request, {item}) <= asked(request, name) & member(name, item)
 

@@ -20,7 +20,7 @@ from bloomish import (
 key, node, since, value = variables("key node since value")
 
 Owner = (Address, float)
-"""A disk: the node, and the time at which its disk was new."""
+"""The name of a disk: its node, and the time at which the disk was new."""
 
 
 class Shared(Program):
@@ -37,7 +37,10 @@ class Shared(Program):
 
 
 class Doubt(Program):
-    """A node with a log derives this while its disk may be an older copy: see `witnesses.py`."""
+    """A node with a log derives `doubted_disk` while its disk may be an older copy.
+
+    `programs/log/witnesses.py` finds that out.
+    """
 
     doubted_disk = scratch(may_be_an_older_copy=bool)
 
@@ -45,8 +48,8 @@ class Doubt(Program):
 class Disk(Doubt):
     """Names this replica with its disk.
 
-    An older copy has forgotten some of what it wrote under that name. So while the disk is in
-    doubt, the replica has a name that only this start has.
+    An older copy of the disk has forgotten some of what it wrote under that name. So while the disk
+    is in doubt, the replica uses a new name, which lasts until its next start.
     """
 
     disk = table(since=float, durable=True)
@@ -62,4 +65,7 @@ class Disk(Doubt):
 
 
 class Owned(Shared, Disk):
-    """Has rows that only this replica changes. With a new disk, it begins new ones."""
+    """A shared table in which each row belongs to one replica, which alone changes it.
+
+    A replica with a new disk begins new rows.
+    """

@@ -1,1 +1,1 @@
-"""Takes the ticks of a program: `reference/` defines them, and `plan/` feeds the Rust engine."""
+"""Runs the ticks of a program: `reference/` defines them, and `plan/` feeds the Rust engine."""

@@ -1,8 +1,9 @@
 """How much the ordered calls of a service may derive in one round of the log.
 
-The limit of a tick cannot make a call fail, because replicas reach it at different points.  This
-smaller budget counts only what follows from the log: the distinct rows of the calls.  So it is
-exceeded at all replicas or at none, with either evaluator.  The log then skips the call to blame.
+The limit of a tick must not make a call fail, because replicas reach that limit at different
+points.  This smaller budget counts only what depends on the log alone: the distinct rows of the
+calls.  So it is exceeded at all replicas or at none, with either evaluator.  The log then skips the
+call that is to blame.
 
 The budget is a fact of the program, so replicas of one version agree on it.  Services that an
 earlier release has compiled have none.
@@ -17,9 +18,9 @@ from bloomish.ir.service import BUDGET, METERED, SERVING
 
 
 class Budget(NamedTuple):
-    """So many values may be in the collections `metered`, and as many more as `tables` have.
+    """The collections in `metered` may hold `values` values, plus as many as `tables` hold.
 
-    A row counts as at least two values.  An aggregate may have a third as many matches.
+    A row counts as at least two values.  Each match of an aggregate counts as three.
     """
 
     values: int
@@ -28,7 +29,7 @@ class Budget(NamedTuple):
 
     @property
     def message(self) -> str:
-        """What the failure says."""
+        """The error message for a call that exceeds the budget."""
         return (
             f"the call derives too much: the limit is {self.values:,} values, and as many as the "
             "tables have\n  help: split it into smaller calls, or look for a join without a shared "

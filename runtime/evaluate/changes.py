@@ -1,9 +1,10 @@
 """The changes of durable tables: how they become bytes, and rows again.
 
-A long value is in the changes of many tables: a log has it as a vote, as an entry and as a row, and
-each of these is removed again.  So the engine packs a *reference* in its place, with a serial
-number.  Joined changes begin with the *definitions* of these numbers, unless a journal has them.
-A long value is bytes, a text, or a packed tuple without references, such as a batch of commands.
+A long value occurs in the changes of many tables: a log stores it as a vote, as an entry and as a
+row, and later removes each of these.  So the engine packs a *reference* with a serial number in its
+place. *Joined* changes are the changes of several tables in one byte string.  They begin with the
+*definitions* of their serial numbers, unless the journal already has those.  A long value is bytes,
+a text, or a packed tuple without references, such as a batch of commands.
 """
 
 from __future__ import annotations
@@ -65,7 +66,7 @@ class LongValues:
         self._defined: dict[int, tuple[Place, memoryview]] = {}
 
     def take(self, joined: bytes) -> bytes:
-        """Note the definitions in joined changes, and return what follows these."""
+        """Note the definitions at the start of joined changes, and return the remaining bytes."""
         (places, tables), view = split_changes(joined), memoryview(joined)
         for serial, place in places.items():
             self._defined[serial] = place, view[place.start : place.end]
@@ -111,7 +112,7 @@ def pack_changes(changes: Changes) -> dict[str, bytes]:
 
 
 def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> bytes:
-    """Return the packed changes of several tables as one text: each name, and then its changes.
+    """Return the packed changes of several tables as one string: each name, then its changes.
 
     Long values come first, except those that are `known`.
     """
@@ -126,7 +127,7 @@ def join_changes(*packed: Mapping[str, bytes], known: Container[int] = ()) -> by
 
 
 def split_changes(joined: bytes) -> tuple[dict[int, Place], bytes]:
-    """Return where joined changes have long values, by serial number, and what follows these."""
+    """Return the places of the long values in joined changes, and the bytes after them."""
     places, end = {}, 0
     while joined.startswith(_DEFINES, end):
         _, serial, form, length = _DEFINITION.unpack_from(joined, end)
@@ -137,9 +138,10 @@ def split_changes(joined: bytes) -> tuple[dict[int, Place], bytes]:
 
 
 def turned_removals(packed: bytes) -> tuple[bytes, bytes]:
-    """Return changes that only remove what those of one table remove, and changes that add it.
+    """Take the rows that one table's changes remove, and return two new changes with them.
 
-    Both are empty unless some of these rows may have references.
+    The first change only removes these rows, and the second only adds them.  Both are empty if none
+    of the rows has a reference.
     """
     unpacker = msgpack.Unpacker(max_buffer_size=0, read_size=len(packed))
     unpacker.feed(packed)
@@ -185,7 +187,7 @@ def unpack_changes(
 ) -> list[tuple[str, tuple[Sequence[Row], Sequence[Row]]]]:
     """Return changes that were packed and joined: tables, each with removed and added rows.
 
-    With `find`, they are without their long values.
+    If `find` is given, `joined` has no definitions, and `find` supplies the long values.
     """
     if find is None:
         long = LongValues()

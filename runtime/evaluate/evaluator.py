@@ -75,7 +75,7 @@ class Series:
     packed: dict[str, bytes] = field(default_factory=dict)
     """The changes of durable tables by all ticks together.
 
-    They are bytes that a store can write unread: see `runtime/evaluate/changes.py`.
+    They are bytes that a store can write without unpacking them: see `runtime/evaluate/changes.py`.
     """
 
 
@@ -129,7 +129,7 @@ class LeftOut:
         self._last: dict[str, tuple[float, TickFailed]] = {}
 
     def note(self, failure: TickFailed) -> None:
-        """Keep a failure, if it is one of a search."""
+        """Remember a failure, if it comes from a search for due rows."""
         if failure.rule.startswith(SCANNING):
             operation = failure.rule.removeprefix(SCANNING).partition(".")[0]
             self._last[operation] = time.monotonic(), failure
@@ -170,9 +170,10 @@ class Received:
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """Says that some rows are those of a collection, as they are at the next tick of an evaluator.
+    """Describes rows that another evaluator holds: those of `collection` at its next tick.
 
-    Each column has a place in the rows of that collection, or else its value in `constants`.
+    For each column, `places` gives the column of that collection that fills it.  Where it gives
+    None, the value comes from `constants`.
     """
 
     evaluator: Evaluator
@@ -210,7 +211,7 @@ class Evaluator(Protocol):
     # -- ticks
 
     def tick(self, now: float = 0.0) -> Tick:
-        """Take the arrived rows and run the rules.  Raise TickFailed and change nothing then."""
+        """Run the rules on the arrived rows.  On failure, raise TickFailed and change nothing."""
 
     def series(self, now: float, limit: int, patience: float, until_sent: bool = False) -> Series:
         """Take a tick, and further ticks while each wants another one.
@@ -237,7 +238,7 @@ class Evaluator(Protocol):
         """
 
     def sends(self) -> list[tuple[str, str, Row]]:
-        """Return the same queue as rows: destination, name of the channel on the wire, row."""
+        """Like `frames`, but return rows: the destination, the channel's wire name, the row."""
 
     def resend(self) -> int:
         """Queue all standing sends again.  Return how many rows they are.
@@ -246,7 +247,7 @@ class Evaluator(Protocol):
         """
 
     def resend_stood(self) -> tuple[int, int]:
-        """Queue the standing sends that stood already at the last call of this method.
+        """Queue the standing sends that already stood at the last call of this method.
 
         Return how many rows these are, and how many rows stand now.
         """
@@ -260,7 +261,7 @@ class Evaluator(Protocol):
         """Free the rows of all other collections.  No tick may follow."""
 
     def save_memory(self, thrift: int, at_once: bool) -> None:
-        """From now on, free unused values when they weigh 2 ** -thrift of the used ones.
+        """From now on, free unused values once their size is `2 ** -thrift` of the used ones.
 
         With `at_once`, also free all unused values before the next series of ticks.
         """
@@ -278,10 +279,10 @@ class Evaluator(Protocol):
         """Return how many rows `contents` has."""
 
     def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
-        """Return the steps of each selection from `contents`.
+        """For each selection from `contents`, return an iterator that yields its rows in steps.
 
-        Raise TooBig if that takes more than `work`, or else `WORK`.  Later ticks do not change what
-        they find.
+        Raise TooBig if copying the rows costs more than `work`, which defaults to `WORK`.  Later
+        ticks do not change the result.
         """
 
     def fired(self) -> frozenset[str]:

@@ -37,8 +37,8 @@ def engine_built() -> bool:
 def _load_in_lasting_thread() -> None:
     """Load the engine in a thread that never ends.
 
-    Its allocator, mimalloc 3, takes the loading thread for the main one.  If that thread ends, a
-    later thread can crash at its first allocation.
+    The engine's allocator, mimalloc 3, treats the loading thread as the main thread.  If that
+    thread ends, a later thread can crash at its first allocation.
     """
     loaded = threading.Event()
 

@@ -1,7 +1,8 @@
-"""The rules that leave out a match which they cannot compute, so that one row stops no timer.
+"""Finds the *lenient* rules, which skip a match that they cannot compute instead of failing.
 
-These are the rules with which the leader looks for due rows.  Under `notin` or an aggregate, a
-missing match could make a row due that is not.  So the rules there fail the whole search.
+These are the rules with which the leader looks for due rows, so one bad row does not stop a timer.
+Under `notin` or an aggregate, a missing match could make a row due that is not.  So the rules there
+are not lenient, and fail the whole search.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ from bloomish.ir.service import DUE_ROWS, SCANNING
 def lenient_rules(program: ir.Program) -> frozenset[str]:
     """Return the names of the lenient rules.  Only a compiled service has any."""
     rules = [one for one in program.rules if one.head == DUE_ROWS or one.head.startswith(SCANNING)]
-    # A row that is not wanted is missing only for a match that fails as well.
+    # The `wanted*` rules compute which stored rows another rule reads.  They may always skip a
+    # match, because the reading rule fails on the same match and so never needs those rows.
     found = [one for one in rules if one.head.rpartition(".")[2].startswith("wanted")]
     heads = [DUE_ROWS] if program.service else []
     for head in heads:

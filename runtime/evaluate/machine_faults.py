@@ -1,4 +1,4 @@
-"""Tells the faults of one machine from the failures of a command.
+"""Distinguishes the faults of one machine from the failures of a command.
 
 A function that raises `MemoryError` or `OSError` here may succeed at another replica, and one that
 runs for long may end sooner there.  While a replica takes a tick, a `FunctionWatch` notes
@@ -8,7 +8,8 @@ these faults, and interrupts a function or a join that takes too long.
 The engine also ends an ordered call whose rows need more memory than the replica can spare.
 
 Some functions cannot be interrupted, and some end the process.  So the running call is noted in a
-few bytes that outlive the process.  After the next start, that call is a fault at once.
+few bytes that outlive the process.  After the next start, that call counts as a fault without being
+run again.
 """
 
 from __future__ import annotations
@@ -27,9 +28,11 @@ from bloomish.runtime.evaluate.stopwatch import Overdue, Stopwatch
 ERRORS = (MemoryError, OSError)
 NOTE_BYTES = 8
 AGAIN = 0.1
-"""A join that has been interrupted gets this share of the time in the search for its command."""
+"""A join that was interrupted before gets only this fraction of the time limit, while the node
+repeats the tick to find the command to blame.
+"""
 _RUNNING, _HUNG = 0, 1
-"""The places in the note: the call that runs, and the last one that has not ended."""
+"""The two entries of the note: the call that is running, and the last call that did not finish."""
 _AT_THE_END = "was running when this replica ended"
 
 
@@ -53,7 +56,10 @@ class Fault:
 
 
 class FunctionWatch:
-    """The calls of users' functions at one replica.  `note` has `NOTE_BYTES` bytes."""
+    """Watches the calls of users' functions at one replica.
+
+    `note` is a buffer of `NOTE_BYTES` bytes that outlives the process.
+    """
 
     def __init__(self, seconds: float, note: Any) -> None:
         self.seconds = seconds
@@ -65,7 +71,9 @@ class FunctionWatch:
         self.find_spare_memory: Callable[[], int | None] = lambda: None
         self._spare: int | None = None
         self.faults: list[Fault] = []
-        """They are repeated without a call, because the search for a command tries many ticks."""
+        """The known faults.  A call with such a fault fails again without running, because the node
+        repeats a tick many times to find the command to blame.
+        """
         self.interrupts = True
         self._stopwatch = Stopwatch()
         self._stopwatch.enforce(lambda _: self.seconds if self.interrupts else math.inf)
@@ -96,7 +104,7 @@ class FunctionWatch:
             self._note[_RUNNING] = 0
 
     def why_to_end(self, rule: int, seconds: float) -> str:
-        """Return why the engine must end a join that has run for so long, or ""."""
+        """Return why the engine must end a join that has run for `seconds`, or ""."""
         if WATCH.get() is not self:
             return ""
         name, self.has_called = f"join {rule}", True
@@ -116,7 +124,8 @@ class FunctionWatch:
     def spare_memory(self) -> int | None:
         """Return how many bytes the ordered calls of a tick may take.  None means any number.
 
-        The number stays until `end_ticks`, because the search for a command tries many ticks.
+        The number stays the same until `end_ticks`, because the node repeats a tick many times to
+        find the command to blame.
         """
         if WATCH.get() is not self:
             return None
@@ -126,7 +135,7 @@ class FunctionWatch:
         return self._spare
 
     def end_ticks(self) -> None:
-        """Note that no join runs any more, and begin `has_called` anew."""
+        """Note that no join is running any more, and reset `has_called`."""
         self.has_called, self._note[_RUNNING], self._spare = False, 0, None
 
     def note(self, name: str, args: tuple[Any, ...], cause: Cause, how: str) -> Unfinished:
@@ -145,7 +154,7 @@ class FunctionWatch:
         self.faults = [one for one in self.faults if one.cause is Cause.ERROR]
 
     def forget_hung_call(self) -> None:
-        """Let the call that has not ended run like any other."""
+        """Forget the call that did not finish, so that it runs again like any other."""
         self._suspect = self._note[_HUNG] = 0
 
 
@@ -160,7 +169,8 @@ WATCH: ContextVar[FunctionWatch | None] = ContextVar("watch", default=None)
 def _mark(name: str, args: tuple[Any, ...]) -> int:
     """Return a number for a call that is the same in the next process, and is not 0.
 
-    Of a collection, it takes only the size: that is quick, and the order of a set differs.
+    For a tuple or a set, only its length counts.  That is quick, and the order of a set differs
+    between processes.
     """
     sizes = [len(one) if isinstance(one, (tuple, frozenset)) else one for one in args]
     return crc32(f"{name}{sizes}".encode(errors="replace")) or 1

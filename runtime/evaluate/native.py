@@ -68,8 +68,8 @@ class Hooks:
             raise RowRefused(str(error)) from None
 
     def odd_frame(self, engine: _engine.Node, frame: bytes) -> Received:
-        """Take what is valid of a frame that the engine's fast path does not accept."""
-        # Few programs need this import, and msgpack with it, so it does not delay the start.
+        """Insert the valid rows of a frame that the engine's fast path does not accept."""
+        # Imported late, because few programs need it, and loading msgpack would delay the start.
         from bloomish.runtime.evaluate.reference.frames import decode
 
         channels = {wire: self.schemas[name] for wire, name in self._wires.items()}

@@ -20,7 +20,7 @@ from bloomish.runtime.evaluate.selection import (
 )
 
 LOOKUP = 300
-"""The work of looking up one value of an `in`, apart from the rows that have it."""
+"""The cost of looking up one value of an `in`, not counting the rows that are found."""
 Steps = Iterator[list[Row]]
 
 
@@ -42,7 +42,10 @@ class NativeSelections:
         return _passing(parts, sets)
 
     def _by_values(self, name: str, tests: list[Comparison], among: Comparison) -> list[Steps]:
-        """Look up each value.  Without an index, read once from the least to the greatest."""
+        """Look up each value of `among`.
+
+        If no index helps, scan once instead, for the range from the least to the greatest value.
+        """
 
         def having(value: object) -> Steps:
             self._work -= LOOKUP

@@ -28,9 +28,10 @@ AMONG = "in"
 SIZE = "#"
 """A prefix: `#name` is a collection with one row, which holds the number of rows of `name`."""
 WORK = 32_000_000
-"""How much a node does at once to copy the rows of a request.
+"""The most work that a node does at once to copy the rows of a request.
 
-A row that it looks at counts its columns (at most 8) and its tests.  A copied value counts 4.
+Looking at a row costs the number of its columns (at most 8) plus the number of tests.  Copying a
+value costs 4.
 """
 LIMIT = 10_000
 """The greatest limit that a node applies.  A client applies greater ones itself."""
@@ -61,14 +62,14 @@ class Comparison(NamedTuple):
 
 
 class Selection(NamedTuple):
-    """The rows of a collection that pass all tests; with a limit, the least of them."""
+    """The rows of a collection that pass all tests; with a `limit`, only the smallest ones."""
 
     collection: str
     tests: tuple[Comparison, ...] = ()
     limit: int | None = None
 
     def of(self, rows: Sequence[Row]) -> list[Row]:
-        """Return the selected ones among some rows, in value order."""
+        """Return the rows among `rows` that are selected, in value order."""
         return in_order([row for step in self.steps(rows) for row in step])
 
     def steps(self, rows: Sequence[Row]) -> Iterator[list[Row]]:

@@ -21,9 +21,9 @@ from bloomish.ir.limits import TOO_SLOW
 
 T = TypeVar("T")
 LOOK = 0.05
-"""Seconds between two looks at a running function."""
+"""The seconds between two checks of a running function."""
 IDLE_LOOKS = 20
-"""The thread ends after so many looks that find no function."""
+"""The thread ends after this many checks in a row that find no running function."""
 
 
 class Interrupted(BaseException):
@@ -50,7 +50,7 @@ class Stopwatch:
         """The engine asks this if the ordered calls of a tick need many bytes.  None allows all."""
 
     def enforce(self, limits: Callable[[str], float]) -> None:
-        """Take the seconds of each call from a function of its id.  The id "" means any call."""
+        """Set the time limits: `limits` maps a call's id to its seconds.  "" means any call."""
         self._limits = limits
 
     def limit(self, call: str) -> float:
@@ -108,6 +108,6 @@ class Stopwatch:
 
 
 def _raise_in(thread: int, exception: type[BaseException] | None) -> None:
-    """Let a thread raise an exception at its next instruction.  None takes that back."""
+    """Make a thread raise an exception at its next instruction.  None cancels a pending one."""
     given = None if exception is None else ctypes.py_object(exception)
     ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), given)

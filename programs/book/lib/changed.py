@@ -1,4 +1,4 @@
-"""States a program as another one, and the lines in which they differ.
+"""Defines a program as a copy of another program with a few lines changed, written as a diff.
 
 cluster = changed(__file__, '''
 - done(number) <= acked(number, replicas) & (size(replicas) == size(backups))
@@ -39,7 +39,7 @@ def changed(file: str, difference: str, *, of: str = "system", module: str = "")
         return _cluster(_run(copy, original, difference))
     imported = import_module(module).__file__
     assert imported is not None
-    # What imports the changed program is imported again, and sees the change.
+    # Import the modules that depend on the changed program again, so that they see the change.
     ours = {name: sys.modules.pop(name) for name in list(sys.modules) if name.startswith(PROGRAMS)}
     try:
         _run(module, Path(imported), difference)

@@ -1,7 +1,8 @@
 """A copy of what users have put in, at the nodes that judge a claim.  Only tests need it.
 
-Embed `Diary` at both ends, derive `note` from an input, and read `entries`.  The notes take a way
-of their own, so they are right even if the system is not.  A node that dies may not have sent all.
+Embed `Diary` at both ends, derive `note` from an input, and read `entries`.  The notes travel on
+their own channel, so they are right even if the system is not.  A node that dies may leave notes
+unsent.
 """
 
 from bloomish import (

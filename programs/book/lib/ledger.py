@@ -1,4 +1,4 @@
-"""A list of all changes of a number, at every node.  Only tests need it, to know the right total.
+"""Lists every change of a number at every node.  Only tests need it, to know the right total.
 
 Embed `Ledger`, derive `change`, and read `total`.  `name` tells the changes of one node apart.
 """

@@ -10,7 +10,8 @@
 - `claims.py`: what is proved.
 
 Each row of a lemma is a violation, so a lemma is named after what never happens. The comment above
-it says why not. `using` names the lemmas from which that follows for a step.
+a lemma says why it never happens. `using` names the other lemmas that the proof of its inductive
+step needs.
 """
 
 from bloomish import Cluster

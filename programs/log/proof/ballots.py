@@ -1,7 +1,7 @@
 """A ballot is won once, by its leader, and has one proposal for each slot.
 
 A replica that has lost its disk has forgotten its old epochs. So a lemma about what a replica
-remembers speaks only of ballots whose epoch is above `lost`.
+remembers covers only ballots whose epoch is above the replica's epoch in `Seen.lost`.
 """
 
 from bloomish import Address, _, as_record, each, either, lemma, notin, scratch, size, variables
@@ -25,7 +25,7 @@ class Replicas(Assumed):
     row_missing(node) <= Seen.replicas(node) & notin(Seen.truncated(node, _))
     row_missing(node) <= Seen.replicas(node) & notin(Seen.applied(node, _))
 
-    # A sync copies these rows.
+    # A sync copies these rows to the disk, so the disk has them, too.
     synced_row_missing = lemma(node=Address).using(after="row_missing")
     synced_row_missing(node) <= Seen.replicas(node) & notin(Seen.synced_current(node, _, _))
     synced_row_missing(node) <= Seen.replicas(node) & notin(Seen.synced_truncated(node, _))
@@ -47,7 +47,7 @@ class Replicas(Assumed):
     held(node, ballot) <= Seen.promised(node, ballot)
     held(node, ballot) <= Seen.campaign(node, ballot)
 
-    # A replica takes up only ballots of its own epoch.
+    # A replica promises, or campaigns with, no ballot of an epoch that it has not reached.
     ballot_ahead = lemma(node=Address).using("row_missing unknown_members bad_epoch false_snapshot")
     ballot_ahead(node) <= (
         held(node, ballot) & Seen.configuration(node, now) & (ballot.epoch > now.epoch)
@@ -56,19 +56,19 @@ class Replicas(Assumed):
         held(node, ballot) & (ballot.epoch > 0) & notin(Seen.configuration(node, _))
     )
 
-    # A replica takes up a ballot only if it is a member of that ballot's epoch.
+    # A replica promises, or campaigns with, a ballot only if it is a member of that ballot's epoch.
     ballot_of_stranger = lemma(node=Address).using("unknown_members")
     ballot_of_stranger(node) <= (
         held(node, ballot) & (ballot.epoch > 0) & notin(Seen.member(ballot.epoch, node))
     )
 
-    # A new disk has no vote in the epochs of the lost one.
+    # A new disk has no vote in the epochs that the lost disk had reached.
     lost_ballot = lemma(node=Address).using("row_missing")
     lost_ballot(node) <= (
         held(node, ballot) & Seen.lost(node, epoch) & (ballot.epoch > 0) & (ballot.epoch <= epoch)
     )
 
-    # Only a member leads, and it has promised a ballot of a real epoch.
+    # Only a member leads, and a member has promised a ballot whose epoch is at least 1.
     null_ballot = lemma(ballot=Ballot).using("row_missing unknown_members bad_epoch")
     null_ballot(ballot) <= Seen.campaign(_, ballot) & (ballot.epoch <= 0)
     null_ballot(ballot) <= Seen.established(_, ballot) & (ballot.epoch <= 0)
@@ -113,7 +113,8 @@ class Replicas(Assumed):
         & (cast.version() < ballot)
     )
 
-    # A tick that deletes votes syncs, so the truncation point on disk is not behind them.
+    # A tick that deletes votes also syncs, so the truncation point on disk is above the deleted
+    # votes.
     synced_vote_forgotten = lemma(node=Address).using(after="vote_forgotten")
     synced_vote_forgotten(node) <= (
         Seen.has_voted(node, ballot, slot) & Seen.lost(node, epoch) & (ballot.epoch > epoch)
@@ -181,7 +182,7 @@ class Ballots(Replicas):
     )
     bad_report(ballot) <= reported(ballot, _, earlier, _) & (earlier > ballot)
 
-    # Each request, vote and decision goes back to a proposal.
+    # Each request for a vote, each vote and each decision comes from a proposal.
     never_proposed = lemma(ballot=Ballot)
     never_proposed(ballot) <= (
         Seen.proposal(node, ballot, slot, batch)
@@ -201,7 +202,7 @@ class Ballots(Replicas):
         & notin(Seen.has_proposed(_, ballot, slot, batch))
     )
 
-    # Each vote that is kept or reported goes back to a proposal, too.
+    # Each vote that is kept or reported comes from a proposal, too.
     vote_invented = lemma(slot=int).using("never_proposed")
     vote_invented(slot) <= (
         Seen.vote(_, slot, cast) & (cast.version().epoch > 0)
@@ -224,13 +225,13 @@ class Ballots(Replicas):
     before_epoch(ballot) <= Seen.has_proposed(_, ballot, slot, _) & (slot < ballot.epoch)
     before_epoch(ballot) <= Seen.free(_, ballot, slot) & (slot < ballot.epoch)
 
-    # Each proposal moves the free slot on.
+    # Each proposal advances the leader's next free slot.
     slot_reused = lemma(ballot=Ballot).using("unelected win_forgotten never_proposed")
     slot_reused(ballot) <= (
         Seen.free(node, ballot, first) & Seen.has_proposed(node, ballot, slot, _) & (slot >= first)
     )
 
-    # So the one leader of a ballot proposes once for each slot.
+    # It follows that the leader of a ballot proposes only one batch for each slot.
     two_proposals = lemma(ballot=Ballot).using(
         "unelected win_forgotten won_badly bad_campaign slot_reused never_proposed"
     )

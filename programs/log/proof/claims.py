@@ -10,10 +10,10 @@ ballot, batch, commands, first, higher, node, number, other, question, slot = va
 
 
 class LogClaims(Polls):
-    """The records are never erased, so all claims are about all times, across crashes."""
+    """The records of `replica.py` are never erased, so each claim covers all times and crashes."""
 
-    # No two replicas deliver different commands at one position: a replica that has passed a
-    # position in a round has got all that any replica has got there.
+    # No two replicas deliver different commands at one position. A replica that has delivered the
+    # round at a position has delivered every command that any replica has delivered there.
     two_commands = lemma(position=int).implied_by("wrong_round two_sources")
     two_commands(number) <= (
         Seen.has_delivered(_, number, commands) & Seen.has_delivered(node, number, _)

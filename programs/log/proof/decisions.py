@@ -31,7 +31,7 @@ class Decisions(Promises):
         & notin(Seen.has_voted(acceptor, ballot, slot))
     )
 
-    # It decides with a majority of the epoch of its ballot, and announces only that.
+    # A leader decides with a majority of its ballot's epoch, and announces only such decisions.
     decided_badly = lemma(ballot=Ballot).using("unknown_members")
     decided_badly(ballot) <= (
         Seen.has_decided(_, ballot, _, _, members, quorum) & (2 * size(quorum) <= size(members))
@@ -60,7 +60,8 @@ class Decisions(Promises):
         & (higher > ballot) & (higher.epoch == ballot.epoch) & (other != batch)
     )
 
-    # The least ballot that differs from a decision would have its batch from a lower such ballot.
+    # Take the lowest later ballot that proposes another batch than a decision. Its leader would
+    # have taken that batch from a still lower such ballot, which is a contradiction.
     first_rival = lemma(ballot=Ballot).implied_by(
         "quorums_apart vote_ignored two_proposals never_proposed unelected"
     )
@@ -73,7 +74,7 @@ class Decisions(Promises):
         & (higher >= ballot) & (higher.epoch == ballot.epoch) & (other != batch)
     )
 
-    # The later one of two decisions was such a proposal.
+    # Of two decisions for a slot, the later one was such a proposal, so it has the same batch.
     two_chosen = lemma(slot=int).implied_by("overruled never_proposed")
     two_chosen(slot) <= (
         Seen.chosen(epoch, slot, batch) & Seen.chosen(epoch, slot, other) & (batch != other)
@@ -96,7 +97,7 @@ class Decisions(Promises):
 class Epochs(Decisions):
     """Each slot belongs to one epoch, and replicas apply what that epoch has chosen."""
 
-    passed = scratch(slot=int)      # the epoch of the next slot follows from its chosen batch
+    passed = scratch(slot=int)  # a slot whose chosen batch determines the epoch of the next slot
     passed(slot) <= (
         Seen.in_epoch(slot, epoch, members) & Seen.chosen(epoch, slot, batch) & is_ordinary(batch)
         & Seen.in_epoch(later, epoch, members) & (later - slot == 1)
@@ -131,11 +132,11 @@ class Epochs(Decisions):
         & (one == (members,)) & (one != (others,))
     )
 
-    # And a slot has one epoch, which chooses one batch.
+    # A slot belongs to one epoch, and that epoch chooses one batch.
     two_certain = lemma(slot=int).implied_by("two_chosen epochs_overlap bad_epoch")
     two_certain(slot) <= Seen.certain(slot, batch) & Seen.certain(slot, other) & (batch != other)
 
-    # A snapshot has the slot and the configuration of its giver.
+    # A snapshot has the slot and the configuration of the replica that made it.
     false_snapshot = lemma(node=Address).using("astray")
     false_snapshot(node) <= (
         Seen.giving(node, _, reached, _) & (now == reached.configuration)
@@ -166,7 +167,8 @@ class Epochs(Decisions):
         & notin(Seen.in_epoch(slot, now.epoch, now.members))
     )
 
-    # A tick that changes the configuration syncs, so the slot on disk fits it as well.
+    # A tick that changes the configuration also syncs, so the slot on disk fits the configuration,
+    # too.
     synced_astray = lemma(node=Address).using(after="bad_cursor astray")
     synced_astray(node) <= Seen.synced_current(node, slot, _) & (slot < 1)
     synced_astray(node) <= (
@@ -182,7 +184,8 @@ class Epochs(Decisions):
     uncertain_entry(slot) <= Seen.entry(_, slot, batch) & notin(Seen.certain(slot, batch))
     uncertain_entry(slot) <= Seen.has_applied(_, slot, batch) & notin(Seen.certain(slot, batch))
 
-    # Later entries may be of its epoch only, and it deletes them when that epoch ends.
+    # A replica's entries beyond its next slot were chosen by its own epoch, and it deletes them
+    # when that epoch ends.
     uncertain_log = lemma(node=Address).using(
         "row_missing bad_cursor uncertain_entry astray false_snapshot bad_epoch synced_uncertain",
         after="astray settled_wrongly chosen_before_epoch",

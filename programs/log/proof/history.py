@@ -19,14 +19,14 @@ slot, votes = variables("slot votes")
 
 
 class Cast(NamedTuple):
-    """A vote in a message, where its two parts do not merge."""
+    """A vote as a message carries it: a plain pair, not a lattice value."""
 
     ballot: Ballot
     batch: Batch
 
 
 def typed(value: Any, type_: Any) -> Any:
-    """Return an element of a set or a map in a history, which is an `Any`, with its type."""
+    """Give a type to an element of a set or a map, which has the type `Any` in a history."""
     return field((value,), 0, type_)
 
 
@@ -126,7 +126,7 @@ class Seen(Claims):
 
 
 class Assumed(Seen):
-    """What the runtime sees to, and what the Python functions of the log return."""
+    """Assumptions: what the runtime guarantees, and what the log's Python functions return."""
 
     # A new disk gets a name that no earlier configuration has. So it has no vote in an old epoch.
     disk_name_reused = assumption(node=Address)

@@ -26,7 +26,8 @@ class Positions(Epochs):
     cursor(1, 1, 1) <= Seen.founders(_)
     cursor(number, slot, base) <= Seen.has_moved(_, _, _, _, number, slot, base)
 
-    # A move passes an inserted round, or else a round of the certain batch of its slot.
+    # A move of the cursor passes an inserted round, or else a round of the batch that is certain
+    # for its slot.
     bad_move = lemma(node=Address).using("uncertain_log", after="two_certain")
     bad_move(node) <= (
         Seen.has_moved(node, number, slot, base, next_number, next_slot, next_base)
@@ -56,7 +57,7 @@ class Positions(Epochs):
         & either(next_number != other_number, next_slot != other_slot, next_base != other_base)
     )
 
-    # A new cursor follows the last one, and none of its parts is lower.
+    # A new cursor is the successor of the last one, and none of its three numbers is lower.
     cursors_cross = lemma(position=int).using("off_the_path cursor_skipped", after="two_moves")
     cursors_cross(number) <= (
         cursor(number, slot, base) & cursor(other_number, other_slot, other_base)
@@ -75,7 +76,8 @@ class Positions(Epochs):
         & notin(Seen.has_moved(_, number, slot, base, _, _, _))
     )
 
-    # After a round of a batch the position is higher, and after its last round the slot is, too.
+    # After a round of a batch, the position is higher. After the batch's last round, the slot is
+    # higher, too.
     cursor_between = lemma(position=int).using(
         "off_the_path cursors_cross cursor_skipped bad_move uncertain_log",
         after="two_moves two_certain",
@@ -88,7 +90,7 @@ class Positions(Epochs):
         & either(other_number == number, number + 1 - base == batch.size)
     )
 
-    # A snapshot has the cursor of its giver.
+    # A snapshot has the cursor of the replica that made it.
     false_position = lemma(node=Address).using("off_the_path")
     false_position(node) <= (
         Seen.giving(node, _, reached, _)
@@ -103,7 +105,8 @@ class Positions(Epochs):
         & notin(cursor(reached.position, reached.slot, reached.first_of_slot))
     )
 
-    # A replica moves its cursor, or takes that of a snapshot which is ahead in all parts.
+    # A replica either moves its cursor, or takes the cursor of a snapshot that is ahead in all
+    # three numbers.
     off_the_path = lemma(node=Address).using(
         "row_missing bad_cursor false_position synced_off_the_path", after="cursors_cross"
     )
@@ -131,7 +134,7 @@ class Positions(Epochs):
         Seen.has_taken(node, number, _, _, batch) & either(is_inserted(number), batch.size <= 0)
     )
 
-    # Only one cursor with that position has such a batch.
+    # Of the cursors with one position, only one has a batch with rounds.
     two_sources = lemma(position=int).implied_by(
         "false_source cursors_cross cursor_between two_certain"
     )
@@ -147,7 +150,8 @@ class Positions(Epochs):
         & (number - base == as_record(one, Round).rank)
     )
 
-    # A replica delivers what the batch has at that rank, and nothing in an inserted round.
+    # A replica delivers the commands of the batch's round at its cursor, and no commands in an
+    # inserted round.
     wrong_round = lemma(node=Address)
     wrong_round(node) <= (
         Seen.has_delivered(node, number, commands) & not_(is_inserted(number))

@@ -12,12 +12,14 @@ quorum, slot, votes = variables("quorum slot votes")
 sent = as_record(cast, Cast)
 
 REAL_BALLOTS = "lost_ballot null_ballot"
-"""The ballot of a campaign is one that its leader has not lost with a disk."""
+"""The lemmas that say: a campaign's ballot has a real epoch, which its leader has not lost with a
+disk.
+"""
 ELECTION = (
     "row_missing null_ballot pledge_forgotten vote_unreported vote_unheard pages_lost unelected "
     "win_forgotten won_badly bad_campaign"
 )
-"""What is known of a leader in the tick in which it wins."""
+"""The lemmas that describe a leader in the tick in which it wins."""
 
 
 class Promises(Ballots):
@@ -49,10 +51,11 @@ class Promises(Ballots):
         & notin(Seen.member(ballot.epoch, acceptor))
     )
 
-    running = scratch(node=Address, ballot=Ballot)      # it campaigns, and has not won yet
-    # the votes that such a node must hear of, if their acceptor is to count
+    running = scratch(node=Address, ballot=Ballot)      # a node that campaigns, and has not won yet
+    # The votes that such a node must hear of before it may count their acceptor.
     owed = scratch(node=Address, ballot=Ballot, acceptor=Address, slot=int, voted=Ballot)
-    paged = scratch(node=Address, ballot=Ballot, acceptor=Address, slot=int)    # its page has come
+    # A vote whose page has arrived.
+    paged = scratch(node=Address, ballot=Ballot, acceptor=Address, slot=int)
     next_page = scratch(node=Address, ballot=Ballot, acceptor=Address, first=int)
     sent_slot = scratch(votes=Any, slot=int)            # an answer has a vote for the slot
     heard_slot = scratch(node=Address, ballot=Ballot, slot=int)
@@ -83,7 +86,7 @@ class Promises(Ballots):
         & notin(Seen.promises(node, ballot, _, _))
     )
 
-    # It asks from its own next slot on, or from the end of a page that it has.
+    # A leader asks for votes from its own next slot on, or from the end of a page that it has.
     asked_too_far = lemma(node=Address).using(
         "ballot_reused row_missing pages_lost null_ballot", after=REAL_BALLOTS
     )
@@ -93,7 +96,8 @@ class Promises(Ballots):
         & notin(next_page(node, ballot, acceptor, first))
     )
 
-    # An answer has all votes that earlier pages lack, and its acceptor casts no earlier one later.
+    # An acceptor's answer has all its votes that earlier pages lack. After answering, it never
+    # votes in a lower ballot.
     vote_unreported = lemma(acceptor=Address).using(
         "ballot_reused row_missing pages_lost asked_too_far pledge_forgotten vote_forgotten "
         "vote_ahead null_ballot",
@@ -142,8 +146,9 @@ class Promises(Ballots):
         & each(acceptor, quorum) & each(slot, cast, votes) & (cast.version() < earlier)
     )
 
-    earlier_vote = scratch(ballot=Ballot, slot=int, voted=Ballot)   # of the quorum of the ballot
-    # the batch was proposed in the ballot of that vote, or between the two ballots
+    # A vote that a member of the ballot's quorum cast in a lower ballot.
+    earlier_vote = scratch(ballot=Ballot, slot=int, voted=Ballot)
+    # A batch that was proposed in the ballot of such a vote, or between that ballot and `ballot`.
     inherited = scratch(ballot=Ballot, slot=int, batch=Batch, voted=Ballot)
 
     earlier_vote(ballot, slot, earlier) <= (

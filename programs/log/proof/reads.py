@@ -22,7 +22,7 @@ now, number, question, quorum, slot = variables("now number question quorum slot
 class Beginnings(Positions):
     """Remembers for each read which decisions came before it."""
 
-    # The first two tables are one step behind the cluster.
+    # `was_asked` and `was_decided` lag one step behind the cluster.
     was_asked = table(node=Address, question=Any)
     was_decided = table(ballot=Ballot, slot=int)
     precedes = table(node=Address, question=Any, ballot=Ballot, slot=int)
@@ -93,7 +93,7 @@ class Polls(Beginnings):
         & Seen.last_poll(node, last) & (number > last)
     )
 
-    # It has the state of the epoch by then.
+    # When a leader polls, it has the state of its epoch.
     early_poll = lemma(node=Address).using("row_missing bad_campaign null_ballot")
     early_poll(node) <= Seen.poll(node, ballot, _, _) & (ballot.epoch <= 0)
     early_poll(node) <= Seen.confirm(_, ballot, _, node) & (ballot.epoch <= 0)
@@ -123,7 +123,7 @@ class Polls(Beginnings):
         & (earlier <= ballot) & (earlier.epoch == ballot.epoch) & (slot >= first)
     )
 
-    # the acceptor counts for the read, or will when its answer arrives
+    # An acceptor that confirms the poll for a read, even if its answer has not arrived yet.
     backs = scratch(node=Address, question=Any, ballot=Ballot, acceptor=Address)
     backs(node, question, ballot, node) <= (
         Seen.polled_for(node, question) & Seen.poll(node, ballot, _, _)
@@ -140,7 +140,8 @@ class Polls(Beginnings):
         Seen.has_polled(node, question, ballot, _, _, quorum) & each(acceptor, quorum)
     )
 
-    # A decision goes back to a win, and its leader does not win that ballot again.
+    # A decision comes from a ballot that its leader has won, and the leader does not win that
+    # ballot again.
     decided_unelected = lemma(ballot=Ballot).implied_by(
         "decision_invented never_proposed unelected won_badly"
     )
@@ -192,7 +193,8 @@ class Polls(Beginnings):
         & notin(Seen.in_epoch(_, ballot.epoch, members))
     )
 
-    # That majority meets the one that has elected a higher ballot. So no such ballot had decided.
+    # That majority overlaps with any majority that has elected a higher ballot. So no higher ballot
+    # had decided anything before the read.
     poll_overtaken = lemma(ballot=Ballot).implied_by(
         "rival_hidden decided_unelected polled_badly won_badly stranger_confirms stranger_counts "
         "two_memberships bad_epoch"

@@ -43,7 +43,7 @@ class RecordingReplica(Stalls, Reads):
     Reads.ask(question) <= read(question)
     Log.inserted_round(True) <= Log.applied(number) & is_inserted(number)
 
-    # --- Paxos. A proposal of a new leader counts from the tick in which it wins.
+    # --- Paxos. The proposals of a new leader are recorded in the tick in which it wins
 
     has_proposed = output(ballot=Ballot, slot=int, batch=Batch)
     has_voted = output(ballot=Ballot, slot=int)
@@ -90,7 +90,8 @@ class RecordingReplica(Stalls, Reads):
     has_moved = output(
         position=int, slot=int, base=int, next_position=int, next_slot=int, next_base=int
     )
-    move = scratch(     # an output cannot mix events with the last rule, which reads state
+    # A scratch, because an output cannot mix events with rules that read only state.
+    move = scratch(
         position=int, slot=int, base=int, next_position=int, next_slot=int, next_base=int
     )
 

@@ -1,8 +1,8 @@
 """Remembers the result of a call by its id, so that a repeated call takes effect once.
 
-An id is *given* if the caller chose it. It is *pinned* if a replica may still have a pending copy
-of its call. These two flags make four kinds of ids. The ids of one kind and round are a *batch*,
-and the batches of each kind are forgotten in their order.
+An id is *given* if the caller chose it. It is *pinned* if some replica may still have a pending
+copy of its call. These two flags make four kinds of ids. The ids of one kind that one round stores
+are a *batch*. The batches of each kind are forgotten oldest first.
 """
 
 from bloomish import Key, Max, Program, _, const, here, notin, now, scratch, table, variables
@@ -19,9 +19,11 @@ clock, first, given, id_, me, name, number, offset, pinned, position, result = v
 seconds, step, time, until = variables("seconds step time until")
 
 MADE_UP_SECONDS = 120.0
-"""How long a key that the client has made up is remembered. A client retries for a minute."""
+"""For how long an id is remembered that the client library generated. A client retries for a
+minute.
+"""
 FORGOTTEN_AT_ONCE = 16
-"""A round adds one batch of each kind, and forgets at most this many."""
+"""The most batches of one kind that a round forgets. It adds at most one."""
 
 
 class Answers(Program):
@@ -31,7 +33,7 @@ class Answers(Program):
     stored_answer = known_as("answers", table(
         id=Key(str), result=Result, given=bool, pinned=bool, batch=int, durable=True
     ))
-    horizon = table(position=Max(int), durable=True)    # no id after this position is forgotten
+    horizon = table(position=Max(int), durable=True)    # all ids stored after it are remembered
     # An expired batch, which this round forgets unless it is in `held_batch`. The batch was made in
     # the round before `position`.
     expired_batch = scratch(given=bool, pinned=bool, number=int, position=int)
@@ -47,7 +49,7 @@ class Answers(Program):
     task_result = table(id=str, durable=True)           # the stored answers that belong to tasks
     # An expired batch that must not be forgotten yet.
     held_batch = scratch(pinned=bool, position=int)
-    # An overdue batch that a round could not forget anyway.
+    # An overdue batch that a round could not forget anyway, so it asks for no round.
     futile_batch = scratch(pinned=bool, position=int)
     sweep_wish = scratch(yes=bool)  # asks for a round, so that expired rows can be forgotten
 
@@ -57,7 +59,7 @@ class AnswerRules(Answers, Catalog, Clocks, Rounds, LogPort):
     batch = known_as("batches", table(
         given=Key(bool), pinned=Key(bool), number=Key(int), time=float, position=int, durable=True
     ))
-    # The numbers of the first batch of a kind, and of its next one.
+    # For each kind of id: the number of its oldest batch, and the number that its next batch gets.
     batch_span = known_as("spans", table(
         given=Key(bool), pinned=Key(bool), first=Max(int), next=Max(int), durable=True
     ))
@@ -83,7 +85,7 @@ class AnswerRules(Answers, Catalog, Clocks, Rounds, LogPort):
     # --- forget
 
     batch_offset = const(step=int)      # the offsets from the first batch that one round examines
-    # A kind of ids whose first batch has expired.
+    # A kind of id whose oldest batch has expired.
     expired_kind = scratch(given=bool, pinned=bool, first=int)
     # A batch that this round forgets.
     forgotten_batch = scratch(given=bool, pinned=bool, number=int, position=int)
@@ -117,9 +119,10 @@ class AnswerRules(Answers, Catalog, Clocks, Rounds, LogPort):
     batch_span(given, pinned, number + 1, 0) <+ forgotten_batch(given, pinned, number, _)
     Answers.horizon(position) <+ forgotten_batch(_, _, _, position)
 
-    # --- only a round forgets. So the leader of an idle service sends commands that do nothing
+    # --- only a round can forget ids. So the leader of an idle service sends a *sweep*: a command
+    # --- that does nothing but start a round
 
-    sweep = scratch(position=int, clock=float)      # the leader sends such a command now
+    sweep = scratch(position=int, clock=float)      # the leader sends a sweep in this tick
     # The position of the last sweep; the leader sends only one per position.
     last_sweep = table(one=Key(int), position=int)
 
@@ -131,7 +134,8 @@ class AnswerRules(Answers, Catalog, Clocks, Rounds, LogPort):
     Answers.sweep_wish(True) <= (
         Answers.overdue_batch(pinned, position) & notin(Answers.futile_batch(pinned, position))
     )
-    # A round has forgotten all that it may, so the next one need not wait for a beat.
+    # This round has forgotten as many batches as it may, so more may have expired. Ask for the next
+    # round without waiting for a beat.
     Answers.sweep_wish(True) <+ (
         expired_kind(given, pinned, first)
         & forgotten_batch(given, pinned, first + FORGOTTEN_AT_ONCE - 1, _)

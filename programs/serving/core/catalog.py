@@ -10,5 +10,6 @@ class Catalog(Program):
     version = const(version=str)    # a hash of the service's rules, and of which ones are free
     # An operation, query, timer or task, and whether its calls may be answered early.
     operation = known_as("operations", const(name=Key(str), kind=str, free=bool))
-    # An operation or query that has a function, or a join that no key bounds.
+    # An operation or query that may take long: it calls a function, or has a join that no key
+    # limits.
     slow_operation = known_as("may_take_long", const(operation=str))

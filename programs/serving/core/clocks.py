@@ -1,12 +1,13 @@
 """Keeps the wrong clock of one replica out of the log.
 
-The agreed time is the greatest clock in the log, so one fast clock would end all holds and leases.
-Therefore a replica makes commands only while it hears a majority. If its clock is far from their
-lower median, it uses that median. After a leap of its clock, it first compares the clocks anew.
+The agreed time is the greatest clock reading in the log, so one fast clock would end all holds and
+leases. Therefore a replica makes commands only while it hears from a majority. If its clock is far
+from the lower median of their clocks, it uses that median instead. After its clock has jumped, it
+first compares the clocks again.
 
-A majority may be wrong, too. When the clocks are right again, the agreed time is ahead, and would
-stand still. So the leader moves it on at half speed, until the clocks have caught up or an operator
-sets it back.
+A majority may be wrong, too. When the clocks are right again, the agreed time is ahead of them, and
+would stand still. So the leader advances the agreed time at half speed, until the clocks have
+caught up or an operator sets it back.
 """
 
 from bloomish import (
@@ -24,27 +25,31 @@ agreed, least, me, member, name, number, offset, other, replica, seconds, time, 
 )
 
 TOLERANCE = 1.0
-"""How many seconds a clock may be from the median."""
+"""How many seconds a replica's clock may differ from the median."""
 JITTER = 0.25
-"""Smaller changes of an offset are put down to the network."""
+"""A change of a clock offset by fewer seconds than this is ignored as network jitter."""
 AWAKE, LEAP = 1.0, 5.0
-"""Every how many seconds a replica notes its clock; by how many it may move on from that note."""
+"""A replica notes its clock in `last_beat` every `AWAKE` seconds. If the clock is more than `LEAP`
+seconds from that note, it has jumped.
+"""
 PACE = 0.05
-"""By how many seconds a beat moves an agreed time that is ahead. A beat takes twice as long."""
+"""The seconds that each beat adds to the agreed time while that time is ahead of the clocks. This
+is half the length of a beat.
+"""
 
 
 class Clocks(Program):
     # --- provides
 
-    majority_contact = scratch(yes=bool)        # this replica hears a majority of the members
-    clock_correction = scratch(seconds=float)   # `now()` plus this is on the scale of the log
-    # Until that time, this replica may date its commands with `now()` plus this correction.
+    majority_contact = scratch(yes=bool)        # this replica hears from a majority of the members
+    clock_correction = scratch(seconds=float)   # add this to `now()` to get a time for the log
+    # Until the time `until`, this replica may stamp its commands with `now()` plus `correction`.
     trusted_clock = scratch(correction=float, until=float)
     last_beat = table(one=Key(int), time=float)     # about when this process last had a beat
 
     # --- accepts
 
-    # An operator gives the new sum of all setbacks.
+    # An operator sets the agreed time back. `seconds` is the new total of all setbacks.
     setback_request = known_as("set_time_back", input(seconds=float))
 
 
@@ -54,14 +59,18 @@ class ClockRules(Catalog, Clocks, Rounds, LogPort):
         to=Address, replica=Address, time=float
     ))
 
-    clock_offset = table(replica=Key(Address), offset=float)    # its clock, less this one
-    new_offset = scratch(replica=Key(Address), offset=float)    # by a reading of this tick
-    steady_replica = scratch(replica=Address)               # its new offset is about the old one
-    live_offset = scratch(replica=Address, offset=float)    # that of a member that seems to be up
+    # That replica's clock minus this one's.
+    clock_offset = table(replica=Key(Address), offset=float)
+    # An offset that this tick has measured.
+    new_offset = scratch(replica=Key(Address), offset=float)
+    steady_replica = scratch(replica=Address)  # a replica whose offset has barely changed
+    # The offset of a member that seems to be up.
+    live_offset = scratch(replica=Address, offset=float)
     ranked_offset = scratch(rank=int, offset=float)         # the live offsets in their order
     offset_count = scratch(count=int)                       # how many live offsets there are
     large_median = scratch(seconds=float)       # the lower median, if it is beyond the tolerance
-    clock_error = scratch(seconds=float)        # by so much this clock is taken to be behind
+    # The seconds by which this replica's clock is taken to be behind.
+    clock_error = scratch(seconds=float)
 
     clock_reading(member.replica, here, now()) <~ (
         LogPort.beat(_) & LogPort.voting_epoch(_) & LogPort.member(member)
@@ -92,7 +101,8 @@ class ClockRules(Catalog, Clocks, Rounds, LogPort):
     clock_error(0.0) <= notin(large_median(_))
     Clocks.clock_correction(offset + seconds) <= clock_error(offset) & Rounds.setback(seconds)
 
-    # --- a leap of this clock makes all offsets wrong. A stall looks the same
+    # --- if this replica's clock jumps, all offsets are wrong. A pause of the process looks like a
+    # --- jump
 
     clock_step = scratch(seconds=float)         # at a beat: how far the clock is from `last_beat`
 
@@ -106,12 +116,14 @@ class ClockRules(Catalog, Clocks, Rounds, LogPort):
         Clocks.majority_contact(_) & Clocks.clock_correction(offset) & Clocks.last_beat(_, time)
     )
 
-    # --- the agreed time is ahead. The leader counts its own beats: if it built on the agreed time,
-    # --- groups that exchange commits would add up their steps
+    # --- the agreed time is ahead of the clocks. The leader adds `PACE` to the time that it sent
+    # --- last, not to the agreed time. Otherwise groups that exchange commits would add up each
+    # --- other's steps
 
     future_time = scratch(time=float)           # at a beat of the leader: the log's time, if ahead
     last_pace = table(one=Key(int), time=float)     # the time that this leader has sent last
-    current_pace = scratch(time=float)          # the last pace, unless the log's time has left it
+    # The time in `last_pace`, unless the log's time has moved far beyond it.
+    current_pace = scratch(time=float)
     new_pace = scratch(time=float)              # the time that this leader sends now
 
     future_time(agreed) <= (

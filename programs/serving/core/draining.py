@@ -1,11 +1,13 @@
-"""Ends early answers before an upgrade, a removal, or an edit of an operator.
+"""Stops answering free calls early before an upgrade, a removal, or an operator's edit.
 
 The proof that a call is free holds for one version. So before the version changes, or the replica
 leaves, the replica *drains*: it stops answering early, and waits until the log has all its calls.
-Then it tells the others, and that holds for the epoch. So it answers early again only in a later
-epoch, even after a restart. If the change is called off, it asks the leader for such an epoch.
+Then it tells the other members. That notice holds for the whole epoch, so the replica answers early
+again only in a later epoch, even after a restart. If the change is called off, the replica asks the
+leader to begin a new epoch.
 
-A service without free calls has this module, too. Members that run another version wait for it.
+A service without free calls has this module, too, because members that run another version wait for
+its notice.
 """
 
 from bloomish import (
@@ -20,31 +22,37 @@ epoch, leader, member, other, replica, request, until, version = variables(
 )
 
 LEAVING_SECONDS = 120.0
-"""For how long a replica expects to be removed."""
+"""For how many seconds after `leave_request` a replica expects to be removed."""
 
 
 class Draining(Program):
     # --- provides
 
-    open_epoch = scratch(epoch=int)     # this replica serves in it, and has not begun to drain
-    leave_permit = known_as("may_leave", output(request=str))   # the log has all its free calls
-    undrained_member = scratch(replica=Address)     # it may still answer early in this epoch
-    wanted_version = scratch(version=str)   # this replica offers it, and has not dropped it
+    # An epoch in which this replica serves, and has not begun to drain.
+    open_epoch = scratch(epoch=int)
+    # The answer to `leave_request`: the log has all free calls of this replica.
+    leave_permit = known_as("may_leave", output(request=str))
+    undrained_member = scratch(replica=Address)     # a member that may still answer early
+    wanted_version = scratch(version=str)  # a version that this replica offers, and has not dropped
 
     # --- accepts
 
-    dropped_version = table(version=str)    # its migration has failed since this replica's start
-    unready_member = scratch(replica=Address)   # the version must not change yet, because of it
+    # A version whose migration has failed since this replica started.
+    dropped_version = table(version=str)
+    unready_member = scratch(replica=Address)   # a member that is not ready for a new version
     expected_change = scratch(yes=bool)     # a removal, an upgrade or an edit is near
-    leave_request = known_as("leave", input(request=str))   # an operator is about to remove it
-    # A replica asks the leader to end an epoch in which it has drained for nothing.
+    # An operator is about to remove this replica.
+    leave_request = known_as("leave", input(request=str))
+    # A replica asks the leader to end an epoch in which it has drained for a change that was called
+    # off.
     reopen_request = sent_as("Draining.reopen", channel(to=Address, epoch=int))
 
 
 class DrainingRules(Draining, Progress, LogPort):
     # Until this time, the replica expects to be removed.
     expected_removal = known_as("leaving", table(request=str, until=float, durable=True))
-    closed_epoch = known_as("closed", table(epoch=int, durable=True))   # no early answers in it
+    # An epoch in which this replica gives no more early answers.
+    closed_epoch = known_as("closed", table(epoch=int, durable=True))
 
     expected_removal(request, now() + LEAVING_SECONDS) <+ Draining.leave_request(request)
     expected_removal(request, until) <- (
@@ -64,10 +72,11 @@ class DrainingRules(Draining, Progress, LogPort):
 
     # --- tell the operator and the members
 
-    drained_epoch = scratch(epoch=int)      # at a beat: it is closed, and all free calls are final
+    # At a beat: this epoch is closed, and the log has all free calls of this replica.
+    drained_epoch = scratch(epoch=int)
     # A replica has drained in an epoch.
     drain_notice = sent_as("Draining.drained_in", channel(to=Address, replica=Address, epoch=int))
-    drained_member = table(replica=Address, epoch=int)      # its notice has arrived here
+    drained_member = table(replica=Address, epoch=int)  # a member whose `drain_notice` has arrived
 
     drained_epoch(epoch) <= (
         LogPort.beat(_) & Draining.expected_change(_) & closed_epoch(epoch)
@@ -77,11 +86,12 @@ class DrainingRules(Draining, Progress, LogPort):
     Draining.leave_permit(request) <= (
         Draining.leave_request(request) & notin(LogPort.voting_epoch(_))
     )
-    # A replica that is behind at a switch needs a snapshot. So the last one catches up first.
+    # A replica that is behind when the version changes would need a snapshot. So a replica that has
+    # just restarted catches up before it sends its notice.
     drain_notice(member.replica, here, epoch) <~ (
         drained_epoch(epoch) & LogPort.member(member) & notin(LogPort.start_backlog(_))
     )
-    # A new member with the next version has no calls.
+    # A new member that already runs the next version has no free calls, so it counts as drained.
     closed_epoch(epoch) <+ LogPort.older_member(epoch, _)
     drain_notice(replica, here, epoch) <~ LogPort.older_member(epoch, replica)
 

@@ -1,10 +1,11 @@
-"""Lets an operator change rows that no operation would change. `load` and `exec` send such *edits*.
+"""Lets an operator change rows directly. The commands `load` and `exec` send such *edits*.
 
-An edit is an ordered call with a round of its own. It names rows that go, and rows that come.
-Compiled rules refuse it if an old row is not there, or if it breaks a key or an invariant.
+An edit is an ordered call with a round of its own. It lists rows to remove and rows to add.
+Compiled rules refuse the edit if a row to remove is missing, or if the edit breaks a key or an
+invariant.
 
-An edit that is too large for one command sends *parts* ahead. These change no table, and stay in
-the base for as long as their calls are remembered.
+An edit that is too large for one command first sends its rows in *parts*. A part changes no table.
+It stays in the base for as long as the id of its call is remembered.
 """
 
 from bloomish import (
@@ -37,23 +38,27 @@ class Edits(Program):
     edit_request = known_as("edit", input(request=str, session=Token, attempt=Attempt, edit=Edit))
     # An edit of this round. In `epoch`, all members had drained before it was sent.
     delivered_edit = scratch(id=str, epoch=int, edit=Edit)
-    # Rows that it removes from a table, and rows that it adds. They may come from its parts.
+    # The rows that an edit removes from a table, and the rows that it adds, including those of its
+    # parts.
     delivered_change = scratch(id=str, table=str, old=Any, new=Any)
-    running_change = scratch(id=str, table=str, old=Any, new=Any)   # compiled rules check it now
+    # A change that the compiled rules check in this round.
+    running_change = scratch(id=str, table=str, old=Any, new=Any)
     # An edit has taken effect. The node writes this into its log.
     edit_notice = known_as("edited", output(id=str, note=Note))
 
     # --- accepts
 
-    held_request = scratch(request=str)     # its edit may enter the log only after a drain
-    cleared_request = scratch(request=str, epoch=int)   # its edit enters the log, with this epoch
+    # A request whose edit must wait until all members have drained.
+    held_request = scratch(request=str)
+    # A request whose edit may enter the log, marked with this epoch.
+    cleared_request = scratch(request=str, epoch=int)
 
 
 class EditRules(Answers, Catalog, Edits, LoggedCalls, Requests):
-    running_edit = scratch(id=str, edit=Edit)       # it is delivered, and no repetition
-    # The changes that a call has sent ahead.
+    running_edit = scratch(id=str, edit=Edit)       # a delivered edit that is not a repetition
+    # The changes of a part, by the id of the call that carried them.
     stored_part = known_as("parts", table(id=Key(str), changes=Any, durable=True))
-    edit_change = scratch(id=str, change=TableChange)   # an edit has it, or one of its parts
+    edit_change = scratch(id=str, change=TableChange)  # a change of an edit, or of one of its parts
 
     BASE = (stored_part,)
 
@@ -65,7 +70,8 @@ class EditRules(Answers, Catalog, Edits, LoggedCalls, Requests):
         & (body == DatedEdit(epoch, edit))
     )
 
-    # --- in the log. Rows of another version may have other columns
+    # --- in the log. The changes of an edit for another version are not unpacked, because their
+    # --- rows may have other columns
 
     Edits.delivered_edit(call.id, body.epoch, body.edit) <= (
         LoggedCalls.delivered_call(_, _, call, _, _, True) & (call.operation == EDIT)
@@ -90,7 +96,7 @@ class EditRules(Answers, Catalog, Edits, LoggedCalls, Requests):
         running_edit(id_, _) & Edits.delivered_change(id_, name, old, new)
     )
 
-    # --- the result. Compiled rules refuse with the rank 0
+    # --- the result. The refusal with the least rank counts, and compiled rules use the rank 0
 
     LoggedCalls.logged.refusal(id_, -1, OTHER_VERSION) <= (
         running_edit(id_, edit) & notin(Catalog.version(edit.version))

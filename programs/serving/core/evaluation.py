@@ -1,7 +1,8 @@
 """One result for each call, from the rows that the rules of its operation derive.
 
-A replica embeds this program twice: as `logged` for the calls of the log, and as `local` for those
-that it runs by itself. Compiled rules read `call` and `now`, and derive the other accepted rows.
+A replica embeds this program twice: as `logged` for the calls of the log, and as `local` for the
+calls that it runs by itself. Compiled rules read `call` and `now`, and derive the other collections
+under "accepts".
 """
 
 from bloomish import Any, Key, Max, Program, _, collect, min_, notin, scratch, variables
@@ -20,10 +21,11 @@ class Evaluation(Program):
 
     # --- accepts
 
-    call = scratch(id=str, operation=str, arguments=Any)    # it runs in this tick
+    call = scratch(id=str, operation=str, arguments=Any)    # a call that runs in this tick
     clock = scratch(time=Max(float))                    # `now` is the greatest time given here
-    refusal = scratch(id=str, rank=int, reason=str)     # a rule refuses; the least rank counts
-    evidence = scratch(id=str, reason=str, row=Any)     # a row of a conflict or of an invariant
+    # A rule refuses the call; the refusal with the least rank counts.
+    refusal = scratch(id=str, rank=int, reason=str)
+    evidence = scratch(id=str, reason=str, row=Any)  # a row that conflicts, or breaks an invariant
     failure = scratch(id=str, reason=str)               # the call has broken a limit
     postponement = scratch(id=str, reason=str)          # the call lacks escrow rights
     answer = scratch(id=str, rank=int, row=Any)         # a row of the answer, with its place
@@ -31,7 +33,7 @@ class Evaluation(Program):
 
     # --- rules
 
-    first_failure = scratch(id=Key(str), reason=str)            # the one that the client gets
+    first_failure = scratch(id=Key(str), reason=str)            # the failure that the client gets
     first_refusal = scratch(id=Key(str), refusal=(int, str))    # its rank and its reason
     evidence_list = scratch(id=Key(str), rows=Any)              # all rows for the first refusal
 
@@ -61,4 +63,4 @@ class Evaluation(Program):
         postponement(id_, reason) & notin(refusal(id_, _, _)) & notin(failure(id_, _))
     )
 
-    succeeded = success         # its name in files that earlier releases have printed
+    succeeded = success  # the name of `success` in programs that earlier releases have printed

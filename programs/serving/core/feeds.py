@@ -1,9 +1,9 @@
 """Keeps the changes of some tables for a while, so that clients can follow them at any replica.
 
-Compiled rules say what a round does to each key. These changes get the next numbers, and are part
-of the base. A cursor names a number, and the *origin* of the feed: the round with which it has
-begun. The feed begins anew when its tables or their columns change, because that changes rows
-without a round.
+Compiled rules derive how a round changes each key. These changes get consecutive numbers, and are
+part of the base. A cursor holds such a number, and the *origin* of the feed: the round in which the
+feed began. The feed begins anew when its tables or their columns change, because such an upgrade
+changes rows outside any round.
 """
 
 from bloomish import (
@@ -22,7 +22,9 @@ block, clock, cluster, end, first, last, name, new, number, offset, old, origin,
 seconds, shape, stage, start, time, whole = variables("seconds shape stage start time whole")
 
 SLACK = 1.0
-"""For how many seconds a change may be overdue, so that not every round looks for such changes."""
+"""An expired change may stay this many seconds longer, so that not every round has to delete
+changes.
+"""
 
 
 class Feeds(Program):
@@ -34,8 +36,8 @@ class Feeds(Program):
         block=Key(int), number=Key(int), time=float, table=str, old=Any, new=Any, last=bool,
         durable=True,
     ))
-    # The feed has the changes from `first` up to `end`, and has begun at the change `start`.
-    # `whole` says that its tables were empty then.
+    # The feed holds the changes numbered from `first` up to `end`. It began with the number
+    # `start`, and `whole` says that its tables were empty then.
     feed_span = known_as("feed", scratch(
         cluster=str, origin=int, start=int, whole=bool, first=int, end=int
     ))
@@ -43,7 +45,8 @@ class Feeds(Program):
 
     # --- accepts
 
-    feed_shape = const(shape=str, seconds=float)    # a hash of its tables; how long changes stay
+    # A hash of the feed's tables and their columns, and for how many seconds a change is kept.
+    feed_shape = const(shape=str, seconds=float)
     # A change that this round makes. Changes of a lower `stage` come first, so that foreign keys
     # hold.
     new_change = scratch(stage=int, table=str, old=Any, new=Any)
@@ -53,7 +56,8 @@ class Feeds(Program):
 class FeedRules(Answers, Clocks, Feeds, Rounds, LogPort):
     # The feed of this shape has begun in the round before `position`.
     feed_origin = table(one=Key(int), shape=str, position=int, start=int, whole=bool, durable=True)
-    # The numbers of the first stored change, and of the next one, unless both are 0.
+    # The number of the oldest stored change, and the number of the next change. The table has no
+    # row before the first change.
     change_span = table(first=Max(int), end=Max(int), durable=True)
     current_span = scratch(first=int, end=int)      # `change_span`, or (0, 0) if that is empty
     # `feed_origin`, if its shape is that of this version.
@@ -95,7 +99,8 @@ class FeedRules(Answers, Clocks, Feeds, Rounds, LogPort):
     )
     change_span(0, start + end) <+ current_span(_, start) & change_count(end)
 
-    # --- a round forgets the expired changes of one block. An idle service needs a round for that
+    # --- a round deletes the expired changes of one block. An idle service must ask for such a
+    # --- round
 
     # The block of the oldest change, and when that change must go.
     first_change = scratch(block=int, until=float)

@@ -1,11 +1,11 @@
 """Keeps the tables and columns that a rollback has hidden, until they come back or are dropped.
 
-The runtime fills these tables at a switch, and empties them at a later one: see `store/hidden.py`.
-They are part of the base, so snapshots, backups and checksums cover them.
+The runtime fills these tables when the version changes, and empties them at a later change: see
+`store/hidden.py`. They are part of the base, so snapshots, backups and checksums cover them.
 
-Compiled rules delete the hidden cells of a row that is deleted or replaced. An operator drops all
-that is hidden of a table, one block with each command. The first command also deletes its shape, so
-no later version gets a part of the rows.
+Compiled rules delete the hidden cells of a row that is deleted or replaced. An operator can drop
+all hidden data of a table, one block per command. The first command also deletes the table's row in
+`hidden_shape`, so no later version gets back only some of the rows.
 """
 
 from bloomish import (
@@ -28,16 +28,17 @@ class Hidden(Program):
 
     # --- accepts
 
-    # This table, or some of its columns, are hidden. The text declares them.
+    # A table that is hidden, or that has hidden columns. `text` is the declaration of what is
+    # hidden.
     hidden_shape = table(table=Key(str), text=str, durable=True)
     # The hidden cells of the rows with this key. Cells that have their defaults need no row.
     hidden_row = table(table=Key(str), key=Key(Any), cells=Any, block=int, durable=True)
-    drop_request = input(table=str)     # an operator drops a block of what is hidden of this table
+    drop_request = input(table=str)     # an operator drops one block of this table's hidden data
 
 
 class HiddenRules(Catalog, Hidden, Rounds, LogPort):
-    dropped_table = scratch(table=str)      # a command of this round drops a block of it
-    dropped_block = scratch(table=str, block=int)   # the first block that this table has left
+    dropped_table = scratch(table=str)      # a table of which this round drops a block
+    dropped_block = scratch(table=str, block=int)   # the first remaining block of that table
 
     BASE = (Hidden.hidden_shape, Hidden.hidden_row)
 

@@ -20,21 +20,24 @@ body, command, me, name, rules, version = variables("body command me name rules 
 class History(Program):
     # --- provides
 
-    # The rows have been through it, this version lacks it, and no operator has accepted that.
+    # A migration that has changed the rows, but that this version lacks. No operator has accepted
+    # that.
     missing_migration = scratch(name=str)
 
     # --- accepts
 
     rules_mark = const(rules=str)  # a hash of the user's rules, which is the same in each release
-    declared_migration = const(name=str)  # this version has it, or has retired it
-    # The runtime adds a version when it ends, with the migrations that had run before it first ran.
+    declared_migration = const(name=str)  # a migration that this version has, or has retired
+    # When a version ends, the runtime adds it here, with the migrations that had run before it
+    # began.
     past_version = table(rules=Key(str), migrations=Any, durable=True)
     # An operator accepts that the version with these rules lacks a migration.
     acceptance_request = input(rules=str, name=str)
 
 
 class HistoryRules(Catalog, History, Migrations, Rounds, LogPort):
-    accepted_version = table(rules=str, name=str, durable=True)  # it may lack this migration
+    # An operator has accepted that the version with these rules lacks this migration.
+    accepted_version = table(rules=str, name=str, durable=True)
 
     BASE = (History.past_version, accepted_version)
 

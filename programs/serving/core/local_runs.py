@@ -3,9 +3,9 @@
 Queries and early calls read the *view*: the base with the pending writes of this replica. No local
 run changes the base, so it cannot make the log skip a command.
 
-Rules of the service may fail a tick. The runtime then repeats the tick, and finds the runs to blame
-by skipping some. It would reject an input of that tick first. So a run never shares a tick with the
-input that has asked for it.
+The rules of the service may fail a tick. The runtime then repeats the tick with some runs skipped,
+to find the runs that are to blame. If that tick had an input, the runtime would reject the input
+instead. So a run never shares a tick with the input that asked for it.
 """
 
 from bloomish import Any, Key, Program, _, index, input, notin, now, scratch, use, variables
@@ -35,7 +35,7 @@ class LocalRuns(Program):
     early_call = scratch(id=Key(str), call=Call)
     # The runtime skips the runs with the ranks from `start` up to `end`.
     skipped_range = known_as("skip", input(start=int, end=int))
-    run_error = known_as("blame", input(rank=int, message=str))     # why the run of a rank fails
+    run_error = known_as("blame", input(rank=int, message=str))  # why the run with this rank fails
 
 
 class LocalRunRules(Clocks, LocalRuns, Rounds):

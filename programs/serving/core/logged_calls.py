@@ -1,7 +1,8 @@
 """Runs the calls of a round, at every replica. Compiled rules apply their writes to the base.
 
-A call runs unless its id is remembered. A command names the position at which its sender found the
-id unknown. If a later id has been forgotten since, it may be a repetition, and does not run.
+A call runs unless its id is remembered. A command carries the log position at which its sender
+found the id unknown. If ids that were stored after that position have been forgotten since, the
+call might be a repetition, so it does not run.
 """
 
 from bloomish import Address, Any, Program, _, as_record, either, notin, scratch, use, variables
@@ -27,18 +28,18 @@ class LoggedCalls(Program):
     # --- provides
 
     logged = use(Evaluation)
-    # A call of this round. `current` says that this version has made its command.
+    # A call of this round. `current` says that its command was made by the version that runs now.
     delivered_call = scratch(
         sender=Address, clock=float, call=Call, looked=int, current=bool, runs=bool
     )
-    running_call = scratch(call=Call)       # the rules of its operation run in this tick
+    running_call = scratch(call=Call)       # a call whose operation runs in this tick
 
     # --- accepts
 
     # The leader is about to log this call. Compiled rules tell the log which keys it touches.
     entering_call = scratch(command=Any, id=str, operation=str, arguments=Any)
-    excluded_call = scratch(id=str)         # it is delivered, and must not run
-    # What the sender may tell its client. Of several results, the least one counts.
+    excluded_call = scratch(id=str)         # a delivered call that must not run
+    # The result that the sender gives to its client. If a call has several, the least one counts.
     call_result = scratch(id=str, result=Result)
 
 
@@ -76,8 +77,9 @@ class LoggedCallRules(Answers, Catalog, LoggedCalls, Rounds, LogPort):
         LoggedCalls.logged.answer_list(id_, rows) & too_large_to_answer(rows)
     )
 
-    # --- remember. Another replica may have answered a copy of a free call early. So its id is
-    # --- pinned, and its refusal is not remembered, because that would void the copy
+    # --- remember the results. If the operation is free, another replica may have answered a copy
+    # --- of the call early. So the id is pinned, and a refusal is not remembered, because the log
+    # --- would then drop the copy that has succeeded
 
     Answers.new_answer(call.id, result, call.given, False) <= (
         LoggedCalls.running_call(call) & LoggedCalls.logged.result(call.id, result)
@@ -91,7 +93,7 @@ class LoggedCallRules(Answers, Catalog, LoggedCalls, Rounds, LogPort):
         & (pinned == either(call.given == True, call.retry == True))
     )
 
-    # --- tell the sender. Nothing in the base depends on this
+    # --- tell the sender the result. Nothing in the base depends on these rules
 
     LoggedCalls.call_result(id_, result) <= Answers.new_answer(id_, result, _, _)
     LoggedCalls.call_result(id_, result) <= (

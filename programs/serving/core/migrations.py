@@ -52,9 +52,9 @@ class Migrations(Program):
     open_closing = scratch(attempt=int, mark=str)
     # At a beat of the leader: all members have drained for this upgrade.
     wanted_mark = scratch(mark=str)
-    # A wanted mark for which nothing else keeps the group from closing.
+    # A mark in `wanted_mark` for which no member keeps this group from closing.
     ready_mark = scratch(mark=str)
-    # At a beat of the leader: how the leader's own trial has ended.
+    # At a beat of the leader: the result of the leader's own trial of the migration.
     own_result = scratch(attempt=int, problem=str)
     wanted_trial = table(attempt=int)   # the runtime tries the migration once per row
     # Why the last attempt to migrate to the offered version has failed.
@@ -65,13 +65,13 @@ class Migrations(Program):
     # Before the first tick: the offered version has a migration that this one lacks.
     migration_offer = input(version=str, mark=str)
     trial_result = input(attempt=int, problem=str)  # the runtime has tried the migration
-    # The rows have been through a migration of this name, whose rules had this hash.
+    # A migration that has been applied to the rows: its name, and a hash of its rules.
     finished_migration = table(name=Key(str), rules=str, durable=True)
     # This replica has missed a migration, so the runtime has emptied its tables.
     void_base = table(yes=bool, durable=True)
     # This group must wait for other groups before it closes or migrates.
     waiting_group = scratch(yes=bool)
-    led_group = scratch(yes=bool)   # another group decides all outcomes
+    led_group = scratch(yes=bool)   # another group decides the outcomes for this group
     closing_wish = scratch(attempt=int, mark=str)   # the leader shall log the closing
     outcome_wish = scratch(attempt=int, mark=str, problem=str)  # the leader shall log this outcome
 

@@ -1,10 +1,11 @@
 """How many free calls of each sender the log has. A *sender* is a replica with one disk.
 
-A sender numbers the calls that it answers early. Such a call is *final* when the base has its
-number. A service without free calls needs this, too: a token may come from an earlier version.
+A sender numbers the calls that it answers early. Such a call is *final* once the base has counted
+its number. A service without free calls needs this module, too, because a token may come from an
+earlier version that had free calls.
 
-At each start, a sender skips some numbers. If its disk is an older copy, it may have given these
-to calls that are lost. A token that names one of them is never satisfied.
+At each start, a sender skips some numbers. If its disk is an older copy, it may already have given
+these numbers to calls that are now lost. A token that names a skipped number is never satisfied.
 """
 
 from bloomish import Address, Key, Max, Program, _, notin, scratch, table, variables
@@ -27,10 +28,10 @@ class Progress(Program):
     sender_progress = known_as("senders", table(
         sender=Key(Address), sequence=Max(int), admitted=Max(int), durable=True
     ))
-    last_free_call = scratch(number=Max(int))       # the last that this sender has answered, or 0
+    last_free_call = scratch(number=Max(int))  # the number of this sender's last free call, or 0
     # At a start, a sender has skipped the numbers above `after`, up to `last`.
     own_skipped_span = table(sender=Key(Address), after=Key(int), last=Max(int), durable=True)
-    # The base has later calls of a sender, and none with such a number.
+    # The numbers above `after`, up to `last`, that a sender has skipped according to the log.
     skipped_span = table(sender=Key(Address), after=Key(int), last=Max(int), durable=True)
 
 

@@ -41,7 +41,8 @@ class QueryRules(LocalRuns, Queries, Replies, Requests, Sessions):
         Requests.ready_query(request, _) & LocalRuns.unexplained_run(request)
     )
 
-    # --- the barrier takes the place of the query. After its round, the query enters again
+    # --- the barrier goes to the log in place of the query. After the barrier's round, the query is
+    # --- submitted again, and runs
 
     Requests.new_request(request, Call(request, BARRIER, (), False, False), token) <= (
         Queries.new_query(request, _, token, True)

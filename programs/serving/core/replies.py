@@ -1,4 +1,4 @@
-"""Gives each request its one reply: a result, and a token for all that the result depends on."""
+"""Gives each request exactly one reply: a result, and a token for the state behind that result."""
 
 from bloomish import Any, Program, _, notin, output, scratch, variables
 from bloomish.programs.log.port import LogPort

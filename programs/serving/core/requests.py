@@ -1,7 +1,8 @@
 """Takes the requests of clients. A *request* is one attempt at a call, and gets exactly one reply.
 
-It first waits for its token: see `sessions.py`. If its id is then known, it gets the known result.
-Otherwise it is a query, or it is *fresh*, and other modules run it.
+A request first waits until this replica has the state that its token names: see `sessions.py`. If
+its id is then remembered, it gets the stored result. Otherwise it is a query, or it is *fresh*, and
+other modules run it.
 """
 
 from bloomish import (
@@ -27,27 +28,31 @@ call, entry, free, id_, kind, limit, me, name, number, request, result, sender =
 time, token = variables("time token")
 
 DROWSY = 2.0
-"""For how many seconds a replica turns requests away after a stall."""
+"""For how many seconds a replica turns requests away after its process was paused."""
 
 
 class Requests(Program):
     # --- provides
 
-    recent_stall = table(one=Key(int), time=float)  # this process has stood still until this time
-    timely_request = scratch(request=str, call=Call, token=Token)   # a new one, after no stall
-    ready_query = scratch(request=str, call=Call)   # the base has what its token names
-    ready_call = scratch(request=str, call=Call)    # the same, for a request that is no query
-    fresh_request = scratch(request=str, call=Call)     # its call is ready, and its id is unknown
+    recent_stall = table(one=Key(int), time=float)  # this process was paused until this time
+    # A new request that is not turned away.
+    timely_request = scratch(request=str, call=Call, token=Token)
+    # A query for which the base has all that its token names.
+    ready_query = scratch(request=str, call=Call)
+    ready_call = scratch(request=str, call=Call)    # the same for any other request
+    fresh_request = scratch(request=str, call=Call)     # a ready call whose id is not remembered
 
     # --- accepts
 
     capacity = const(ids=int)                       # how many given ids the service may remember
-    new_request = scratch(request=str, call=Call, token=Token)      # it arrives in this tick
-    stopped_request = scratch(request=str, result=Result)   # a new one that gets this result
-    renamed_request = scratch(request=str, call=Call)       # a new one that goes on as this call
+    # A request that arrives in this tick.
+    new_request = scratch(request=str, call=Call, token=Token)
+    # A new request that gets this result without running.
+    stopped_request = scratch(request=str, result=Result)
+    renamed_request = scratch(request=str, call=Call)  # a new request that continues as this call
     # A client waits until the free calls of its session are final.
     decision_request = known_as("decide", input(request=str, session=Token, latest=bool))
-    # Its stale tables are older than their bound, so no call of it may run outside the log.
+    # An operation whose stale tables are older than their bound, so it may not run outside the log.
     outdated_operation = scratch(name=str)
     known_result = scratch(request=str, result=Result)      # an earlier call had the same id
 
@@ -57,10 +62,10 @@ class RequestRules(Answers, Catalog, Clocks, Progress, Replies, Requests, Sessio
         Requests.decision_request(request, token, _)
     )
 
-    # --- a request may have lain unread while this process stood still. Meanwhile its client may
+    # --- a request may have waited unread while this process was paused. Meanwhile its client may
     # --- have retried it elsewhere, and the log may have forgotten the id
 
-    stall = scratch(yes=bool)       # the requests of this tick may be that old
+    stall = scratch(yes=bool)       # the requests of this tick may have waited during a pause
 
     Requests.recent_stall(0, now()) <+- (
         LogPort.beat(_) & Clocks.last_beat(_, time) & (now() - time > PATIENCE)
@@ -88,7 +93,7 @@ class RequestRules(Answers, Catalog, Clocks, Progress, Replies, Requests, Sessio
 
     # --- wait for the token. A local run must not share a tick with its input: see `local_runs.py`
 
-    local_operation = scratch(name=str)     # its calls may run outside the log
+    local_operation = scratch(name=str)     # an operation whose calls may run outside the log
 
     local_operation(name) <= (
         Catalog.operation(name, kind, free) & either(free == True, kind == "query")
@@ -100,13 +105,15 @@ class RequestRules(Answers, Catalog, Clocks, Progress, Replies, Requests, Sessio
     Sessions.entering_request(request, call, token.cluster, token.position, now()) <+ (
         Requests.timely_request(request, call, token) & local_operation(call.operation)
     )
-    # The view has the calls of this sender, even if the base lacks them.
+    # A request need not wait for this replica's own free calls, because the view already has them.
+    # The exception is `DECIDED`, which asks for calls that are final.
     Sessions.request_need(request, sender, as_record(entry, Need).number) <= (
         Requests.timely_request(request, call, token) & each(entry, token.needs)
         & LogPort.sender(me) & (sender == as_record(entry, Need).sender)
         & either(sender != me, call.operation == DECIDED)
     )
-    # But the disk of this sender may be an older copy, which has skipped the call.
+    # But the request must wait if this replica has skipped the call's number, because it runs on an
+    # older copy of its disk.
     Sessions.request_need(request, me, number) <= (
         Requests.timely_request(request, _, token) & each(entry, token.needs) & LogPort.sender(me)
         & (me == as_record(entry, Need).sender) & (number == as_record(entry, Need).number)
@@ -115,8 +122,8 @@ class RequestRules(Answers, Catalog, Clocks, Progress, Replies, Requests, Sessio
 
     # --- the id may be known
 
-    given_count = scratch(ids=int)          # how many ids of callers are remembered
-    excess_request = scratch(request=str)   # its given id would exceed the capacity
+    given_count = scratch(ids=int)          # how many given ids are remembered
+    excess_request = scratch(request=str)   # a request whose given id would exceed the capacity
 
     Requests.ready_query(request, call) <= (
         Sessions.ready_request(request, call) & Catalog.operation(call.operation, "query", _)

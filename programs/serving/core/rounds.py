@@ -1,8 +1,8 @@
 """The round that the log applies in this tick: its commands, and its time.
 
-A *position* is the number of a round. The *log's time* is the greatest clock in the log, and never
-goes back. The protocol uses only that. The rules of the service see the *agreed time*: the log's
-time, less what operators have set back.
+A *position* is the number of a round. The *log's time* is the greatest clock reading in the log,
+and never goes back. The protocol uses only the log's time. The rules of the service see the *agreed
+time*: the log's time minus the seconds by which operators have set it back.
 """
 
 from bloomish import Max, Program, _, as_record, notin, protocol, scratch, table, variables
@@ -19,16 +19,18 @@ class Rounds(Program):
     # A command of this round. If a rule has failed on the command, `runs` is false, but its clock
     # still advances the log's time.
     round_command = scratch(command=Command, runs=bool)
-    round_end = scratch(position=int)       # this tick has a round, and this position follows it
+    # The position after this tick's round; empty in a tick without a round.
+    round_end = scratch(position=int)
     round_epoch = scratch(epoch=int)        # the epoch of this round, or else of the next one
-    round_time = scratch(time=float)        # the log's time with the commands of this round
+    round_time = scratch(time=float)        # the log's time, including this round's commands
     # The log's time before this round.
     log_time = known_as("agreed", table(time=Max(float), durable=True))
     setback = scratch(seconds=float)        # how far the agreed time is behind the log's time
 
 
 class RoundRules(Rounds, LogPort):
-    # The base may depend only on what the log decides. Otherwise each round waits for a sync.
+    # The base may depend only on what the log decides. Otherwise each round would have to wait for
+    # a sync.
     protocol(
         by=("the log", "proofs that the place of a free call cannot matter"),
         ordered=(LogPort.member, Rounds.round_epoch),

@@ -38,14 +38,14 @@ class Sessions(Program):
     # A free call that must reach the base before the request may run.
     request_need = scratch(request=str, sender=Address, number=int)
     blocked_request = scratch(request=str)      # a request that must go on waiting
-    # A request that keeps waiting for other replicas after `SESSION_PATIENCE`.
+    # A request that keeps waiting for other replicas, even after `SESSION_PATIENCE` seconds.
     patient_request = scratch(request=str)
 
 
 class SessionRules(Clocks, Progress, Replies, Sessions, LogPort):
     # A request that is entering or waiting.
     open_request = scratch(request=str, call=Call, cluster=str, position=int, since=float)
-    foreign_request = scratch(request=str)                  # its token comes from another cluster
+    foreign_request = scratch(request=str)  # a request with a token of another cluster
     # A request that is given up without running, with its error.
     dropped_request = scratch(request=str, result=Result)
 

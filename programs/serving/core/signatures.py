@@ -1,7 +1,8 @@
 """Recognises a repeated call after an upgrade has changed the parameters of its operation.
 
 The id of a call is a hash of its key and its named arguments, so it changes with the parameters.
-The runtime therefore stores the earlier signature at the switch. It stays for as long as ids do.
+The runtime therefore stores the earlier signature when the version changes. The signature is kept
+for as long as ids are.
 
 1. A call with a given id gets these signatures instead of a result. A client of release 0.5.0 ends
    with the error that comes with them.
@@ -28,7 +29,8 @@ call, clock, id_, name, number, offset, request, result, seconds, text, texts, t
 class Signatures(Program):
     # --- accepts
 
-    # At this time of the log, the parameters of an operation have changed as the text says.
+    # At this time of the log, an upgrade changed the parameters of an operation. `text` describes
+    # the change.
     earlier_signature = table(
         operation=Key(str), number=Key(int), time=float, text=str, durable=True
     )
@@ -48,7 +50,7 @@ class SignatureRules(Answers, Clocks, Requests, Rounds, Signatures, LogPort):
 
     # A new request whose caller gave an idempotency key.
     keyed_request = scratch(request=str, call=Call)
-    # A keyed request, unless this replica lacks the state.
+    # A request in `keyed_request`, unless this replica lacks the state.
     usable_request = scratch(request=str, call=Call)
     recalled_id = scratch(request=str, id=str)  # a request that only looks up the result of this id
     signature_list = scratch(operation=str, texts=tuple)    # pairs of number and text

@@ -1,9 +1,10 @@
-"""Bounds the age of the stale tables that calls read outside the log.
+"""Limits how old the stale tables may be that a call reads outside the log.
 
-A replica is *current* as of the moment at which it has sent a barrier that the log has applied here
-since. It then has every change that was answered before that moment. A heartbeat would not show
-that. So the replica sends a new barrier three times within the shortest bound. Beyond its bound, a
-call goes to the log, and a query is turned away.
+A replica sends a *barrier*, a command that does nothing, through the log. Once the replica has
+applied that barrier, it has every change that was answered before the barrier was sent. So it is
+*current* as of that moment. A heartbeat would not prove that. The replica sends three barriers
+within the shortest bound. If a stale table is older than its bound, a call goes to the log, and a
+query is turned away.
 """
 
 from bloomish import (
@@ -22,9 +23,11 @@ call, me, name, request, result, seconds, time = variables(
 )
 
 MARGIN = 0.05
-"""By how many seconds a bound is cut short. The runtime overlooks smaller steps of the clock."""
+"""The seconds that are subtracted from each bound, because the runtime does not notice smaller
+steps of the clock.
+"""
 PATIENCE = 1.0
-"""After how many seconds without its result a barrier is followed by another one."""
+"""If a barrier has no result after this many seconds, the replica sends another one."""
 NOT_CURRENT = "this replica has not yet learnt whether its stale tables are current"
 
 
@@ -37,9 +40,10 @@ class StaleReads(Program):
 
     # --- accepts
 
-    stale_bound = const(operation=Key(str), seconds=float)  # the shortest one of its stale tables
-    # The wall clock has been set back, as measured against a steady clock that also counts
-    # suspends.
+    # The shortest bound of the stale tables that an operation reads.
+    stale_bound = const(operation=Key(str), seconds=float)
+    # The wall clock has been set back. The runtime notices that by comparing it with a monotonic
+    # clock that keeps running during a suspend.
     backward_step = input(yes=bool)
 
 

@@ -1,4 +1,4 @@
-"""Makes a fresh call a command of the log, and answers when this replica applies that command.
+"""Submits a fresh call to the log, and answers it when this replica applies its command.
 
 The call first waits until the log has all free calls that this replica had answered before it.
 An id has at most one command under way. Further requests with that id wait for the same command.
@@ -26,8 +26,8 @@ since, until = variables("since until")
 class Submissions(Program):
     # --- provides
 
-    # A call that waits for a majority, or until the log has the free call number `behind`. Its id
-    # was not yet remembered at the log position `looked`.
+    # A call that waits for a majority, or until the log has this replica's free calls up to the
+    # number `behind`. At the log position `looked`, its id was not remembered.
     queued_call = table(id=Key(str), call=Call, looked=int, behind=int, since=float)
     # A call whose command is under way, and that command's clock.
     submitted_call = table(id=Key(str), clock=float)

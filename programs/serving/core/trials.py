@@ -1,7 +1,8 @@
 """Tries a call that may take long, before it enters the log. This module has no interface.
 
-No replica may give up a command by itself. So the call first runs here, under its time limit and
-without any effect. If it exceeds a limit, it fails, and no other replica ever sees it.
+A replica may not abandon a command of the log by itself, because the replicas would then differ. So
+the call first runs at this replica alone, under its time limit and without any effect. If it
+exceeds a limit, it fails, and no other replica ever sees it.
 """
 
 from bloomish import _, min_, notin, scratch, variables
@@ -19,10 +20,11 @@ call, id_, kind, me, message, number, request = variables("call id_ kind me mess
 
 
 class TrialRules(Catalog, LocalRuns, Progress, Requests, Sessions, Submissions, LogPort):
-    trial = scratch(request=str, call=Call)         # the call runs only to see whether it ends
+    trial = scratch(request=str, call=Call)  # a call that runs only to see whether it finishes
     failed_trial = scratch(id=str, message=str)     # a trial of this call has exceeded a limit
 
-    # The trial of an ordered call reads the base, which must have the pending calls.
+    # The trial of an ordered call reads the base. So it waits until the base has this replica's
+    # pending calls.
     Sessions.request_need(request, me, number) <= (
         Requests.timely_request(request, call, _) & Catalog.slow_operation(call.operation)
         & Progress.own_backlog(_) & Catalog.operation(call.operation, kind, False)

@@ -1,8 +1,9 @@
 """Applies a bundle to the base, at every replica. From then on, its calls are final.
 
 A bundle has a round of its own. It runs no rule of the service, so it cannot fail. A call whose id
-is remembered is left out: another replica has answered a copy, and that one came first. The calls
-of another generation are all left out, and do not count as admitted.
+is remembered is left out, because another replica has answered a copy of it that reached the log
+first. If the bundle is of another generation (see `generations.py`), all its calls are left out,
+and do not count as admitted.
 """
 
 from bloomish import Address, Any, Program, _, as_record, each, greatest, notin, scratch, variables
@@ -58,9 +59,9 @@ class AdmissionRules(Admissions, Answers, Generations, Progress, Rounds, LogPort
         Admissions.admitted_call(call)
     )
 
-    # --- after a start, a sender skips some call numbers, and its next call reports which. Record
-    # --- the skipped numbers, except those that the base already has. These exist if the sender
-    # --- runs on an older copy of its disk
+    # --- after a start, a sender skips some call numbers, and its next call reports them. Record
+    # --- the skipped numbers, except those of calls that the base already has. The base has such
+    # --- calls if the sender runs on an older copy of its disk
 
     # A range of numbers that a call of this round reports as skipped.
     told_range = scratch(sender=Address, after=int, last=int)

@@ -1,7 +1,8 @@
-"""Finds out whether the base obeys the invariants. The proofs of free calls assume that.
+"""Checks that the base obeys the invariants, which the proofs of free calls assume.
 
 A new version may have invariants that old rows violate. So a replica audits its base once in each
-epoch, and again while it finds a violation. Compiled rules refuse it if an invariant has rows.
+epoch, and repeats the audit for as long as it finds a violation. The audit is a local run, which
+compiled rules refuse if an invariant has rows.
 """
 
 from bloomish import Program, _, notin, scratch, table, variables
@@ -13,13 +14,14 @@ from bloomish.programs.serving.records import AUDIT
 epoch, number, other = variables("epoch number other")
 
 AUDIT_BEATS = 50
-"""After how many beats a replica audits a state again that had violations."""
+"""A failed audit is repeated after at most this many beats."""
 
 
 class Audits(Program):
     # --- provides
 
-    legal_epoch = known_as("legal", table(epoch=int, durable=True))     # an audit in it has passed
+    # An epoch whose audit has passed.
+    legal_epoch = known_as("legal", table(epoch=int, durable=True))
 
 
 class AuditRules(Audits, LocalRuns, LogPort):

@@ -1,7 +1,8 @@
 """Sends the oldest pending calls to the log as one command, a *bundle*.
 
-The log keeps no order among the commands of a sender, so only one bundle is under way. It stays on
-the disk, and is sent again after a restart, until the base has its sequence number.
+The log keeps no order among the commands of a sender, so a sender has only one bundle under way.
+That bundle stays on the disk, and is sent again after a restart, until the base has its sequence
+number.
 """
 
 from bloomish import (
@@ -35,7 +36,8 @@ class BundleRules(Bundles, Clocks, Generations, PendingCalls, Progress, LogPort)
     stored_bundle = known_as("bundle", table(
         sender=Key(Address), sequence=int, command=Command, durable=True
     ))
-    unlogged_bundle = scratch(sender=Address, command=Command)  # the base lacks this stored bundle
+    # A stored bundle that the base lacks.
+    unlogged_bundle = scratch(sender=Address, command=Command)
 
     unlogged_bundle(me, command) <= (
         stored_bundle(me, sequence, command) & LogPort.sender(me) & Progress.own_progress(last, _)
@@ -49,12 +51,14 @@ class BundleRules(Bundles, Clocks, Generations, PendingCalls, Progress, LogPort)
     # --- the next bundle
 
     bundle_time = scratch(time=float)           # this tick makes a bundle, with this clock
-    call_size = scratch(number=int, size=int)   # the bytes of a pending call, or two zeros
-    size_list = scratch(sizes=Any)              # all these pairs, in their order
+    # The size of each pending call in bytes; also the row (0, 0).
+    call_size = scratch(number=int, size=int)
+    size_list = scratch(sizes=Any)              # all rows of `call_size`, sorted
     bundle_end = scratch(covered=int)           # the calls up to this number fit into the bundle
     covered_list = scratch(calls=Any)           # the pending calls that fit, if there are any
     bundle_content = scratch(calls=Any)         # the calls that the bundle carries
-    seen_position = scratch(position=int)       # a call of a later bundle has seen the log so far
+    # A log position that a call of a later bundle has seen, or may see.
+    seen_position = scratch(position=int)
     bundle_floor = scratch(position=int)        # the least seen position: see `pins.py`
 
     Bundles.bundle_wish(True) <= Progress.own_backlog(_)

@@ -1,7 +1,8 @@
-"""Runs a fresh call of a free operation on the view. If it succeeds, it is answered, and pending.
+"""Runs a fresh call of a free operation on the view, and answers it at once if it succeeds.
 
-Any other outcome sends the call to the log, because only the log may refuse. But a call that
-exceeds a limit fails here, so that it cannot stop the other replicas.
+The answered call is then *pending* until the log has it. With any other outcome the call goes to
+the log, because only the log may refuse a call. But a call that exceeds a limit fails here, so that
+it cannot stop the other replicas.
 """
 
 from bloomish import (
@@ -28,7 +29,7 @@ call, entry, epoch, id_, last, me, message, name, number, rank, request = variab
 result, rows, saw, size_, time, write, writes = variables("result rows saw size_ time write writes")
 
 MOST_PENDING = 100_000
-"""While so many calls are pending, no further one is answered early."""
+"""While this many calls are pending, no further call is answered early."""
 
 
 class EarlyCalls(Program):
@@ -43,9 +44,9 @@ class EarlyCallRules(
     Audits, Catalog, Draining, EarlyCalls, Generations, LocalRuns, PendingCalls, Progress, Replies,
     Requests, Submissions, LogPort,
 ):
-    # --- which calls run early. A retry with an id that the client has made up must go to the log:
-    # --- another replica may have answered the first attempt, and such an id is not remembered for
-    # --- long
+    # --- which calls run early. A retry with an id that the client library generated must go to the
+    # --- log: another replica may have answered the first attempt, and such an id is not remembered
+    # --- for long
 
     full_backlog = scratch(yes=bool)        # too many calls are pending
 

@@ -26,21 +26,22 @@ amount, clock, grant, grants, held, id_, key, me, member, name, number, other = 
 rank, time, write = variables("rank time write")
 
 REPEAT_SECONDS = 5.0
-"""After how long a holder sends its command again."""
+"""After this many seconds, a holder repeats the command that gives its rights back."""
 AT_ONCE = 1000
-"""How many keys one command gives back."""
+"""The most keys whose rights one command gives back."""
 
 
 class Escrow(Program):
     # --- accepts
 
-    wanted_amount = scratch(id=str, key=Any, amount=int)    # an early call lowers a key by so much
+    # An early call lowers a key by this amount.
+    wanted_amount = scratch(id=str, key=Any, amount=int)
 
 
 class EscrowRules(Catalog, Clocks, Escrow, LocalRuns, PendingCalls, Rights, LogPort):
     own_right = scratch(key=Any, grant=int, amount=int)     # a valid right of this replica
     owed_amount = scratch(key=Any, amount=int)  # how much of a key the pending calls spend
-    # This replica spends no more of this grant.
+    # A grant from which this replica spends no more.
     yielded_grant = known_as("yielded", table(key=Any, grant=int, durable=True))
 
     own_right(key, grant, amount) <= (
@@ -50,11 +51,12 @@ class EscrowRules(Catalog, Clocks, Escrow, LocalRuns, PendingCalls, Rights, LogP
         PendingCalls.pending_write(_, write) & (as_record(write, Spending).table == SPEND)
     )
 
-    # --- an early call. If the calls of a tick need more than there is, the least ids go first
+    # --- an early call. If the calls of a tick need more than the rights allow, the calls with the
+    # --- smallest ids are served first
 
     # An amount that an early call wants, unless the call is refused or fails.
     demand = scratch(id=str, key=Any, amount=int)
-    usable_amount = scratch(key=Any, amount=int)            # what the calls of this tick may take
+    usable_amount = scratch(key=Any, amount=int)  # the rights that this tick's calls may spend
     # A demand that the usable amount would cover if it were the only one.
     modest_demand = scratch(id=str, key=Any, amount=int)
     total_demand = scratch(key=Any, amount=int)             # the sum of the modest demands
@@ -94,10 +96,10 @@ class EscrowRules(Catalog, Clocks, Escrow, LocalRuns, PendingCalls, Rights, LogP
     LocalRuns.local.write(id_, Spending(SPEND, key, amount)) <= demand(id_, key, amount)
 
     # --- yield rights that are idle or recalled. A replica that is cut off keeps its idle rights,
-    # --- because it could not hand them back anyway
+    # --- because it could not give them back anyway
 
     recent_use = table(key=Key(Any), time=float)    # a call has asked for the key at this time
-    review_time = scratch(time=float)               # once a second, while a majority is heard
+    review_time = scratch(time=float)  # once a second, while this replica hears from a majority
 
     recent_use(key, now()) <+- modest_demand(_, key, _)
     recent_use(key, now()) <+- Rights.new_right(key, member, _, _) & LogPort.own_member(member)

@@ -1,9 +1,10 @@
-"""Keeps the edits of an operator apart from free calls, whose proofs know nothing of them.
+"""Keeps an operator's edits apart from free calls, because the proofs of free calls ignore edits.
 
 An edit of a table that free calls depend on enters the log only when all members have drained, and
 counts only in that epoch. It then begins a new *generation*, as an upgrade does. Pending calls,
-bundles and escrow rights name their generation, and end with it. So the log also turns away the
-calls of a replica that has forgotten its drain, because it runs on an older copy of its disk.
+bundles and escrow rights carry the name of their generation, and are void once it ends. That
+protects against a replica that runs on an older copy of its disk, and has forgotten that it
+drained: the log turns its calls away.
 """
 
 from bloomish import (
@@ -33,11 +34,12 @@ NOT_DRAINED = "free calls depend on these rows, so all members must drain first;
 class Generations(Program):
     # --- provides
 
-    generation = scratch(name=str)      # the version, and the last edit that has needed a drain
+    generation = scratch(name=str)  # the version, plus the id of the last edit that needed a drain
 
     # --- accepts
 
-    early_table = const(table=str)      # free calls read or write it, perhaps through an invariant
+    # A table that free calls read or write, perhaps through an invariant.
+    early_table = const(table=str)
 
 
 class GenerationRules(
@@ -53,9 +55,9 @@ class GenerationRules(
 
     # --- before the log. The client retries until all members have drained
 
-    # An edit waits for this member.
+    # Asks a member to drain, because an edit waits for that.
     drain_request = sent_as("Generations.drain", channel(to=Address))
-    drain_wish = table(one=Key(int), beats=int)     # this replica drains for so many more beats
+    drain_wish = table(one=Key(int), beats=int)     # for how many more beats this replica drains
     blocker_list = scratch(replicas=(str, ...))     # the members that have not drained
 
     Edits.held_request(request) <= (
@@ -84,7 +86,8 @@ class GenerationRules(
 
     # --- in the log
 
-    draining_edit = scratch(id=str, epoch=int)      # it runs, and has needed a drain in this epoch
+    # A running edit that needs a drain, and the epoch in which the members drained.
+    draining_edit = scratch(id=str, epoch=int)
 
     draining_edit(id_, epoch) <= (
         Edits.delivered_edit(id_, epoch, edit) & (edit.kind == WRITE)

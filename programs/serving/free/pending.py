@@ -1,7 +1,7 @@
 """Keeps the free calls that this replica has answered, until the base has them.
 
-After a start, their numbers go on from the time in microseconds. So a replica with an older copy of
-its disk uses no number twice, and the log takes its new calls.
+After a start, the numbers of these calls continue from the time in microseconds. So a replica with
+an older copy of its disk uses no number twice, and the log accepts its new calls.
 """
 
 from bloomish import (
@@ -24,10 +24,10 @@ class PendingCalls(Program):
 
     # A stored call that the base lacks, and can still get.
     pending_call = scratch(number=int, id=str, saw=int, size=int, call=Pending)
-    # A `Write` of a pending call. The view is the base with these, applied in their order.
+    # A `Write` of a pending call. The view is the base with these writes, applied in their order.
     pending_write = known_as("unlogged", scratch(number=int, write=Any))
     pending_count = scratch(calls=int)      # how many calls are stored
-    used_number = table(number=Max(int))    # the next call gets a greater number
+    used_number = table(number=Max(int))    # the next call gets a number greater than this one
     expulsion = scratch(yes=bool)           # this replica is not a member of the epoch
 
     # --- accepts
@@ -75,9 +75,10 @@ class PendingCallRules(Answers, Generations, PendingCalls, Progress, LogPort):
 
     # A stored call that the base lacks, and that is of another generation or of a removed replica.
     stranded_call = scratch(generation=str, call=Pending)
-    # A stranded call of an earlier generation. It stays lost even if the disk is confirmed.
+    # A stranded call of an earlier generation. It stays in `lost_call` even if the other members
+    # confirm this replica's disk.
     overtaken_call = known_as("overtaken", table(id=str, durable=True))
-    # The log can never take this call. `status` names it.
+    # A call that the log can never take. `bloomish status` lists it.
     lost_call = known_as("lost", table(sender=Address, id=str, writes=Any, durable=True))
 
     stranded_call(name, call) <= (

@@ -1,8 +1,9 @@
 """Keeps a pinned id until no replica can have a copy of its call. This module has no interface.
 
-A caller may repeat an id at another replica, and both may answer early. The first copy in the log
-counts, so its id must outlive the other copy. Each bundle reports a *floor*: the later calls of its
-sender have seen the log up to there. A batch of pinned ids stays until all floors have passed it.
+A caller may repeat an id at another replica, and both replicas may answer early. Only the first
+copy in the log counts, so the id must be remembered until the other copy has arrived or is dropped.
+Each bundle reports a *floor*: a log position that all later calls of its sender have seen. A batch
+of pinned ids stays until the floors of all members have passed it.
 """
 
 from bloomish import Address, Key, Max, _, here, notin, scratch, table, variables
@@ -18,7 +19,8 @@ bundle, least, member, position, replica = variables("bundle least member positi
 class PinRules(Admissions, Answers, Bundles, LogPort):
     # The greatest floor that a replica has reported.
     replica_floor = known_as("floors", table(replica=Key(Address), position=Max(int), durable=True))
-    passed_batch = scratch(replica=Address, position=int)   # it has expired; this floor is past it
+    # An expired batch that this replica's floor has passed.
+    passed_batch = scratch(replica=Address, position=int)
 
     BASE = (replica_floor,)
 
@@ -34,8 +36,9 @@ class PinRules(Admissions, Answers, Bundles, LogPort):
 
     # --- an idle replica must report its floor, too
 
-    current_replica = scratch(replica=Address, position=int)    # it is past this overdue batch
-    lagging_replica = scratch(replica=Address, position=int)    # a member that is not past it
+    # A replica whose floor has passed the overdue batch at this position.
+    current_replica = scratch(replica=Address, position=int)
+    lagging_replica = scratch(replica=Address, position=int)    # a member whose floor is behind it
 
     current_replica(replica, position) <= (
         Answers.overdue_batch(True, position) & replica_floor(replica, least) & (least >= position)

@@ -19,7 +19,7 @@ call, me, member, number, replica, request, sender = variables(
 class Polls(Program):
     # --- accepts
 
-    polling_query = const(query=str)        # it reads a table that free calls write
+    polling_query = const(query=str)        # a query that reads a table that free calls write
 
 
 class PollRules(Polls, Progress, Queries, Sessions, LogPort):
@@ -27,7 +27,7 @@ class PollRules(Polls, Progress, Queries, Sessions, LogPort):
     member_node = scratch(replica=Address)              # a replica of the epoch
     # A replica asks a member for its last free call.
     poll = sent_as("LatestReads.poll", channel(to=Address, replica=Address, request=str))
-    # The member names its sender, and the number of that call.
+    # The member answers with its sender, and the number of its last free call.
     poll_reply = sent_as("LatestReads.polled", channel(
         to=Address, request=str, replica=Address, sender=Address, number=int
     ))

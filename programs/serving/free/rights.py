@@ -1,4 +1,4 @@
-"""Escrow in the base: a replica may lower a counter without the log, as far as its *rights* go.
+"""Escrow in the base: a replica may lower a counter without the log, up to its *rights*.
 
 The rights to a key never add up to more than its value. The rest is *spare*. A key is a tuple that
 begins with the name of the counter.
@@ -35,7 +35,9 @@ name, number, result, sender, share, time, write = variables(
 )
 
 QUIET_SECONDS = 10.0
-"""For how long a recalled key gets no grant, and unused rights stay with their holder."""
+"""For how many seconds a recalled key gets no new grant. Unused rights stay with their holder for
+the same time.
+"""
 HELD_ELSEWHERE = (
     "replicas hold the escrow rights that the call needs, and have not given them back\n"
     "  help: `bloomish status` names them; if one is down, start it or remove it"
@@ -50,12 +52,12 @@ class Rights(Program):
     valid_right = scratch(key=Any, member=Member, grant=int, amount=int)
     # A right that this round grants.
     new_right = scratch(key=Any, member=Member, grant=int, amount=int)
-    # At this time of the log, a call has lacked the rights to a key.
+    # A key for which a call lacked the rights, and the log's time when that happened.
     recalled_key = known_as("recalled", table(key=Key(Any), time=float, durable=True))
 
     # --- accepts
 
-    # The operations of the class escrow.
+    # The operations whose class is `escrow`.
     escrow_operation = known_as("escrowed", const(operation=str))
     lowered_value = scratch(id=str, key=Any, left=int)  # a logged call lowers a key to `left`
 
@@ -102,10 +104,11 @@ class RightRules(Admissions, Generations, LoggedCalls, Rights, Rounds, LogPort):
         new_second(clock) & Rights.recalled_key(key, time) & (time + QUIET_SECONDS <= clock)
     )
 
-    # --- a grant raises the rights of a member to its share. More calls do not add to that
+    # --- a grant raises the rights of a member to its share. Further calls do not raise them beyond
+    # --- that share
 
     member_count = scratch(count=int)       # how many members the epoch has
-    # A call of this member has succeeded, and has left so much of a key spare.
+    # A call from this member has succeeded, and has left the amount `spare` of a key unreserved.
     spare_amount = scratch(key=Any, member=Member, spare=int)
 
     member_count(count()) <= LogPort.member(_)
@@ -131,7 +134,7 @@ class RightRules(Admissions, Generations, LoggedCalls, Rights, Rounds, LogPort):
 
     # --- a bundle spends rights, and a command of their holder ends them
 
-    spent_amount = scratch(key=Any, amount=int)     # what the bundle of this round takes of a key
+    spent_amount = scratch(key=Any, amount=int)     # how much of a key this round's bundle spends
     returned_grant = scratch(grant=Grant)  # a grant that a command of this round gives back
 
     spent_amount(as_record(write, Spending).key, sum_(as_record(write, Spending).amount)) <= (

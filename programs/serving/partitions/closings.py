@@ -1,11 +1,12 @@
-"""Closes a group, so that its locks go away and no new ones come.
+"""Closes a group to new calls, so that its locks are released and no new ones are taken.
 
 - Before an upgrade, a group turns away new commits. The version changes only after a command has
   found no lock. So the writes of a commit always meet the tables that they were made for.
 - For a backup, a group turns away all calls for some seconds. If all groups do so at once, and none
   has a lock, then no commit is under way, and their stores show one moment.
 
-Either ends with its epoch. Queries of one key go on.
+Both kinds of closing end with their epoch, at the latest. Queries of a single key are still
+answered.
 """
 
 from bloomish import (
@@ -27,13 +28,14 @@ closing, command, epoch, id_, me, name, offset, seconds, time, until = variables
 )
 
 UPGRADE, NEVER = "", 1e18
-"""The name and the end of the closing for an upgrade."""
+"""The name and the end time of the closing for an upgrade."""
 
 
 class Closings(Program):
     # --- accepts
 
-    # An operator closes the group for some seconds. The same name with 0 seconds ends that.
+    # An operator closes the group for some seconds. A request with the same name and 0 seconds
+    # reopens it.
     pause_request = known_as("pause", input(request=str, name=str, seconds=float))
     # Set at a beat of the leader if the closing must wait for other groups.
     postponed_closing = scratch(yes=bool)

@@ -5,8 +5,8 @@
 2. One group runs the call in its log. That decides it. This is the group of the call's anchor, or
    else the last group, which then needs no lock. `endings.py` spreads the outcome.
 
-Each step from group to group is a debt. So no single node has a part that another one could not
-take over.
+Each step from one group to the next is a debt: see `debts.py`. So any node of a group can take over
+the work of any other.
 """
 
 from typing import Any
@@ -46,20 +46,23 @@ class Commits(Program):
     deciding_commit = scratch(id=str, commit=Commit, runs=bool)     # a commit that this round runs
     # A commit that this round decides, with its result.
     commit_outcome = scratch(id=str, commit=Commit, result=Result)
-    group_writes = scratch(id=str, group=int, writes=Any)   # what a success writes in a group
+    # The writes of a successful commit in a group.
+    group_writes = scratch(id=str, group=int, writes=Any)
 
     # --- accepts
 
-    split_table = const(table=str)      # the groups share its rows; group 0 has all other tables
-    cargo = scratch(id=str, row=Any)    # a row for the commit, after the name of its table
+    # A table whose rows are split among the groups; group 0 holds all other tables.
+    split_table = const(table=str)
+    cargo = scratch(id=str, row=Any)  # a row that the commit reads, prefixed with its table's name
 
 
 class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort):
-    # A cleared commit, unless it must first go to its first group.
+    # A commit that gets its keys in this group. A commit that must first go to its first group is
+    # excluded.
     present_commit = scratch(id=str, commit=Commit, runs=bool)
     deciding_group = scratch(id=str, group=int)     # the group that will run a cleared commit
-    next_group = scratch(id=str, group=int)         # the lowest later group with one of its keys
-    # A present commit that does not run in this round.
+    next_group = scratch(id=str, group=int)  # the next higher group that has a key of the commit
+    # A commit in `present_commit` that does not run in this round, and so locks its keys.
     locking_commit = scratch(id=str, commit=Commit)
 
     Debts.new_debt(first, VISIT, Commit(call, command.sender, command.clock, NONE, NONE)) <= (
@@ -96,8 +99,9 @@ class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort)
         present_commit(id_, commit, _) & notin(Commits.deciding_commit(id_, _, _))
     )
 
-    # The keys of these commands are locked, so no other command of their round can have them.
-    # A `Commit` begins with its call, like an `Ending`.
+    # The keys of these commands are already locked, so no other command of their round can touch
+    # them. Their id therefore serves as their key. Reading the body as an `Ending` also works for a
+    # `Commit`, because both begin with the call.
     LogPort.command_keys(command, (call.id,)) <= (
         LogPort.entering_command(_, command) & (kind == as_record(command, Command).kind)
         & either(kind == RUN, kind == FINISH)
@@ -135,7 +139,8 @@ class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort)
 
     # --- 2. run. The rules of a commit read `cargo`, and only report their writes
 
-    placed_write = scratch(id=str, group=int, write=Any)    # a write of a success, with its group
+    # A write of a successful commit, with the group that gets it.
+    placed_write = scratch(id=str, group=int, write=Any)
     placed_list = scratch(id=str, group=int, writes=Any)    # all writes of a commit for one group
     oversized_commit = scratch(id=str)  # a commit whose result or writes do not fit into a command
 

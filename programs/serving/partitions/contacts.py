@@ -1,6 +1,8 @@
-"""Which node of another group gets a message: its leader, or else the one that failed least lately.
+"""Chooses the node of another group that gets a message.
 
-All of this is only a hint. Any member of a group takes a message, and passes it on to its leader.
+That node is the group's leader if it is known, or else the node whose last failure to answer is the
+oldest. The choice is only a hint: any member of a group takes a message, and passes it on to its
+leader.
 """
 
 from bloomish import (
@@ -16,7 +18,7 @@ configuration, leader, me, member, node, number, other, time = variables(
 )
 
 ANNOUNCE_BEATS = 50
-"""After how many beats a group whose members may have changed tells the others again."""
+"""The number of beats between two announcements of a group's members to the other groups."""
 
 
 class Contacts(Program):
@@ -31,7 +33,7 @@ class Contacts(Program):
     group_role = known_as("groups", const(number=Key(int), role=Address))
     own_group = const(number=int)                       # the group of this replica
     group_count = const(groups=int)                     # how many groups there are
-    declared_node = scratch(group=int, node=Address)    # the roster of a group has this node
+    declared_node = scratch(group=int, node=Address)    # a node in the roster of a group
     # A node of another group that gets an answer from this replica.
     answered_node = scratch(node=Address)
     missed_node = scratch(node=Address)         # a node that has not answered in time
@@ -40,8 +42,8 @@ class Contacts(Program):
 class ContactRules(Contacts, LogPort):
     # --- the members of the other groups
 
-    # The leader of a group tells the other groups who its members are, once these may differ from
-    # the founders.
+    # The leader of a group tells the other groups who its members are. It does so only after the
+    # first epoch, whose members they know from the roster.
     announcement = sent_as("Contacts.announcement", channel(
         to=Address, group=int, configuration=Configuration
     ))
@@ -67,7 +69,8 @@ class ContactRules(Contacts, LogPort):
 
     # With each answer, a node tells who leads its group.
     leader_notice = sent_as("Contacts.led_by", channel(to=Address, group=int, leader=Address))
-    # Each group's leader by the last notice, until that node fails to answer.
+    # The leader of each group according to the last notice. The row is deleted if that node fails
+    # to answer.
     foreign_leader = table(group=Key(int), node=Address)
     last_miss = table(node=Key(Address), time=Max(float))   # when a node has last failed to answer
     # `last_miss` for every foreign node, or 0 if it has none.

@@ -1,7 +1,8 @@
-"""Says whether the states of one replica of each group show one moment.
+"""Says whether the states of one replica from each group form a consistent cut.
 
-They do if no group has a lock, and each has logged exactly the debts that the others have incurred.
-A commit that some of these states have, and others lack, would leave a lock or a debt in between.
+They do if no group has a lock, and each group has logged exactly the debts that the others have
+incurred. If a commit were in some of these states and not in others, it would leave a lock or an
+unpaid debt.
 """
 
 from collections.abc import Mapping, Sequence
@@ -18,10 +19,11 @@ Tables = Mapping[str, Sequence[tuple[Any, ...]]]
 
 
 def why_no_cut(groups: Mapping[str, Tables], pause: str | None = None) -> str:
-    """Return why these states are not those of one moment, or "".
+    """Return why these states do not form a consistent cut, or "" if they do.
 
-    `groups` has the `TABLES` of each role, in the order of the groups. With `pause`, they must also
-    be paused under that name. Then no group has a call that came after one that another lacks.
+    `groups` has the `TABLES` of each role, in the order of the groups. With `pause`, all groups
+    must also be paused under that name. That ensures that if one state has a call, the others have
+    all calls that came before it.
     """
     for role, tables in groups.items():
         if pause is not None and all(row[0] != pause for row in tables.get(CLOSINGS, ())):

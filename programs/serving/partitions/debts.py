@@ -1,10 +1,11 @@
 """Gets a command from the log of one group into the log of another one, exactly once.
 
-Such a command is a *debt*. It is part of the base, so it outlives any minority of its group. All
-replicas give it the same number. For the other log, the whole group is then one sender, whose
-repeated commands it drops. The group forgets the debt when its own log says that it is paid.
+Such a command is a *debt*. It is part of the base, so it survives the loss of any minority of its
+group. All replicas give a debt the same number. So the other log treats the whole group as one
+sender, and drops its repeated commands. The group forgets the debt when its own log says that the
+debt is paid.
 
-Debts need no order: a commit makes its next one only when the last one is logged.
+Debts need no order, because a commit makes its next debt only when the previous one is logged.
 """
 
 from bloomish import (
@@ -25,7 +26,9 @@ body, command, entry, first, kind, leader, low, mark, me, name, node, number, ot
 payment, payments, rank, session, time = variables("payment payments rank session time")
 
 LEADER_BEATS, FOLLOWER_BEATS = 3, 15
-"""After how many beats a replica repeats a debt. A follower helps a leader whose links are cut."""
+"""After how many beats a leader and a follower repeat a debt. Followers repeat it too, in case the
+leader's links to the other group are cut.
+"""
 WINDOW = 1000
 """How many debts to one group are repeated at once."""
 
@@ -33,7 +36,8 @@ WINDOW = 1000
 class Debts(Program):
     # --- accepts
 
-    new_debt = scratch(group=int, kind=str, body=Any)   # this round owes that group such a command
+    # A command that this round owes to another group.
+    new_debt = scratch(group=int, kind=str, body=Any)
     # The number of the next debt to a group.
     next_debt = known_as("debt_numbers", table(group=Key(int), next=Max(int), durable=True))
 

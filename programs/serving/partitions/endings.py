@@ -1,8 +1,9 @@
 """Ends a commit that is decided.
 
 The deciding group sends each group of the commit an *ending*: the result, with the writes in that
-group. Logging it unlocks the keys. The first group remembers the result, and answers. A second copy
-of the call has waited there for the lock, and so finds the answer.
+group. When a group logs the ending, it unlocks the keys. The first group remembers the result, and
+answers the client. If the call was sent twice, its second copy has waited in that group for the
+lock, and now finds the stored result.
 """
 
 from bloomish import (
@@ -71,7 +72,8 @@ class EndingRules(
         new_ending(other, ending) & notin(Contacts.own_group(other))
     )
 
-    # --- in each group. The group where the row of a task is due must know that it has run
+    # --- in each group. Every group remembers the result of a task, because the group in which the
+    # --- task's row is due must know that it has run
 
     own_ending = scratch(id=str, ending=Ending)     # an ending that this round applies
 
@@ -115,7 +117,7 @@ class EndingRules(
 
     # A commit on which a rule fails here.
     failed_commit = scratch(id=str, sender=Address, message=str)
-    # A replica of the deciding group tells the sender why.
+    # A replica of the deciding group tells the sender why the commit has failed.
     cause_notice = sent_as("Commits.cause", channel(to=Address, id=str, message=str))
     known_cause = table(id=str, message=str)  # a failure message that has arrived before its ending
     # The exact message, which the client gets in place of a general one.

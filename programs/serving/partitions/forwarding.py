@@ -1,8 +1,8 @@
 """Brings a request to the first group of its call. Any node takes any request.
 
-A node forwards a request once, to one node. If that one falls silent, the client is told that the
-outcome is unknown. Its next attempt goes to another node. Tokens are ignored, because every call
-and every query passes a log.
+A node forwards a request once, to one node. If that node falls silent, the client is told that the
+outcome is unknown. The client's next attempt goes to another node. Tokens are ignored, because
+every call and every query goes through a log.
 """
 
 from bloomish import (
@@ -27,7 +27,9 @@ call, guest, id_, key, name, node, number, other, reason, request, result, time 
 )
 
 QUIET, SILENT = 0.3, 1.5
-"""After how many seconds without a sign a node asks about a request, and gives it up."""
+"""After `QUIET` seconds without a sign of life, a node asks whether a forwarded request is still
+under way. After `SILENT` seconds, it gives the request up.
+"""
 
 
 class Forwarding(Program):
@@ -51,11 +53,11 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
     # The request is still under way, at a node that hears a majority.
     probe_reply = sent_as("Forwarding.working", channel(to=Address, request=str))
 
-    # --- find the group of a request. If this process has just stood still, the request is not
+    # --- find the group of a request. If this process has just been paused, the request is not
     # --- forwarded, and `Requests` turns it away
 
-    first_group = scratch(request=str, group=int)       # the lowest group that has one of its keys
-    drowsy_tick = scratch(yes=bool)                     # this process has just stood still
+    first_group = scratch(request=str, group=int)  # the lowest group that has a key of the request
+    drowsy_tick = scratch(yes=bool)                     # this process has just been paused
     outgoing_request = scratch(request=str, group=int)  # a request that belongs to another group
     # A request that this node handles, for its own client or for another node.
     routed_request = scratch(request=str, call=Call)

@@ -3,7 +3,7 @@
 from bloomish import Any, Program, function, scratch
 from bloomish.programs.sharding import shard_of
 
-_shard_of = shard_of.__wrapped__        # each key of each call needs it, so skip the wrapper
+_shard_of = shard_of.__wrapped__  # skip the wrapper, because this runs for each key of each call
 
 
 @function
@@ -17,6 +17,7 @@ class Keys(Program):
 
     # --- accepts
 
-    call = scratch(tag=str, id=str, operation=str, arguments=Any)   # its keys get this tag
+    # A call whose keys are wanted; `tag` identifies them in `key` and `anchor`.
+    call = scratch(tag=str, id=str, operation=str, arguments=Any)
     key = scratch(tag=str, key=Any)         # the call may read or write rows with this key
-    anchor = scratch(tag=str, key=Any)      # as a commit, it must run in the group of this key
+    anchor = scratch(tag=str, key=Any)  # if the call is a commit, it must run in this key's group

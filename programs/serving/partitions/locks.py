@@ -1,10 +1,10 @@
 """Decides whether a call may have its keys in this group: now, later, or not at all.
 
-A call that meets a lock, or a waiting call, joins the queues of all its keys here at once. The
-queues are in the base, and the log goes on. When a call is the first in all its queues, and its
-keys are unlocked, the replica delivers its command again. That takes a round of its own, and no
-message. A commit takes its groups in ascending order, so no calls wait for each other in a circle.
-Locks never time out.
+If one of a call's keys is locked, or has a waiting call, the call joins the queues of all its keys
+in this group at once. The queues are in the base, and the log goes on. When a call is the first in
+all its queues, and its keys are unlocked, the replica delivers its command again. That takes a
+round of its own, and no message. A commit visits its groups in ascending order, so there is no
+deadlock. Locks never time out.
 """
 
 from bloomish import (
@@ -30,7 +30,7 @@ call, clock, command, commit, first, id_, key, least, name, number, other, posit
 looked, reason, request, runs, sender = variables("looked reason request runs sender")
 
 LONGEST_QUEUE = 1000
-"""If so many calls wait for a key, no further one begins in its group."""
+"""If this many calls wait for a key, its group turns away new calls for that key."""
 
 
 class Locks(Program):
@@ -38,13 +38,14 @@ class Locks(Program):
 
     # A call that begins in this group, and claims keys.
     starting_call = scratch(id=str, command=Command, call=Call)
-    # A commit that another group has sent here claims keys.
+    # A commit that another group has sent here, and that claims keys.
     visiting_commit = scratch(id=str, command=Command, commit=Commit, runs=bool)
-    # A starting call, or a visiting commit of this group's version.
+    # A starting call, or a visiting commit that was made for this group's version.
     claiming_call = scratch(id=str, command=Command, call=Call)
     # A call that has waited, and claims its keys again.
     resumed_call = scratch(position=int, id=str)
-    placed_key = scratch(id=str, key=Any, group=int)    # a key of a spread call, with its group
+    # A key of a call in `spread_operation`, with the key's group.
+    placed_key = scratch(id=str, key=Any, group=int)
     own_key = scratch(id=str, key=Any)                  # a key of a claiming call in this group
     commit_call = scratch(id=str)  # a claiming call that also has keys in other groups
     group_span = scratch(id=str, first=int, last=int)   # the first and last group of a commit
@@ -76,7 +77,8 @@ class LockRules(Answers, Catalog, Contacts, Locks, LoggedCalls, Queries, Rounds,
 
     BASE = (Locks.key_lock, queue_entry, parked_command)
 
-    # --- the calls of this round, and their keys. Without contention, a call of one key just runs
+    # --- the calls of this round, and their keys. Without `contention`, a call with a single key
+    # --- runs without claiming it
 
     # A delivered call that must claim its keys before it runs.
     noticed_call = scratch(sender=Address, clock=float, call=Call, looked=int)

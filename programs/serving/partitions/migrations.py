@@ -1,9 +1,10 @@
 """Lets all groups migrate, or none: a two-phase commit whose coordinator is group 0.
 
-Group 0 closes when all groups are ready, and the others follow it. Each group tries the migration,
-and stays closed until it has the outcome that group 0 has logged. The other groups ask at every
-beat, and any node of group 0 answers from its base. Until a group is about to close, it takes part
-in commits: the others may never be ready, as after an upgrade that was called off.
+Group 0 closes when all groups are ready, and the other groups close after it. Each group tries the
+migration, and stays closed until it has the outcome that group 0 has logged. The other groups ask
+for that outcome at every beat, and any node of group 0 answers from its base. A group takes part in
+commits until it is about to close, because the others may never become ready, for example if the
+upgrade was called off.
 """
 
 from bloomish import (
@@ -47,7 +48,8 @@ class GroupMigrationRules(Closings, Contacts, Locks, Migrations, LogPort):
 
     # --- in the other groups
 
-    heard_closing = table(one=Key(int), closing=(int, str))     # the last notice, until a beat
+    # The last `closing_notice`, kept until the next beat.
+    heard_closing = table(one=Key(int), closing=(int, str))
     heard_mark = scratch(mark=str)      # the mark of that notice
 
     Migrations.led_group(True) <= Contacts.own_group(me) & (me != 0)

@@ -6,19 +6,24 @@ from bloomish import Address
 from bloomish.programs.serving.records import Call, Result
 
 VISIT, RUN, FINISH = "visit", "run", "finish"
-"""A commit wants the keys of a group; it has all keys, and is to run; it has ended."""
+"""The kinds of commands for a commit. `VISIT`: it claims its keys in a group. `RUN`: it has all its
+keys, and runs. `FINISH`: it has ended.
+"""
 PAID, CLOSE = "paid", "close"
-"""Other groups have logged these debts; the group takes no new calls."""
+"""The kinds of commands that report debts as logged by other groups, and that close a group to new
+calls.
+"""
 COMMIT = ".commit"
-"""After the name of an operation, this names its rules for a commit."""
+"""This suffix after the name of an operation selects the rules that run it as a commit."""
 READING = "reading"
-"""The kind of a query that may have several keys. It passes the log like an operation."""
+"""The kind of a query that may have several keys. It goes through the log like an operation."""
 
 
 class Commit(NamedTuple):
-    """A call on its way. `sender` and `clock` are those of the command with which it began.
+    """A call on its way through its groups.
 
-    The groups `locked` hold locks for it, and have added their `rows`.
+    `sender` and `clock` come from the command with which it began. The groups in `locked` hold
+    locks for it, and have added the `rows` that it reads there.
     """
 
     call: Call

@@ -1,4 +1,4 @@
-"""The modules of a service that has timers or tasks. Only the leader starts any.
+"""The modules of a service that has timers or tasks. Only the leader starts timers and tasks.
 
 | module | what it does | which services have it |
 |---|---|---|

@@ -1,9 +1,9 @@
-"""Counts the failed attempts of tasks that have a number of attempts.
+"""Counts the failed attempts of tasks that have a limit on their attempts.
 
-The log counts them, so that a new leader goes on where the last one has ended. A row waits until
-the log has counted its failure. When the attempts are used up, `work` names the task's part
-`failed`, with the pair of the row and the last error. That call has the id of the task's own call,
-so only one of them takes effect.
+The log counts the failures, so that a new leader continues the count. A row is not tried again
+until the log has counted its failure. When the attempts are used up, `work` lists the task's
+`failed` operation instead, with the row and the last error. That call has the same id as the task's
+own call, so only one of the two takes effect.
 """
 
 from bloomish import (

@@ -17,20 +17,23 @@ key, name, number, pause, rank, row, scan, since, until = variables(
 )
 
 AT_ONCE = 1000
-"""How many rows of one timer or task are under way."""
+"""The most rows of one timer or task that are under way at once."""
 FIRST_PAUSE, LONG_PAUSE = 0.2, 30.0
-"""The pause doubles with each try, until it is long."""
+"""The pause between two attempts begins at `FIRST_PAUSE` seconds, and doubles until it has reached
+`LONG_PAUSE`.
+"""
 
 
 class Scans(Program):
     # --- provides
 
-    finished_scan = scratch(operation=str)          # `due_row` has all its rows in this tick
+    finished_scan = scratch(operation=str)  # an operation whose due rows are all in `due_row` now
     startable_row = scratch(operation=str, row=Any)  # a due row that is neither running nor paused
 
     # --- accepts
 
-    schedule = const(scan=Key(str), operation=str)  # a local run of `scan` finds its due rows
+    # The local run that finds the due rows of an operation.
+    schedule = const(scan=Key(str), operation=str)
     # A row that a scan of this tick finds.
     due_row = known_as("due", scratch(operation=str, row=Any))
     # An attempt that begins; `key` is the id of its call.
@@ -43,7 +46,7 @@ class Scans(Program):
 
 class ScanRules(Clocks, LocalRuns, Scans, LogPort):
     running_scan = scratch(scan=str, operation=str)     # a scan that runs in this tick
-    # A row has stayed due after so many attempts. The next one may begin at `until`.
+    # A row that is still due after `count` attempts. The next attempt may begin at `until`.
     row_pause = table(operation=Key(str), row=Key(Any), count=int, pause=float, until=float)
     paused_row = scratch(operation=str, row=Any)        # a due row whose pause has not ended
     eligible_row = scratch(rank=int, operation=str, row=Any)    # a due row that is not paused

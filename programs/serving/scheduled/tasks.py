@@ -1,7 +1,8 @@
 """Lists work for each row of a task that is due.
 
 The runtime runs the function, calls the task with the result, and reports that it is done. The id
-of that call depends only on the cluster and the row. So one result counts, whoever has led.
+of that call depends only on the cluster and the row. So only one result counts, even if the leader
+changes.
 """
 
 from bloomish import Any, Program, _, here, input, min_, notin, output, scratch, variables
@@ -21,12 +22,13 @@ class Tasks(Program):
 
     work = output(key=str, task=str, row=Any)       # the runtime shall run the task on this row
     finished_work = known_as("worked", input(key=str))      # the runtime has ended this attempt
-    task_error = input(task=str, error=str)         # an attempt at the task has ended with it
-    exhausted_key = scratch(key=str, failed=str, error=str)     # its row gets no further attempt
+    task_error = input(task=str, error=str)  # an attempt at this task has ended with this error
+    # The key of a row that gets no further attempt.
+    exhausted_key = scratch(key=str, failed=str, error=str)
 
 
 class TaskRules(Answers, Catalog, LoggedCalls, Scans, Tasks, LogPort):
-    task_attempt = scratch(task=str, row=Any, key=str)      # an open attempt that is no timer's
+    task_attempt = scratch(task=str, row=Any, key=str)  # an open attempt of a task, not of a timer
 
     Scans.new_attempt(name, row, key_of((salt, name, row))) <= (
         Scans.startable_row(name, row) & Catalog.operation(name, "task", _) & LogPort.salt(salt)
@@ -50,7 +52,8 @@ class TaskRules(Answers, Catalog, LoggedCalls, Scans, Tasks, LogPort):
     Scans.ended_attempt(name, row) <= Tasks.finished_work(key) & task_attempt(name, row, key)
     Scans.last_error(name, min_(error)) <+- Tasks.task_error(name, error)
 
-    # The runtime begins no work that has left `work`.
+    # Close an attempt whose row is no longer due, or whose replica no longer leads. Its row then
+    # leaves `work`, so the runtime does not begin it.
     Scans.open_attempt(name, row, key) <- (
         Scans.finished_scan(name) & task_attempt(name, row, key) & notin(Scans.due_row(name, row))
     )

@@ -13,7 +13,8 @@ key, me, name, result, row = variables("key me name result row")
 
 
 class TimerRules(Catalog, Replies, Requests, Scans, LogPort):
-    timer_call = scratch(operation=str, row=Any, key=str)   # its attempt has begun in the last tick
+    # A timer call whose attempt began in the last tick.
+    timer_call = scratch(operation=str, row=Any, key=str)
     timer_result = scratch(operation=str, row=Any, key=str, result=Result)  # how such a call ends
 
     Scans.new_attempt(name, row, key_of((me, now(), name, row))) <= (

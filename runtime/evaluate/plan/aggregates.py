@@ -22,7 +22,7 @@ def grouping_of(rule: RelationRule) -> Grouping:
 
 
 def aggregate_plan(rule: RelationRule, grouping: Grouping, number: int) -> AggregatePlan:
-    """Return how the engine groups the matches of a rule of the program, number `number`."""
+    """Return how the engine groups the matches of a rule.  `number` is its place in the program."""
     assert rule.source is not None
     args = rule.args
     plain = [place for place, arg in enumerate(args) if not isinstance(arg, ir.Aggregate)]
@@ -39,7 +39,7 @@ def aggregate_plan(rule: RelationRule, grouping: Grouping, number: int) -> Aggre
                 others=[value + 1] if arg.name == "index" and arg.by is not None else [],
             )
         )
-    # The priority of choose() names the group's values in the order of the head.
+    # The priority of `choose()` hashes the group's values in the order of the head.
     in_head_order: list[int] = []
     for arg in rule.source.args:
         if not isinstance(arg, ir.Aggregate):
@@ -52,8 +52,9 @@ def aggregate_plan(rule: RelationRule, grouping: Grouping, number: int) -> Aggre
 def _is_running(rule: RelationRule) -> bool:
     """Return whether the results can be updated from changes alone.
 
-    `sum` and `count()` can, and `min` and `max` until the extreme value is deleted.  The engine
-    notices that.  It also computes a group again when the rows of a negated atom change.
+    That holds for `sum` and `count()`.  It holds for `min` and `max` until the extreme value is
+    deleted, which the engine notices.  The engine also recomputes a group when the rows of a
+    negated atom change.
     """
     if rule.each_tick:
         return False

@@ -75,7 +75,7 @@ class CallbackTable:
     def random(self, rule: str, values: int) -> int:
         """Register a `random()`, and return its number.
 
-        It depends on the tick, and on as many values of the body as `values` says.
+        The function takes the tick number, and then `values` values of the body's rows.
         """
         return self._function("random", partial(_random, rule, values))
 

@@ -43,7 +43,7 @@ def _only_joins(
     relations: list[RelationPlan],
     callbacks: CallbackTable,
 ) -> bool:
-    """Return whether a rule joins sets of its own recursion, and converts or computes nothing."""
+    """Return whether a rule only joins keyless views of its own stratum, without conversions."""
 
     def is_plain(relation: int, args: tuple[ir.HeadArg, ...]) -> bool:
         spec = relations[relation]

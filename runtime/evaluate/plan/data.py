@@ -24,7 +24,7 @@ Data = tuple[Any, ...]
 
 SCAN, PRIMARY, DELTA = -1, -2, -3
 NO_RELATION = -1
-"""Stands beside a literal that reads no relation."""
+"""The relation number of a literal that reads no relation."""
 
 # ------------------------------------------------------------------------ steps
 
@@ -84,7 +84,7 @@ class ValueStep(NamedTuple):
     kind: Literal["let", "same"]
     register: int
     value: Data
-    type: Data | None  # the value takes the form of this type
+    type: Data | None  # convert the value to this type first
     uses: list[int]
 
 
@@ -97,7 +97,7 @@ class HeadValue(NamedTuple):
     """The value of a head column."""
 
     value: Data
-    known: bool  # a bottom here makes no row, because the column is plain
+    known: bool  # the column is plain, so a bottom here derives no row
 
 
 class AggregateColumn(NamedTuple):
@@ -106,7 +106,7 @@ class AggregateColumn(NamedTuple):
     name: str
     value: int
     by: int
-    others: list[int]  # for `index` with `per`: the place of its value
+    others: list[int]  # for `index` with `per`: the position of the `per` value in a match
 
 
 @dataclass
@@ -149,7 +149,7 @@ class AggregatePlan:
 
 @dataclass
 class RulePlan:
-    """One rule, planned once for each occasion on which it runs."""
+    """One rule, with a plan for each way in which it runs: in full, for deltas, and backward."""
 
     name: str
     head: int
@@ -180,7 +180,7 @@ class RelationPlan:
     kind: str  # "base", "table", "view" or "event": see the planner
     types: list[Data]
     merges: list[tuple[int, Data]] = field(default_factory=list)  # (lattice column, its lattice)
-    plain: list[int] = field(default_factory=list)  # columns that may not differ for one key
+    plain: list[int] = field(default_factory=list)  # non-key columns without a lattice
     ephemeral: bool = False  # emptied before each tick
     tracked: bool = False  # ephemeral, and rules follow its changes from tick to tick
     ranked: bool = False  # part of a recursion over several views
@@ -300,7 +300,8 @@ class Plan:
     outputs: list[OutputPlan] = field(default_factory=list)
     arrivals: list[ArrivalPlan] = field(default_factory=list)
     facts: list[FactsPlan] = field(default_factory=list)
-    contents: list[tuple[str, int]] = field(default_factory=list)  # what each collection shows
+    # Each collection with its relation.
+    contents: list[tuple[str, int]] = field(default_factory=list)
     budget: BudgetPlan = field(default_factory=BudgetPlan)
     last_time: int = 0  # the last tick number that a rule or fact names
 
@@ -309,7 +310,7 @@ class Plan:
 
 
 class Grouping(NamedTuple):
-    """The relation of a rule's aggregated rows: the group, other plain columns, the results."""
+    """The layout of the relation for a rule's aggregates: group, other plain columns, results."""
 
     order: tuple[int, ...]  # the head columns in the order of that relation
     group: int  # how many columns identify a group
@@ -328,10 +329,10 @@ class RelationRule:
     head: int
     args: tuple[ir.HeadArg, ...]
     body: tuple[tuple[ir.Literal, int], ...]  # each literal with the relation that it reads
-    types: Mapping[str, ir.Type]  # of the variables
+    types: Mapping[str, ir.Type]  # the types of the variables
     each_tick: bool
     head_types: list[ir.Type] = field(default_factory=list)
     source: ir.Rule | None = None  # the program's rule, unless the planner made this one
     raw: bool = False  # the head's values are already in the form of their columns
     copy: bool = False  # it only copies rows
-    grouping: Grouping | None = None  # if it has aggregates
+    grouping: Grouping | None = None  # set if the rule has aggregates

@@ -26,9 +26,9 @@ FAST = {"bloomish.programs.log.rounds.batched": "batched"} | {
     f"bloomish.programs.log.packing.{name}": name
     for name in ("as_log_receives", "with_set_marks", "without_set_marks", "end_of_vote_page")
 }
-"""Functions that the engine has itself, because they take long for every batch of a log."""
+"""Functions that the engine implements natively, because they run for every batch of a log."""
 UNPACKING = "bloomish.programs.serving.functions.edited_rows"
-"""The engine has this function too, but calls Python for bytes that are not regular."""
+"""The engine implements this function too, but calls Python for bytes that it cannot decode."""
 
 
 def equals_exactly(type_: ir.Type) -> bool:
@@ -44,8 +44,8 @@ def whole_name(function: Function) -> str:
 class Compiler:
     """Compiles the expressions of one rule.
 
-    `register` returns the register of a variable, and `trail` those of all values of body rows.
-    `stored` has the variables whose values come from columns of their own type.
+    `register` returns the register of a variable.  `trail` returns the registers of all values of
+    the body's rows.  `stored` has the variables whose values come from columns of their own type.
     """
 
     def __init__(
@@ -122,7 +122,7 @@ class Compiler:
                 assert_never(expr)
 
     def _form(self, expr: ir.Expr) -> ir.Type | None:
-        """Return the type whose form a value certainly has.  Its items need no check."""
+        """Return a type that the value certainly has, so that its items need no check; or None."""
         if isinstance(expr, ir.Var) and expr in self._stored:
             return self._types[expr.name]
         return expr.type if isinstance(expr, ir.Field) else None
@@ -153,9 +153,9 @@ class Compiler:
         return ("call", number, [self(arg) for arg in args])
 
     def _part(self, name: str, receiver: ir.Expr) -> Data | None:
-        """Return the version or value of a Lex as an item of its carrier, or None.
+        """Compile `version()` or `value()` of a Lex to a field access; return None for others.
 
-        A call of Python would copy the carrier, which is often a big tuple.
+        A call into Python would copy the Lex's pair, which is often large.
         """
         lattice = self._callbacks.expressions.lattice(receiver, self._types)
         if lattice is None or lattice.name != "Lex" or name not in ("version", "value"):
@@ -163,15 +163,15 @@ class Compiler:
         place = ("version", "value").index(name)
         part = lattice.args[place]
         if not isinstance(part, ir.Lattice) or structure(part).name not in ("Max", "Min"):
-            return None  # the lattice's bottom is not None, as that of the Lex is
+            return None  # the bottom of this part is not None, unlike the bottom of the Lex
         number = self._callbacks.misfit(self._rule, name, part)
         data = type_data(self._callbacks.values, part)
         return ("field", place, data, number, True, self(receiver))
 
     def _lookup(self, method: ir.Method) -> Data | None:
-        """Return a lookup in a set or a map of some row, or None if the method is something else.
+        """Compile a lookup in a stored set or map; return None if the method is something else.
 
-        A call of Python would copy the whole set or map.
+        A call into Python would copy the whole set or map.
         """
         expressions = self._callbacks.expressions
         lattice = expressions.lattice(method.receiver, self._types)

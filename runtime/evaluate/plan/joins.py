@@ -1,7 +1,7 @@
 """The join plans of one rule: the steps that the engine runs.
 
-A rule is planned once for each occasion on which it runs: in full, driven by the changes of one
-literal, and backward from its head.  `order` decides which literal comes next.
+A rule gets one plan for each way in which it runs: in full, driven by the changes of one literal,
+and backward from its head.  `order` decides which literal comes next.
 """
 
 from __future__ import annotations
@@ -65,13 +65,13 @@ def bound_plan(planned: PlannedRule, width: int) -> BoundPlan:
 
 
 def _never_converts(type_: ir.Type) -> bool:
-    """Return whether a column takes values as they are.  Floats and Decimals are made of ints."""
+    """Return whether a column takes values as they are.  Float and Decimal columns convert ints."""
     parts = leaves(type_)
     return all(isinstance(one, ir.Plain) and one.name not in ("float", "Decimal") for one in parts)
 
 
 def derives_once(planned: PlannedRule) -> bool:
-    """Return whether a head row says which rows it is derived from."""
+    """Return whether a head row determines its body rows, so that it has only one derivation."""
     pairs = zip(planned.rule.args, _columns_in_form(planned), strict=True)
     shown = {arg for arg, in_form in pairs if in_form}
     return all(
@@ -101,7 +101,7 @@ def head_values(planned: PlannedRule) -> list[HeadValue]:
 
 
 def _columns_in_form(planned: PlannedRule) -> list[bool]:
-    """Return for each head column whether its value is certainly in the column's form."""
+    """Return for each head column whether its value certainly needs no conversion."""
     rule = planned.rule
     if rule.raw:
         return [True] * len(rule.args)
@@ -109,7 +109,7 @@ def _columns_in_form(planned: PlannedRule) -> list[bool]:
 
 
 def _conformed(planned: PlannedRule, place: int, arg: ir.Expr) -> HeadValue:
-    """Return the value of a head column, brought into the column's form."""
+    """Return the value of a head column, converted to the column's type."""
     source, type_ = planned.rule.source, planned.rule.head_types[place]
     assert source is not None
     data = planned.compile(arg)
@@ -149,7 +149,7 @@ class _Lookup(NamedTuple):
 
 
 class _Steps:
-    """One join plan in the making."""
+    """Builds one join plan."""
 
     def __init__(self, planned: PlannedRule) -> None:
         self._planned = planned
@@ -167,7 +167,8 @@ class _Steps:
             atom, relation = planned.rule.body[driver]
             assert isinstance(atom, ir.Atom)
             self._rows(driver, atom, relation, driven=True)
-            # The change of a negated relation does not say whether the row is absent now.
+            # A changed row of a negated atom does not prove that no row matches, so test the atom,
+            # too.
             done = () if atom.negated else (driver,)
         for place in order(planned.literals, partial(prefer, planned), self._bound, done):
             self._compare()
@@ -268,7 +269,7 @@ class _Steps:
         self._atom_step("rows", place, relation, ordered, lookup, binds, equal, in_order)
 
     def _order(self, atom: ir.Atom, spec: RelationPlan, known: dict[int, Data]) -> Order | None:
-        """Return how to read an atom in order, if it asks for that and that saves rows."""
+        """Return how to read an atom in sorted order, if it asks for that, and it saves rows."""
         planned, advice = self._planned, atom.order
         if advice is None or spec.ephemeral or not planned.rule.each_tick:
             return None
@@ -341,7 +342,7 @@ class _Steps:
         self._is_in_loop = True
 
     def _operand(self, arg: ir.Expr, type_: ir.Type) -> Data:
-        """Return a register or constant that holds a known argument in the form of its column."""
+        """Return a register or constant with a known argument, converted to its column's type."""
         planned = self._planned
         if isinstance(arg, ir.Var):
             return ("reg", planned.register(arg.name))

@@ -4,8 +4,9 @@ Atoms without variables come first, because they are tested only once.  Then com
 atoms with known columns, `each`, and all other atoms.  An `each` goes before an atom whose key it
 completes, because that atom may have many rows with a part of the key.
 
-Rows are looked up by any value that is known, also by a computed one.  If that computation fails,
-the failure counts only if every other literal agrees.  The engine then scans for that one match.
+Rows are looked up by any value that is known, even a computed one.  If that computation fails, the
+failure counts only if every other literal matches.  To find that out, the engine scans instead, for
+that one match.
 """
 
 from __future__ import annotations
@@ -45,10 +46,10 @@ def usable(arg: ir.Expr, bound: Names) -> bool:
 
 
 def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> ir.Expr | None:
-    """Return a known expression that a condition `Var == expr` gives a free variable.
+    """For a free variable `arg`, return a known `expr` from a condition `arg == expr`; or None.
 
-    Rows can be looked up by it if `==` means the same as equal columns.  The condition is tested
-    all the same.
+    Rows can be looked up by that expression if `==` on its type means identical values.  The
+    condition is still tested afterwards.
     """
     present = type_.of if isinstance(type_, ir.Plain) and is_optional(type_) else type_
     if not isinstance(arg, ir.Var) or arg.name in bound or not present:
@@ -63,7 +64,7 @@ def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> 
 
 
 def bounds(planned: PlannedRule, arg: ir.Expr, bound: Names) -> dict[str, ir.Expr]:
-    """Return known values that the conditions say a variable is at "least", and at "most"."""
+    """Return the known bounds that conditions put on `arg`, under the keys "least" and "most"."""
     found = {}
     for literal in planned.literals:
         for test in conjuncts(literal.test) if isinstance(literal, ir.Condition) else ():
@@ -83,7 +84,7 @@ def _is_guard(planned: PlannedRule, atom: ir.Atom) -> bool:
 
 
 def _completes_a_key(planned: PlannedRule, each: ir.Each, bound: Names) -> bool:
-    """Return whether the elements let a table be read by its key, and not by a part of that."""
+    """Return whether the elements of `each` complete a key of which only a part is known so far."""
     for atom, relation in planned.rule.body:
         if is_positive(atom) and not planned.relations[relation].ephemeral:
             key = set(range(planned.relations[relation].key))
@@ -108,9 +109,9 @@ def _known_columns(
 def _worth(
     planned: PlannedRule, relation: int, known: frozenset[int]
 ) -> tuple[bool, int, bool, bool]:
-    """Rank an atom: found by its key, many known columns, few rows.
+    """Rank an atom: prefer a lookup by key, then many known columns, then few rows.
 
-    What a recursion derives tends to have more rows than what it derives from.
+    A recursive relation tends to have more rows than the relations that it is derived from.
     """
     spec = planned.relations[relation]
     by_key = spec.key > 0 and known.issuperset(range(spec.key))
@@ -120,7 +121,7 @@ def _worth(
 def _may_bind(planned: PlannedRule, name: str, expr: ir.Expr) -> bool:
     """Return whether an assignment may run before the literals that range over its variable.
 
-    It may if `==` means the same as equal columns, and the expression cannot fail.
+    It may if `==` on the variable's type means identical values, and the expression cannot fail.
     """
     if name not in planned.ranged:
         return True

@@ -7,10 +7,11 @@ Each collection becomes one or more relations, and each relation is of one kind:
 - `view`: follows its rules from tick to tick;
 - `event`: empty at the start of each tick.
 
-If both ephemeral and other rules feed a collection, it is an event that copies a view.  A rule
-with aggregates fills a relation of its own, and a second rule copies that to the head.  Rows for
-the next tick (`<+`, `<-`, `<+-`) and rows to be sent (`<~`) have relations of their own too.  So
-the engine maintains all of them like any view, and their changes say what the next tick has to do.
+If both ephemeral and other rules feed a collection, it becomes an event relation into which a view
+is copied at each tick.  A rule with aggregates fills a relation of its own, and a second rule
+copies that to the head.  Rows for the next tick (`<+`, `<-`, `<+-`) and rows to be sent (`<~`) have
+relations of their own too.  So the engine maintains all of them like any view, and their changes
+say what the next tick has to do.
 """
 
 from __future__ import annotations
@@ -110,7 +111,7 @@ class _Planner:
         self._views: dict[str, int] = {}
         """The relation that a collection's other rules fill."""
         self._remembered: dict[tuple[str, int], int] = {}
-        """The relation with a collection's rows at one tick."""
+        """By collection and tick number: the relation with the collection's rows at that tick."""
         self._rules: list[RelationRule] = []
         self._plan = Plan()
 
@@ -197,7 +198,7 @@ class _Planner:
         self._plan.contents.append((c.name, relation))
 
     def _mirrors(self) -> dict[str, tuple[str, str]]:
-        """Return the outputs that only show a table, each with its rule and that table.
+        """Return the outputs that only copy a table, each with its rule and that table.
 
         They need no relation of their own.
         """
@@ -536,7 +537,7 @@ class _Planner:
         )
 
     def _identifying(self, rule: RelationRule) -> int:
-        """Return how many head columns say which row or group it is."""
+        """Return how many leading head columns identify a row or a group."""
         head = self._plan.relations[rule.head]
         if head.merges:
             return head.key

@@ -16,7 +16,7 @@ from bloomish.runtime.evaluate.plan.types import type_data
 
 
 class PlannedRule:
-    """One rule in the middle of its planning.
+    """The state of one rule while it is being planned.
 
     `stratum` has the relations that are computed together with the rule's head.
     """
@@ -37,7 +37,7 @@ class PlannedRule:
         self.ranged = frozenset().union(*map(ranged, self.literals))
         """Variables that take their values from rows or elements."""
         self.needs_all_values = rule.source is not None and mentions(rule.source, ir.Random)
-        """`random()` depends on every value of the body's rows."""
+        """Whether the rule uses `random()`, which depends on every value of the body's rows."""
         stops = rule.source is not None and stopping_place(rule.source) is not None
         self.stop_after = rule.source.stop_after if rule.source and stops else None
         self.registers = 0
@@ -107,7 +107,7 @@ class PlannedRule:
         return type_data(self._values, type_)
 
     def constant(self, value: object, type_: ir.Type) -> Data:
-        """Return a constant in the form of a column, if it has one."""
+        """Return a constant, converted to a column's type if it fits that type."""
         try:
             return ("const", self._values.conform(type_)(value))
         except Misfit:

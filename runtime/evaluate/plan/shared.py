@@ -41,11 +41,11 @@ class _Shared(NamedTuple):
 
 
 class SharedPlans:
-    """Plans each program once, because that takes longer than many a simulated run.
+    """Plans each program only once, because planning can take longer than a simulated run.
 
     A plan is the same for all nodes and seeds, unless the program uses `random()`.  All instances
-    in a process share what they have planned.  If there is only one program, `version` may name
-    its rules.  Then other processes find the plan, too.
+    in a process share their plans.  If there is only one program, pass its `version`.  The plan is
+    then cached on disk, where other processes find it, too.
     """
 
     def __init__(self, rosters: Mapping[str, Sequence[str]], version: str = "") -> None:
@@ -68,17 +68,19 @@ class SharedPlans:
         return planned
 
     def _shared(self, program: ir.Program, externals: Externals) -> _Shared:
-        # The plan holds the lattices' bottoms, which the cache key does not cover.
+        # Skip the cache on disk: the plan holds the lattices' bottoms, which its key does not
+        # cover.
         if program.lattices:
             return self._read(program, externals, "")
         rosters = str(sorted(self._rosters.items()))
         question = self._version and f"plan {self._version} {rosters}"
-        names = map(whole_name, externals.functions.values())  # the engine knows some functions
+        # Part of the key, because the engine implements some functions itself.
+        names = map(whole_name, externals.functions.values())
         key = ("plan", rosters, *names)
         return once_per_key(program, key, lambda: self._read(program, externals, question))
 
     def _read(self, program: ir.Program, externals: Externals, question: str) -> _Shared:
-        """Plan a program for the engine.  With a `question`, the cache on disk keeps the plan."""
+        """Plan a program for the engine.  `question`, if given, is the key for the disk cache."""
         from bloomish._engine import ReadPlan  # an installation may lack the engine
 
         def anew() -> tuple[Plan, Recipes, Sequence[str]]:

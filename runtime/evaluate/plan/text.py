@@ -1,7 +1,7 @@
 """A plan as text, for `bloomish show TARGET --format plan`.
 
-Each rule is shown once for each occasion on which it runs.  Steps run from top to bottom, and each
-goes on with every match of the steps above it.
+Each rule is shown once for each way in which it runs.  Steps run from top to bottom, and each step
+continues with every match of the steps above it.
 """
 
 from __future__ import annotations

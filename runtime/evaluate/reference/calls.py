@@ -1,4 +1,4 @@
-"""What the rows that a call derives mean: what happens to each key, and what the answer is.
+"""Interprets the rows that a call derives: what happens to each key, and what the answer is.
 
 The model of a service and `why` both use this.  The compiler and the prover are tested against it.
 """
@@ -87,8 +87,10 @@ def answer_of(
 ) -> list[Row]:
     """Return the sorted answer.  Rows that are equal in all plain columns merge their lattices.
 
-    With `first`, it may begin `after` the rows with some first values, that of `by` in front.  The
-    flag says whether it has these rows, too.  Pages have a tuple for each set in a column of `Any`.
+    With `first`, the answer may be a later page.  `after` then has the first values of a row, with
+    the value of the column `by` in front, and a flag.  The page begins after the rows with these
+    values, or at these rows if the flag is set.  In a page, each set in a column of `Any` becomes a
+    tuple.
     """
     if operation.kind == "query" and operation.first:
         derived = (_as_in_a_page(row, schema) for row in derived)
@@ -130,7 +132,7 @@ def _as_in_a_page(row: Row, schema: CollectionSchema) -> Row:
 
 
 def as_sent(value: object) -> object:
-    """Return a value as a message or a cursor has it, where a set is a sorted tuple."""
+    """Return a value as a message or a cursor carries it: with a sorted tuple for each set."""
     if not isinstance(value, (tuple, frozenset)):
         return value
     items = [*map(as_sent, value)]

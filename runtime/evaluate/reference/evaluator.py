@@ -63,7 +63,7 @@ from bloomish.runtime.evaluate.stopwatch import Overdue, Stopwatch
 ARRIVING = ("channel", "input", "periodic")
 SHOWN = ("output", "invariant")
 NAIVE_ROUNDS = 50
-"""After this many rounds, a recursion reads only new rows.  Else its cost would be quadratic."""
+"""After this many rounds, a recursion becomes semi-naive, to avoid a quadratic cost."""
 TESTING = (*COMPARISONS, "and", "or")
 
 
@@ -156,7 +156,9 @@ class ReferenceEvaluator:
             if rule.op != "<=" or rule.head in shown:
                 self._last_rules.setdefault(rule.op, []).append(self._rules[rule.name])
         self._kept: dict[tuple[str, str], tuple[int, Sequence[Row], Relation]] = {}
-        """By collection and origin: the version before rows were added, these, and the result."""
+        """A cache for `_put`.  By collection and origin: the relation's version before rows were
+        added, the added rows, and the resulting relation.
+        """
         atoms = [lit for rule in program.rules for lit in rule.body if isinstance(lit, ir.Atom)]
         self._remembered = {(a.collection, a.at) for a in atoms if a.at is not None}
         times = [at for _, at in self._remembered] + [f.at for f in program.facts if f.at]
@@ -332,7 +334,8 @@ class ReferenceEvaluator:
             if name.startswith(SIZE):
                 copies[name] = [(len(rows),)]
                 continue
-            if (work := work - 16 * len(rows)) < 0:  # a reference to a row takes as long
+            # Copying a reference to a row costs about 16 units of work.
+            if (work := work - 16 * len(rows)) < 0:
                 raise TooBig(name)
             copies[name] = list(rows)
         return [one.steps(copies[one.collection]) for one in selections]
@@ -466,8 +469,9 @@ class TickRun:
     ) -> bool:
         """Add rows to a collection, and return whether that changed anything.
 
-        The same rows in the same relation give the same result, which is therefore kept.  But
-        tables keep their rows themselves, and an error must name who derived rows that conflict.
+        Adding the same rows to the same relation gives the same result, so the result is cached.
+        The cache leaves out tables, which keep their rows anyway, and relations whose rows can
+        conflict, because the error must name the rules that derived them.
         """
         relation, kept = self._changing(name), self._node._kept
         before = relation.version
@@ -583,7 +587,7 @@ class TickRun:
                 yield evaluator.rule, rows
 
     def _in_time(self, evaluator: RuleEvaluator) -> list[Row]:
-        """Run a rule of calls.  If it takes too long, all of its calls fail."""
+        """Run a rule of a service's calls.  If it takes too long, all of its calls fail."""
         rule, overdue = evaluator.rule, self._node._overdue
         atoms = (one for one in filter(is_positive, rule.body) if one.args[0] == ir.Var(CALL_ID))
         calls = [row[0] for atom in islice(atoms, 1) for row in self._db[atom.collection]]
@@ -664,7 +668,8 @@ class TickRun:
             return True
         if any(any(difference(tables[name], self._db[name])) for name in tables):
             return True
-        # An event may have saved a row, and the next tick deletes it without the event.
+        # A rule deletes this row, and an event may have inserted it again.  The next tick lacks
+        # that event, so it must run to delete the row.
         if any(name in self._stirred and row in tables[name] for name, row in self._deleted):
             return True
         for name in staged.keys() | self._before.staged.keys():

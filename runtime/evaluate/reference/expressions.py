@@ -42,7 +42,7 @@ class Failure(Exception):
 
 
 class Unknown:
-    """The place of a value that could not be computed."""
+    """Stands in a match for a value that could not be computed."""
 
     def __init__(self, failure: Failure) -> None:
         self.failure = failure
@@ -166,7 +166,7 @@ class Expressions:
             return ir.Plain("Any")
 
     def widened(self, expr: ir.When, types: Mapping[str, ir.Type]) -> ir.Type | None:
-        """Return the type to which `when` converts its value, as 0 to 0.0, or None."""
+        """Return the type to which `when` converts its value, as from 0 to 0.0; or None."""
         common = self.type(expr, types)
         sides = {plain(self.type(side, types)) for side in (expr.then, expr.otherwise)}
         return None if common == ANY or sides == {plain(common)} else common
@@ -210,7 +210,7 @@ class Expressions:
         return method
 
     def _plain_method(self, name: str, found: PlainMethod, result: ir.Type) -> Callable[..., Any]:
-        """Return a method of a plain value.  Like arithmetic, it makes None of None."""
+        """Return a method of a plain value.  Like arithmetic, it gives None for None."""
         conform, of_none = self.values.conform(result), False if result == BOOL else None
 
         def method(value: Any, *arguments: Any) -> Any:
@@ -228,7 +228,10 @@ class Expressions:
         return ir.Binary("+", ir.Const(scalars.EPOCH), since)
 
     def may_be_none(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> bool:
-        """Return whether a tuple may be a bottom, or an optional one.  Its items are then None."""
+        """Return whether a tuple may be None, as a bottom or as an optional value.
+
+        The items of such a tuple are then None, too.
+        """
         return self.lattice(expr, types) is not None or self.is_optional(expr, types)
 
     def is_optional(self, expr: ir.Expr, types: Mapping[str, ir.Type]) -> bool:

@@ -58,8 +58,8 @@ class BodyPlan:
     """The literals of a body in one order.
 
     The `quick` order joins early, and raises Failure as soon as an expression cannot be computed.
-    The other order is plain.  It keeps the first failure of a match in the match, because a later
-    literal can still exclude the match.
+    The other order, the *deciding* one, is not optimised.  It records the first failure of a match
+    in the match, because a later literal can still exclude the match.
     """
 
     def __init__(
@@ -98,7 +98,7 @@ class BodyPlan:
     def _order(self) -> list[int]:
         """Return the places of the literals in the order of this plan.
 
-        The order that decides is plain: all rows first, as the rule names them.
+        The deciding order is simple: first all positive atoms, in the order of the rule's text.
         """
         if self._quick:
             return order(self._body, self._prefer)
@@ -125,8 +125,8 @@ class BodyPlan:
     def _may_bind(self, name: str, expr: ir.Expr) -> bool:
         """Return whether an assignment may run before the literals that range over its variable.
 
-        In the quick order it may if both sides have one plain type, because `==` then means the
-        same as equal columns.
+        In the quick order it may if both sides have the same plain type, because `==` then means
+        identical values.
         """
         if name not in self._ranged:
             return True
@@ -206,7 +206,7 @@ class BodyPlan:
     ) -> tuple[
         list[tuple[int, Compiled, Callable[[Any], Any]]], list[tuple[int, ir.Var]], list[int]
     ]:
-        """Sort an atom's arguments: looked up in an index, free variables, compared later.
+        """Split an atom's arguments into three lists: index keys, free variables, later tests.
 
         `usable` says which computed arguments can be looked up.
         """
@@ -227,7 +227,7 @@ class BodyPlan:
         return keys, free, later
 
     def _identity(self, arg: ir.Expr, type_: ir.Type) -> Callable[[Any], Any]:
-        """Return the function that maps a value to a key which is equal for the same value only."""
+        """Return a function that maps values to keys, which are equal only for identical values."""
         if isinstance(type_, ir.Plain) and type_.name in ("str", "Address", "bytes"):
             return _itself
         if isinstance(arg, ir.Var):

@@ -51,7 +51,7 @@ class CollectionSchema:
             for place, type_ in enumerate(self.types)
             if place not in self.key_places and not isinstance(type_, ir.Lattice)
         )
-        # The order key tells values apart that Python takes for equal, such as 1 and True.
+        # The order key distinguishes values that are equal in Python, such as 1 and True.
         self._tagged = any(has_any(type_) for type_ in self.types)
 
     def row(self, values: Iterable[object]) -> Row:
@@ -93,8 +93,8 @@ class CollectionSchema:
 class Relation:
     """Rows of one collection, with indexes that are built on demand.
 
-    A copy shares everything with its original until one of them changes.  So what did not change
-    in a tick costs nothing, and `version` tells that it did not.
+    A copy shares everything with its original until one of them changes.  So a relation that does
+    not change in a tick costs nothing, and its `version` stays the same.
     """
 
     __slots__ = ("_indexes", "_shared", "rows", "schema", "version")

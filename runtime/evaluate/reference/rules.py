@@ -6,7 +6,7 @@ value, every condition holds, and no negated atom has a row.
 A condition may be impossible to compute for a match: division by zero, overflow, a function that
 raises.  That fails the tick, unless another literal excludes the match.  So the order of literals
 never changes the result.  To be fast, a rule first runs in an order that joins early.  If that
-fails, it runs again in the order that decides, which is plain.
+fails, it runs again in a simple order, which decides whether the failure counts.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ class RuleEvaluator:
         return self._last[1]
 
     def derive_from(self, news: Mapping[str, Relation], lookup: Lookup) -> list[Row]:
-        """Return at least the head rows of the matches that have one of these new rows."""
+        """Return the head rows of all matches that use a row of `news`, and perhaps others."""
         drivers = [atom for atom in self._atoms if news.get(atom.collection) and not atom.negated]
         if drivers and (self.aggregates or any(atom.at is not None for atom in drivers)):
             return self.derive(lookup)

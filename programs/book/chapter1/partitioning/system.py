@@ -32,7 +32,7 @@ class Part(Messages):
     held(key, value) <= Messages.store(_, key, value)
     Messages.answer(asker, key, value) <~ Messages.ask(_, asker, key) & held(key, value)
 
-    # The claim: a node holds only its own keys, and is asked only for these.
+    # The claim: a node holds only its own keys, and is asked only for its own keys.
     parts = roster("part")
     places = scratch(place=int, part=Address)
     met = scratch(key=str)

@@ -1,4 +1,4 @@
-"""How often is an answer there, if each replica is down for a tenth of the time?"""
+"""How often does a request get an answer, if each replica is down for a tenth of the time?"""
 
 from __future__ import annotations
 

@@ -51,7 +51,7 @@ class Freshness(Claims):
         done(asker, number, value) & version(asker, number, last) & (value != last.value())
     )
 
-    # Why it holds, first: all that concerns an operation comes after its beginning.
+    # First lemma: every message and row about an operation comes after the operation has begun.
     asked = scratch(asker=Address, number=int)
     answered = scratch(asker=Address, number=int)
     too_early = invariant(asker=Address, number=int)
@@ -81,7 +81,7 @@ class Freshness(Claims):
         & (old < last)
     )
 
-    # Last: no majority lacks a version that is done, or tells a later operation an older one.
+    # Last lemma: no majority lacks a finished version, or tells a later operation an older version.
     lacking = scratch(version=Key(Version), nodes=Nodes)
     misleading = scratch(asker=Key(Address), number=Key(int), version=Key(Version), nodes=Nodes)
     done_too_early = invariant(version=Version)

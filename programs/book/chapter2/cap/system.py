@@ -14,7 +14,7 @@ asker, enough, last, n, node, nodes, number, value = variables(
 )
 
 Version = Lex(Max((int, Address)), Max(str))
-"""A value, under a number and the node that wrote it."""
+"""A value with its version, which is a number and the node that wrote the value."""
 
 
 class Node(Program):

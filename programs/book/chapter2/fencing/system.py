@@ -1,4 +1,4 @@
-"""A lock that expires, and a file that refuses those who held it too long ago.
+"""A lock that expires, and a file that refuses a write with an older token than it has seen.
 
 Sources: Gray, Cheriton, "Leases" (SOSP 1989); Burrows, "The Chubby Lock Service" (OSDI 2006),
 section 2.4, whose sequencers are the tokens here.
@@ -64,7 +64,7 @@ class File(Messages):
         Messages.write(_, token, text) & content(1, last, _) & (token >= last)
     )
 
-    # The claim: the file never holds the text of an earlier holder than one who has written.
+    # The claim: once a lock holder has written, the file never has the text of an earlier holder.
     latest = table(token=Max(int), durable=True)
     written = table(token=int, text=str, durable=True)
     stale_text = invariant(token=int, latest=int)

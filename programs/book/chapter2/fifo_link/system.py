@@ -49,7 +49,7 @@ class Printer(Messages):
     printed(node, 1, text) <= arrived(node, 1, text)
     printed(node, n, text) <= arrived(node, n, text) & printed(node, n - 1, _)
 
-    # The claim: no line is printed before an earlier one, and all end in the order of writing.
+    # The claim: no line overtakes an earlier one, and in the end all are printed in written order.
     overtook = invariant(sender=Address, number=int)
     pre = scratch(sender=Address, place=int, text=str)
     post = scratch(sender=Address, place=int, text=str)

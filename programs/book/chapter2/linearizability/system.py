@@ -28,7 +28,7 @@ class Replica(Zab):
 
     write = input(number=int, value=str)
     read = input(number=int)
-    reads = scratch(n=int, number=int)                  # those of this node, by place in the log
+    reads = scratch(n=int, number=int)                  # this node's reads; `n` is the log position
     writes = scratch(n=int, node=Address, number=int, value=str)
     latest = scratch(number=int, n=int)
     done = output(number=int)

@@ -63,7 +63,7 @@ class Member(Zab):
     outcomes(name, True) <= commits(name)
     outcomes(name, False) <= aborts(name)
 
-    # Each wish has its effect, and nothing is concluded against the wishes of this node.
+    # The claim: each request of this node takes effect, and no result contradicts its requests.
     asked = table(what=str, name=str, durable=True)
     last_wish = scratch(name=str, what=str)
     unwanted = invariant(name=str)

@@ -25,7 +25,7 @@ class Payer(Messages):
     pay = input(number=Key(int), amount=int)
     unpaid = table(number=int, amount=int, durable=True)
 
-    # What follows from a table is sent again and again, until the bank has answered.
+    # A message derived from a table is resent again and again, here until the bank answers.
     unpaid <= pay
     Messages.payment(bank, here, number, amount) <~ unpaid(number, amount) & banks(bank)
     unpaid(number, amount) <- unpaid(number, amount) & Messages.received(_, number)

@@ -23,13 +23,13 @@ class Node(Program):
     others = scratch(owner=Address)
     inside = table(owner=Address, durable=True)
 
-    # One node orders the flags.  Each of its messages has all flags so far, so none overtakes.
+    # One node orders the flags.  Each message has all flags so far, so no flag overtakes another.
     orders(min_(node)) <= nodes(node)
     submit(node, here) <~ enter(_) & orders(node)
     ordered({owner}) <= submit(_, owner)
     raised(node, owners) <~ ordered(owners) & nodes(node)
 
-    # Once the own flag is up, look for others.  This asks nobody: each node has a copy.
+    # Once its own flag is up, a node looks for other flags in its local copy.  It asks nobody.
     flags(owner) <= raised(_, owners) & each(owner, owners)
     others(owner) <= flags(owner) & (owner != here)
     inside(here) <= flags(here) & notin(others(_))

@@ -53,7 +53,7 @@ class Watcher(Pulse):
     arrivals(n + 1, now()) <+ Pulse.pulse(_, _) & latest(n)
     latest(max_(n)) <= arrivals(n, _)
 
-    # If intervals are as long as they were, a silence this long has the chance 10 ** -phi.
+    # Given the recent intervals between pulses, a silence this long has probability 10 ** -phi.
     phi((now() - last) * WINDOW / (last - first) * 0.434) <= (
         latest(n) & arrivals(n, last) & arrivals(n - WINDOW, first)
     )

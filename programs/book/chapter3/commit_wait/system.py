@@ -24,7 +24,7 @@ class Server(Messages):
     beat = periodic(0.01)
     commits = table(client=Key(Address), number=Key(int), stamp=float, durable=True)
 
-    # The stamp is later than the true time.  Answer when the true time is later than the stamp.
+    # Choose a stamp later than the true time.  Answer once the true time has passed the stamp.
     commits(client, number, now() + ERROR) <+ (
         Messages.commit(_, client, number) & notin(commits(client, number, _))
     )

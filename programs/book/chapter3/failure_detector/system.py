@@ -21,7 +21,7 @@ class Member(Program):
     detector.watched(peer) <= members(peer)
     suspected(peer) <= detector.suspect(peer)
 
-    # The claim: every long silence is suspected, and no silence fools a node twice.
+    # The claim: a long silence is always suspected, and no length of silence fools a node twice.
     fooled = table(peer=Address, beats=int)
     overlooked = invariant(peer=Address)
     fooled_again = invariant(peer=Address)

@@ -41,7 +41,7 @@ class Member(Program):
 
     trusted(peer) <= members(peer) & notin(suspected(peer))
 
-    # No node that lives stays suspected, and one that has long been silent is.
+    # The claim: no live node stays suspected, and a node that is silent for long gets suspected.
     heard = table(peer=Key(Address), time=Max(float))
     pre = scratch(peer=Address, lives=bool)
     post = scratch(peer=Address, lives=bool)

@@ -56,7 +56,7 @@ class Asker(Messages):
         known(name, followers) & heard(name, answered) & (size(answered) == size(parts))
     )
 
-    # The claim: no number is exact before all parts have answered, and in the end one is.
+    # The claim: a count is called exact only after all parts have answered, and in the end it is.
     answers = table(name=str, part=Address)
     guessed = invariant(name=str, missing=Address)
     pre = table(name=str)
@@ -68,7 +68,7 @@ class Asker(Messages):
     pre <= question
     post(name) <= exactly(name, _)
 
-    # No number is below that of one part.
+    # An exact count is never below the number of followers that a single part reports.
     too_few = invariant(name=str)
     ghost(too_few)
 

@@ -1,4 +1,4 @@
-"""How many orders does a clock miss if its stamps have few entries?"""
+"""How many happened-before pairs does a clock miss if its stamps have only a few entries?"""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def measure() -> Measured:
 
 
 def _run(target: str) -> tuple[float, int]:
-    """Return the share of the orders that are missed, and the number of invented ones."""
+    """Return the share of ordered pairs that the stamps miss, and the number of invented pairs."""
     chance = Random("letters")
     world = World(load_cluster(target))
     for number in range(LETTERS):

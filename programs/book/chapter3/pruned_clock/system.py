@@ -74,7 +74,7 @@ class Observer(Messages):
     before = output(first=str, second=str)
     missed = output(first=str, second=str)      # ordered, but the stamps do not show it
 
-    # An event came before another one if the other stamp knows of its step.
+    # Event A came before event B if the stamp of B has counted A's step at A's node.
     events(node, step, event, stamp, exact) <= Messages.report(_, node, step, event, stamp, exact)
     seems(first, second, (node, step), (other, later)) <= (
         events(node, step, first, time, _) & events(other, later, second, stamp, _)

@@ -22,9 +22,9 @@ class Node(Program):
     detector = use(FailureDetector)
     ring = scratch(place=int, node=Address)
     propose = input(value=str)
-    vote = table(of=Lex(Max(int), Max(str)), durable=True)  # the last proposal that it accepted
+    vote = table(of=Lex(Max(int), Max(str)), durable=True)  # the last accepted proposal
     round = table(number=Max(int), durable=True)
-    turn = scratch(round=int, leader=Address)       # its round, and who coordinates it
+    turn = scratch(round=int, leader=Address)       # the current round, and its coordinator
     decided = table(value=str, durable=True)
 
     detector.told(node) <= members(node)
@@ -34,13 +34,13 @@ class Node(Program):
     round <= [(1,)]
     turn(n, leader) <= round(n) & ring(n % size(members), leader) & notin(decided(_))
 
-    # 1. Everybody tells its round, and what it last accepted.  A node that is behind catches up.
+    # 1. Each node announces its round and its last vote.  A node in an earlier round catches up.
     tell = channel(to=Address, round=int, node=Address, vote=Lex(Max(int), Max(str)))
     heard = table(round=Key(int), nodes=SetUnion(Address), best=Lex(Max(int), Max(str)))
     tell(node, n, here, last) <~ turn(n, _) & vote(last) & members(node)
     heard(n, {node}, last) <= tell(_, n, node, last)
     round(n) <+ tell(_, n, _, _)
-    vote((0, last.value())) <+ tell(_, _, _, last) & notin(vote(_))     # if it has no own value
+    vote((0, last.value())) <+ tell(_, _, _, last) & notin(vote(_))     # adopt a first value
 
     # 2. With a majority, the coordinator of the round proposes the latest of these values.
     proposal = table(round=Key(int), value=str, durable=True)

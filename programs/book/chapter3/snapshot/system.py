@@ -15,7 +15,7 @@ amount, bank, banks, item, message, number, sender, to = variables(
 )
 
 OWN = -1
-"""The number of the own money in a snapshot.  Payments have the numbers of their messages."""
+"""The `number` of a bank's own balance in a snapshot.  A payment has the number of its message."""
 
 
 class Audit(Program):

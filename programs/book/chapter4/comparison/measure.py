@@ -21,7 +21,7 @@ BEGIN = 3.0
 
 @dataclass(frozen=True)
 class Way:
-    """How to write and to read, as lines of a story.  `{}` is what is written."""
+    """A replication method, with story lines that write and read.  `{}` stands for the value."""
 
     name: str
     target: str
@@ -36,7 +36,7 @@ class Way:
     read: tuple[str, str]
     """A read at the last node, and what it must show."""
     held: tuple[str, str]
-    """The same long afterwards, when nothing changes any more."""
+    """Like `read`, but long after the write, when nothing changes any more."""
     ready: str = ""
     """What must happen before the first write."""
 
@@ -93,7 +93,7 @@ WAYS = (
 
 
 def measure() -> Measured:
-    """Fill the figure: a row for each test, and a column for each way."""
+    """Fill the figure: a row for each test, and a column for each replication method."""
     times = [_time(way, FAR) for way in WAYS]
     rates = [1 / _time(way, SLOW) for way in WAYS]
     tests = {

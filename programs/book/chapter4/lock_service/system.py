@@ -60,7 +60,7 @@ class Replica(Zab, Messages):
 class Client(Messages):
     nodes = roster("node")
     take = input(session=int, lock=str)
-    owner = table(lock=Key(str), latest=Max((int, Address)))    # the greatest number, and whose
+    owner = table(lock=Key(str), latest=Max((int, Address)))    # the latest grant: (number, client)
 
     Messages.sessions.told(node) <= nodes(node)
     Messages.acquire(node, here, session, lock) <~ take(session, lock) & nodes(node)

@@ -57,7 +57,7 @@ class Backup(Messages):
     next(1, n + 1) <+- next(1, n) & waiting(n, _)
     hole(n) <= log(n, _) & (n > 1) & notin(log(n - 1, _))
 
-    # The backup ends with each entry that has reached it after all earlier ones.
+    # In the end, the backup's log has each entry that arrived, up to the first missing entry.
     shipped = table(n=int, text=str)
     pre = scratch(n=int, text=str)
     post = scratch(n=int, text=str)

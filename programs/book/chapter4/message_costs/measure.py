@@ -19,7 +19,7 @@ FIRST = 1.0
 
 @dataclass(frozen=True)
 class Protocol:
-    """What to insert for a write, and what the nodes that store it say to each other."""
+    """A protocol to measure: the input that starts a write, and the messages between replicas."""
 
     name: str
     write: str

@@ -10,14 +10,14 @@ instance, one, other = variables("instance one other")
 
 
 class Member(Node):
-    """Two decisions for one name must never meet."""
+    """Checks that a node never learns two different decisions for one instance."""
 
     two_decisions = invariant(instance=str, one=str, other=str)
     two_decisions(instance, one, other) <= (
         Node.decided(instance, one) & Node.decided(instance, other) & (one < other)
     )
 
-    # A name for which this node has proposed a value gets one.
+    # If this node has proposed a value for an instance, a value is chosen in the end.
     pre = table(instance=str)
     post = scratch(instance=str)
     ghost(pre, post)

@@ -69,7 +69,7 @@ class Node(Audit):
     newer(node, n) <~ alive(_, t, node, _, _) & term(n) & (t < n)
     newer(node, n) <~ ask(_, t, node, _) & term(n) & (t < n)
 
-    # Vote once per term, and only for a node that has at least the own log.
+    # Vote once per term, and only for a candidate whose log is at least as recent as this node's.
     first = scratch(n=int, candidate=Address)
     voted = table(n=Key(int), candidate=Address, durable=True)
     vote = channel(to=Address, n=int, voter=Address)
@@ -102,7 +102,7 @@ class Node(Audit):
         leading(n) & log(i, t, text) & log(i - 1, before, _) & members(node)
     )
 
-    # A follower takes an entry if it has the one before.  What contradicts the leader goes.
+    # A follower accepts an entry if it has the previous one, and deletes conflicting entries.
     fits = scratch(i=int, t=int, text=str)
     term(n) <= append(_, n, _, _, _, _, _)
     fits(i, t, text) <= append(_, n, _, i, before, t, text) & term(n) & log(i - 1, before, _)

@@ -60,7 +60,7 @@ class Client(Store):
     Store.write(server, here, number, value) <~ put(number, value) & primaries(server)
     done(number) <= Store.written(_, number, _)
 
-    # For the claim, the client looks for what it has put, once it is told that this is done.
+    # For the claim: once a put is confirmed, the client asks each backup to check for the value.
     wanted = table(number=int, value=str, durable=True)
     reused = scratch(number=int)
     ghost(wanted, reused)

@@ -1,4 +1,4 @@
-"""Commit with a round more, after which participants can finish without the coordinator.
+"""Commit with one more round, after which participants can finish without the coordinator.
 
 Source: Skeen, "Nonblocking Commit Protocols" (SIGMOD 1981).
 """
@@ -63,7 +63,7 @@ class Coordinator(Messages):
 
 class Participant(Messages):
     voted = table(tx=str, coordinator=Address)
-    knows = table(tx=str)                   # it knows that all have voted yes
+    knows = table(tx=str)                   # all participants are known to have voted yes
     done = table(tx=Key(str), commit=bool)
     outcome = output(tx=str, commit=bool)
 

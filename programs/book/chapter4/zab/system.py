@@ -35,8 +35,8 @@ class Zab(Program):
 
     members = roster("node")
     detector = use(FailureDetector)
-    promise = table(one=Key(int), epoch=int, leader=Address, durable=True)  # whom it follows
-    history = table(one=Key(int), epoch=int, changes=Any, durable=True)     # who gave it, and what
+    promise = table(one=Key(int), epoch=int, leader=Address, durable=True)  # the leader it follows
+    history = table(one=Key(int), epoch=int, changes=Any, durable=True)  # changes, with their epoch
     delivered = table(n=Key(int), change=Any)                               # what is decided
     converged(delivered)
 
@@ -50,7 +50,7 @@ class Zab(Program):
     invite = channel(to=Address, epoch=int, leader=Address)
     join = channel(to=Address, epoch=int, node=Address, history=(int, Any))
     epoch = table(number=Max(int))
-    used = table(number=Max(int), durable=True)     # after a restart, it needs a new epoch
+    used = table(number=Max(int), durable=True)     # so that no epoch is reused after a restart
     joined = table(epoch=Key(int), nodes=SetUnion(Address), best=Max((int, Any)))
     follow(leader, here, e, old) <~ (
         detector.beat(_) & detector.leader(leader) & promise(1, e, old)

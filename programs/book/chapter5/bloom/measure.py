@@ -18,7 +18,7 @@ from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.spec import TargetSpec
 
 TRACKS = (("a", "b"), ("b", "c"), ("b", "d"))
-"""Each station builds one.  `routes.ded` has the same as facts."""
+"""Each station builds one of these tracks.  `routes.ded` lists the same tracks as facts."""
 ORDERS = 10
 PROGRAMS = {"Bloom": ("system.py", ()), "Dedalus": ("routes.ded", ("s0", "s1", "s2"))}
 _RULE = re.compile(r"\) <[=+~-] | :- ")
@@ -52,7 +52,7 @@ def _outcomes(name: str, nodes: tuple[str, ...]) -> Iterator[frozenset[tuple[obj
 
 
 def _shuffled(text: str, chance: Random) -> str:
-    """Let the rules change places, up to the claim."""
+    """Shuffle the rules of the program.  The rules of the claim, at the end, stay in place."""
     program, comment, claim = text.partition("# The claim")
     lines = program.split("\n")
     rules = [line for line in lines if _RULE.search(line)]

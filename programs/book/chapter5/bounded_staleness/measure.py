@@ -1,4 +1,4 @@
-"""How likely does a read see the last write, a moment after that was confirmed?"""
+"""How likely is a read to see the last write, shortly after the write was confirmed?"""
 
 from __future__ import annotations
 

@@ -39,7 +39,7 @@ class Shop(Messages):
     payments(number) <= Messages.payment(_, number)
     parts(outer, inner) <= Messages.part(_, outer, inner)
 
-    selection = output(number=int, final=True)          # Which orders are dear?
+    selection = output(number=int, final=True)          # Which orders cost more than 100?
     selection(number) <= orders(number, _, price) & (price > 100)
 
     projection = output(item=str, final=True)           # Which items were ordered?
@@ -70,7 +70,7 @@ class Shop(Messages):
     total = output(orders=int, final=True)              # How many orders are there?
     total(count()) <= orders(_, _, _)
 
-    maximum = output(price=int, final=True)             # What does the dearest one cost?
+    maximum = output(price=int, final=True)             # What is the highest price?
     maximum(max_(price)) <= orders(_, _, price)
 
 

@@ -56,7 +56,7 @@ def _owners(world: World) -> dict[str, str]:
 
 
 def _shares(places: int) -> list[float]:
-    """Return the part of the circle that belongs to each of four nodes with so many places."""
+    """Return the share of the ring that each of four nodes owns, if each has `places` places."""
     ring = sorted((place_of(f"node-{node}", n), node) for node in range(4) for n in range(places))
     shares = [0.0] * 4
     for at, (place, node) in enumerate(ring):

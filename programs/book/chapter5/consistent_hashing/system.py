@@ -40,7 +40,7 @@ class Node(Program):
     tell_member(node, member) <~ members(member) & nodes(node)
 
     # The claim: a key moves only to a node that is new.
-    spared = table(key=str, node=Address)       # these were members while this node served the key
+    spared = table(key=str, node=Address)       # other members while this node served the key
     needless_move = invariant(key=str, node=Address)
     ghost(spared, needless_move)
 

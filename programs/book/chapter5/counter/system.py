@@ -29,7 +29,7 @@ class Node(Program):
     counts(owner, 0, 0) <= me(owner)
     clicks(n, 0) <= like(n) & (n > 0)
     clicks(0, n) <= unlike(n) & (n > 0)
-    added(sum_(up), sum_(down)) <= clicks(up, down)     # all that share a tick
+    added(sum_(up), sum_(down)) <= clicks(up, down)     # the sum of this tick's clicks
     counts(owner, up + more, down + less) <+ added(more, less) & me(owner) & counts(owner, up, down)
 
     tell(node, owner, up, down) <~ counts(owner, up, down) & nodes(node)

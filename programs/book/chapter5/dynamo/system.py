@@ -33,7 +33,7 @@ class Node(Program):
     ring.wanted(key) <= store(key, _)
     homes(key, node) <= ring.home(key, rank, node) & (rank < 3)
 
-    # A node that has a key tells its homes. So a stand-in hands the key back.
+    # A node sends each stored key to the key's home nodes. That is how a stand-in hands it back.
     copy = channel(to=Address, key=str, values=MVRegister(str))
     copy(node, key, values) <~ store(key, values) & homes(key, node)
     store(key, values) <= copy(_, key, values)

@@ -23,7 +23,7 @@ class Phone(Program):
     items = output(item=str)
     converged(items)
 
-    # Equal rows in one tick are one row.  So only its request tells an addition from the next one.
+    # Equal rows merge into one row.  So each change has its request as a tag, to keep it distinct.
     changes(item, (here, request), 1) <= add(request, item)
     changes(item, (here, request), -1) <= remove(request, item)
     changes(item, tag, change) <= tell(_, item, tag, change)

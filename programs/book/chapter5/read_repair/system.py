@@ -1,4 +1,4 @@
-"""A reader that brings the replicas up to date which answer with an old page.
+"""A reader that updates every replica that answers with an old page.
 
 Source: DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store" (SOSP 2007), section 5.
 """

@@ -47,7 +47,7 @@ class Person(Program):
     behind(rank, place) <= new(rank, place, _) & length(last) & (place >= 0) & (place <= last)
     behind(rank, last) <= new(rank, place, _) & length(last) & (place > last)
 
-    # A word is known by its time and its author. The first one stands for the start of the text.
+    # A word's id is its time and its author. The empty word at time 0 marks the start of the text.
     words <= [(0, "", (), "", False)]
     words(time + 1 + rank, here, after, word, False) <+ (
         new(rank, _, word) & behind(rank, place) & clock(time) & shown(place, after, _)
@@ -61,7 +61,7 @@ class Person(Program):
     )
     clock(time) <= words(time, _, _, _, _)
 
-    # The path of a word goes on from the path of the word before it. Sorted paths are the text.
+    # A word's path extends the path of the word that it was put after. Sort by path for the text.
     walk((time, who), ()) <= words(time, who, (), _, _)
     walk((time, who), path + ((0 - time, who),)) <= (
         words(time, who, after, _, _) & walk(after, path)

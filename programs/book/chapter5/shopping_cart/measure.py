@@ -12,7 +12,7 @@ CARTS = {
     "overwrites quantities": TargetSpec("bloomish.programs.cart:destructive", coordinate=True),
     "keeps all requests": TargetSpec("bloomish.programs.cart:lattice"),
 }
-"""The first cart needs a log, which `coordinate` inserts. The second one is that of `system.py`."""
+"""The first cart needs a log, which `coordinate` inserts. The second cart is from `system.py`."""
 CHANGES = 40
 SECONDS = 4
 

@@ -20,12 +20,12 @@ class Screen(Program):
     tell_added = channel(to=Address, note=str, tag=(Address, float), durable=True)
     tell_removed = channel(to=Address, note=str, tag=(Address, float), durable=True)
     held = table(note=str, tag=(Address, float), durable=True)
-    waiting = table(note=str, tag=(Address, float), durable=True)   # removals without their note
+    waiting = table(note=str, tag=(Address, float), durable=True)   # removals that arrived early
     notes = scratch(note=str)
     removals = scratch(note=str)
     converged(notes)
 
-    # Who wrote a note, and when, makes it unique, even if another one has the same text.
+    # The tag (author, time) makes a note unique, even if another note has the same text.
     tell_added(screen, note, (here, now())) <~ add(note) & screens(screen)
     tell_removed(screen, note, tag) <~ remove(note) & held(note, tag) & screens(screen)
     held(note, tag) <= tell_added(_, note, tag)
