@@ -12,7 +12,7 @@ from bloomish.checks.safety import order_body
 from bloomish.checks.sizes import check_rule_size, check_width
 from bloomish.checks.strata import strata
 from bloomish.checks.types import RuleChecker
-from bloomish.ir.errors import ProgramError, counted
+from bloomish.ir.errors import ProgramError, counted, with_article
 from bloomish.ir.schema import Schema
 from bloomish.ir.text import expr_text
 from bloomish.lattices.values import Values
@@ -115,7 +115,8 @@ def _wrong_operator(rule: ir.Rule, head: ir.Collection) -> ProgramError:
     if head.kind in _FED_BY:
         return ProgramError(
             rule.span,
-            f"rules cannot derive into `{name}`: it is {_a(head.kind)}, and {_FED_BY[head.kind]}",
+            f"rules cannot derive into `{name}`: it is {with_article(head.kind)}, "
+            f"and {_FED_BY[head.kind]}",
             "derive into a table, scratch, output or channel",
             code="TIM07",
         )
@@ -140,10 +141,6 @@ def _wrong_operator(rule: ir.Rule, head: ir.Collection) -> ProgramError:
         f"make `{name}` a table, or derive its rows with `<=` or `<+`",
         code="TIM06",
     )
-
-
-def _a(kind: str) -> str:
-    return f"an {kind}" if kind[0] in "aeiou" else f"a {kind}"
 
 
 def safety(schema: Schema, values: Values) -> None:

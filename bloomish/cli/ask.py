@@ -13,6 +13,8 @@ from bloomish.analysis.questions.ask import ask as answers_to
 from bloomish.analysis.questions.catalog import RELATIONS, Catalog
 from bloomish.analysis.report.service import with_verdicts
 from bloomish.cli.options import TARGET, Seconds
+from bloomish.cli.printing import print_lines
+from bloomish.ir.text import aligned
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.targets.load import load
 
@@ -42,13 +44,13 @@ def ask(target: str, query: str | None, seconds: float) -> int:
     """
     if query is None:
         load(target)  # a wrong TARGET is an error even without a question
-        click.echo(_relations(), nl=False)
+        print_lines(_relations())
         return 0
     answers = answers_to(_catalog(target), query, seconds)
     if not answers.rows:
         click.echo("no")
         return 1
-    click.echo(_table(answers), nl=False)
+    print_lines(_table(answers))
     return 0
 
 
@@ -62,20 +64,12 @@ def _catalog(target: str) -> Catalog:
     return Catalog(inference, with_verdicts(report, parts.explained()))
 
 
-def _table(answers: Answers) -> str:
+def _table(answers: Answers) -> list[str]:
     """Return the answers as columns under the names of the variables; `yes` without variables."""
     if not answers.variables:
-        return "yes\n"
-    rows = [answers.variables, *([str(value) for value in row] for row in answers.rows)]
-    widths = [max(len(row[i]) for row in rows) for i in range(len(answers.variables))]
-    lines = (
-        "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
-        for row in rows
-    )
-    return "\n".join(lines) + "\n"
+        return ["yes"]
+    return aligned([answers.variables, *([*map(str, row)] for row in answers.rows)])
 
 
-def _relations() -> str:
-    heads = {f"{r.name}({', '.join(r.columns)})": r.meaning for r in RELATIONS.values()}
-    width = max(map(len, heads))
-    return "".join(f"{head:<{width}}  {meaning}\n" for head, meaning in heads.items())
+def _relations() -> list[str]:
+    return aligned([(f"{r.name}({', '.join(r.columns)})", r.meaning) for r in RELATIONS.values()])

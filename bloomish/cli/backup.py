@@ -13,6 +13,7 @@ import click
 from rich.filesize import decimal
 
 from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import RequestFailed
@@ -121,7 +122,7 @@ def backup(
     if replicas.left_out:
         click.echo(f"not included: the own tables of {', '.join(replicas.left_out)}", err=True)
     for doubt in doubts:
-        click.echo(f"warning: {doubt}", err=True)
+        print_warning(doubt)
     return 1 if doubts else 0
 
 
@@ -130,8 +131,5 @@ async def _follow(cluster_file: str, folder: Path, every: float, keep: float) ->
     for number in (signal.SIGINT, signal.SIGTERM):
         asyncio.get_running_loop().add_signal_handler(number, stop.set)
 
-    def warn(text: str) -> None:
-        click.echo(f"warning: {text}", err=True)
-
-    await follow(cluster_file, folder, every, keep, stop, click.echo, warn)
+    await follow(cluster_file, folder, every, keep, stop, click.echo, print_warning)
     return 0

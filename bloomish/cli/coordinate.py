@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import replace
 from pathlib import Path
 
@@ -17,6 +16,7 @@ from bloomish.analysis.load import missing_coordination
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
+from bloomish.cli.printing import print_json
 from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
@@ -96,7 +96,7 @@ def coordinate(
         original = target_of(loaded.spec, deployed_of(loaded, replicas))
         coordinated = replace(coordinated, before=with_races(coordinated.before, original))
     if form == "json":
-        click.echo(json.dumps(as_data(coordinated), ensure_ascii=False, indent=2))
+        print_json(as_data(coordinated))
     elif plan or output is not None:
         click.echo(render(coordinated), nl=False)
     if coordinated.after.status and not only_plan and output is None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Sequence
 from os.path import commonprefix
@@ -23,6 +22,7 @@ from bloomish.cli.options import (
     coordinated,
     rows,
 )
+from bloomish.cli.printing import print_json, print_lines
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
@@ -226,7 +226,7 @@ def explore(
         for difference, outcome in replicas.apart
     ]
     if form == "json":
-        click.echo(json.dumps(report, ensure_ascii=False, indent=2))
+        print_json(report)
     else:
         _print(report, tried)
     return status
@@ -331,20 +331,16 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
         click.echo("  NOTHING WAS TESTED: no schedule has left a row anywhere")
     if report["trusting_verdicts"]:
         click.echo("  trusting verdicts: some schedules were left out, so nothing is proved")
-    for text in report["inserts"]:
-        click.echo(f"  inserted: {text}")
+    print_lines(report["inserts"], "  inserted: ")
     if report["busy_rules"]:
         click.echo("  some schedules never come to rest")
-    for line in busy_lines(report["busy_rules"]):
-        click.echo(line)
-    for text in report["bounded"]:
-        click.echo(f"  limit reached: {text}")
+    print_lines(busy_lines(report["busy_rules"]))
+    print_lines(report["bounded"], "  limit reached: ")
     if report["converged"]:
         held = ", ".join(report["converged"])
         click.echo(f"  in every outcome, all nodes hold the same rows of {held}")
     if report["status"] != 1:
-        for line in coverage_lines(tried):
-            click.echo(line)
+        print_lines(coverage_lines(tried))
     for number, violation in enumerate(report["violations"]):
         click.echo("\n" * (number < 2) + f"VIOLATED: {violation['what']}")
         if number == 0:
@@ -363,8 +359,7 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
         for name in ("first", "second"):
             click.echo(f"\nthe {name}:")
             _print_schedule(differ[name][shared:], shared + 1)
-    for text in report.get("outcome", ()):
-        click.echo(f"  ends with {text}")
+    print_lines(report.get("outcome", ()), "  ends with ")
 
 
 def _print_schedule(ticks: Sequence[str], start: int = 1) -> None:

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import json
 from typing import Any
 
 import click
 
+from bloomish.cli.printing import print_json, print_lines, worst_status
 from bloomish.ir.errors import counted
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.simulation.coverage import Coverage, with_operations
@@ -20,12 +20,11 @@ def explore_services(target: Target, rows: int, seed: int, states: int, form: st
     """Explore each service of a target, print a report, and return the exit status."""
     services = (one for one in target.programs if one.program.service)
     found = [_explored(one, rows, seed, states) for one in services]
-    statuses = {report["status"] for report, _ in found}
-    status = 1 if 1 in statuses else max(statuses)
+    status = worst_status([report["status"] for report, _ in found])
     if form == "json":
         reports = [report | coverage_data(tried) for report, tried in found]
         data = {"target": str(target.spec), "status": status, "services": reports}
-        click.echo(json.dumps(data, ensure_ascii=False, indent=2))
+        print_json(data)
     else:
         for report, tried in found:
             _print(report, tried)
@@ -60,10 +59,8 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
         f"{report['service']}: {counted(len(report['calls']), 'call')} in every order, "
         f"{report['states']:,} states, {report['pairs']:,} pairs of calls"
     )
-    for text in report["calls"]:
-        click.echo(f"  called: {text}")
-    for text in report["failures"]:
-        click.echo(f"  can fail: {text}")
+    print_lines(report["calls"], "  called: ")
+    print_lines(report["failures"], "  can fail: ")
     if report["refuted"]:
         click.echo(f"\nVIOLATED: a free call depends on its place in the log: {report['refuted']}")
         click.echo(f"  after: {', '.join(report['after']) or 'no call'}")
@@ -72,5 +69,4 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
         click.echo("  limit reached: some orders were not tried")
     if report["pairs"]:
         click.echo(f"  no order changes the result of: {', '.join(report['free'])}")
-    for line in coverage_lines(tried):
-        click.echo(line)
+    print_lines(coverage_lines(tried))

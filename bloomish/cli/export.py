@@ -10,6 +10,7 @@ from pathlib import Path
 import click
 
 from bloomish.analysis.load import load_target
+from bloomish.cli.printing import print_warning
 from bloomish.cli.web import API_AUTHORIZE, API_CALLER, API_ORIGIN
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_text
@@ -153,7 +154,7 @@ def _units(cluster: Path, file: ClusterFile, machines: str | None) -> dict[str, 
         file = replace(file, nodes=placed(declared, [one.strip() for one in machines.split(",")]))
     units = systemd_units(cluster, file)
     for warning in crowded(declared, file.nodes):
-        click.echo(f"warning: {warning}", err=True)
+        print_warning(warning)
     if machines is not None:
         lines = [f'{name} = "{host_port_text(place)}"' for name, place in file.nodes.items()]
         rest = re.sub(r"(?m)^\s*(\[\s*nodes\s*\]|nodes\s*=\s*\{\s*\}).*", "", read_text(cluster))

@@ -8,12 +8,12 @@ from contextlib import suppress
 import click
 
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
-from bloomish.cli.status import in_log
+from bloomish.cli.patience import run_change
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import GIVE_UP
 from bloomish.runtime.client.client import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.cluster.statuses import answering, as_operator
+from bloomish.runtime.operate.cluster.statuses import answering, as_operator, in_log
 
 POLL = 0.3
 """Seconds between two polls of the replicas."""
@@ -37,13 +37,7 @@ def give_up(position: int, cluster_file: str, patience: float) -> int:
 
     Exit status: 0 if the log has gone on, 1 if --patience ran out first.
     """
-    try:
-        asyncio.run(_run(ClusterFile.read(cluster_file), position, patience))
-    except TimeoutError:
-        click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
-        return 1
-    click.echo(f"the log has gone past position {position}")
-    return 0
+    return run_change(_run(ClusterFile.read(cluster_file), position, patience), patience)
 
 
 async def _run(file: ClusterFile, position: int, patience: float) -> None:
@@ -58,6 +52,7 @@ async def _run(file: ClusterFile, position: int, patience: float) -> None:
                 if any(stall["position"] == position for stall in log.get("stalls", ()))
             ]
             if not stalled and asked and asked <= up.keys():
+                click.echo(f"the log has gone past position {position}")
                 return
             if not stalled and len(up) == len(file.nodes):
                 raise BloomishError(

@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from bloomish.cli.options import FORMAT, Number, Seconds
+from bloomish.cli.printing import print_lines
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.linearizability.history import read_history
 from bloomish.runtime.simulation.linearizability.linearizable import SECONDS, STATES, linearizable
@@ -106,8 +107,7 @@ def history(
         click.echo(json.dumps(as_data(judgement, consistency, kind), ensure_ascii=False))
     else:
         click.echo(summary_line(judgement, judgement.verdict, PROPERTIES[consistency], kind))
-        for line in report_lines(judgement):
-            click.echo(line)
+        print_lines(report_lines(judgement))
     return STATUS[judgement.verdict]
 
 

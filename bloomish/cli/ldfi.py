@@ -5,16 +5,15 @@ The search is lineage-driven fault injection (Alvaro et al., SIGMOD 2015).
 
 from __future__ import annotations
 
-import json
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
 import click
 
 from bloomish import ir
 from bloomish.cli.options import FEEDS, FORMAT, NODES, TARGET, Number, coordinated, replay, rows
+from bloomish.cli.printing import print_json, print_lines, print_warning, write_file
 from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.dedalus import read_dedalus
@@ -165,22 +164,17 @@ def ldfi(
         verdict = exhaust(attack) if exhaustive else attack.search()
     warnings = [*notes, *_misfits(program, bounds)]
     if form == "json":
-        _print_json(as_json(verdict, warnings))
+        print_json(as_json(verdict, warnings))
     else:
         for warning in (*warnings, *verdict.warnings):
-            click.echo(f"warning: {warning}", err=True)
-        for line in as_text(verdict, _replay()):
-            click.echo(line)
+            print_warning(warning)
+        print_lines(as_text(verdict, _replay()))
     _write(verdict, trace, lineage, " ".join((str(target), *more)))
     return STATUS.get(word(verdict), STOPPED)
 
 
 def _replay() -> str:
     return replay(limit=None, trace=None, lineage=None, form=None)
-
-
-def _print_json(data: dict[str, Any]) -> None:
-    click.echo(json.dumps(data, ensure_ascii=False, indent=2))
 
 
 def _has_sequencer(cluster: SimulatedCluster) -> bool:
@@ -225,12 +219,11 @@ def _sweep(
     with ProgressLine() as progress:
         swept = sweep(cluster, inserts, bounds, limit, progress=progress)
     if form == "json":
-        _print_json(sweep_report.as_json(swept, notes))
+        print_json(sweep_report.as_json(swept, notes))
     else:
         for note in notes:
             click.echo(f"note: {note}", err=True)
-        for line in sweep_report.as_text(swept, _replay()):
-            click.echo(line)
+        print_lines(sweep_report.as_text(swept, _replay()))
     return STATUS.get(sweep_report.word(swept), STOPPED)
 
 
@@ -246,12 +239,8 @@ def _write(verdict: AttackResult, trace: Path | None, lineage: Path | None, titl
     """Write the files that were asked for, about the failed run or the run without faults."""
     found = verdict.counterexample
     run, missed = (found.run, found.missed) if found else (verdict.good, ())
-    try:
-        if trace is not None:
-            lines = [to_line(record) for record in records(run, verdict.bounds, title, missed)]
-            trace.write_text("\n".join(lines) + "\n", encoding="utf-8")
-        if lineage is not None:
-            text = "\n".join(lineage_dot(verdict)) + "\n"
-            lineage.write_text(text, encoding="utf-8")
-    except OSError as failure:
-        raise BloomishError(f"cannot write {failure.filename}: {failure.strerror}") from None
+    if trace is not None:
+        lines = map(to_line, records(run, verdict.bounds, title, missed))
+        write_file(trace, "\n".join(lines) + "\n")
+    if lineage is not None:
+        write_file(lineage, "\n".join(lineage_dot(verdict)) + "\n")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 import logging
 import sys
 from typing import Any
@@ -11,6 +10,7 @@ from typing import Any
 import click
 
 from bloomish.cli.options import EVALUATOR, FORMAT, SEED, TARGET, Number, Seconds, coordinated
+from bloomish.cli.printing import print_json, print_lines
 from bloomish.runtime.simulation.maelstrom.process import serve
 from bloomish.runtime.simulation.maelstrom.program import program_of
 from bloomish.targets.spec import TargetSpec
@@ -100,7 +100,7 @@ def maelstrom(
     settings = Settings(nodes, latency, rate=rate, seconds=seconds, seed=seed, evaluator=evaluator)
     report = as_data(run(program_of(target), chosen.clients, settings), chosen)
     if form == "json":
-        click.echo(json.dumps(report, ensure_ascii=False, indent=2))
+        print_json(report)
     else:
         _print(workload, nodes, report)
     return 1 if report["problems"] else 0
@@ -113,8 +113,7 @@ SHOWN = 12
 def _print(workload: str, nodes: int, report: dict[str, Any]) -> None:
     problems = report["problems"]
     click.echo(f"{workload}: {'WRONG' if problems else 'right'}")
-    for problem in problems[:SHOWN]:
-        click.echo(f"  {problem}")
+    print_lines(problems[:SHOWN], "  ")
     if len(problems) > SHOWN:
         click.echo(f"  ... {len(problems) - SHOWN:,} more lines")
     click.echo("network   nodes that answer   requests   median answer   messages per request")

@@ -8,9 +8,6 @@ from typing import Any
 
 import click
 
-from bloomish.ir.errors import BloomishError
-from bloomish.runtime.client.errors import RequestFailed
-
 
 def run_change(
     change: Coroutine[Any, Any, None], patience: float, advice: str = "see `bloomish status`"
@@ -21,6 +18,4 @@ def run_change(
     except TimeoutError:
         click.echo(f"not done within {patience:g} s; {advice}", err=True)
         return 1
-    except RequestFailed as fault:
-        raise BloomishError(str(fault)) from fault
     return 0

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from importlib.util import find_spec
 from pathlib import Path
 
@@ -11,6 +10,7 @@ import click
 from bloomish.analysis.induction.picture import page
 from bloomish.analysis.induction.report import report_data, text_lines
 from bloomish.cli.options import TARGET, Number
+from bloomish.cli.printing import print_json
 from bloomish.cli.progress import ProgressLine
 from bloomish.runtime.simulation.claims.proving import prover_of
 from bloomish.targets.load import load
@@ -63,7 +63,7 @@ def prove(target: str, form: str, seed: int) -> int:
         click.echo(page(target, cluster.claims, proof), nl=False)
     elif form == "json":
         data = report_data(target, cluster, cluster.claims, proof)
-        click.echo(json.dumps(data, ensure_ascii=False, indent=2))
+        print_json(data)
     else:
         click.echo("\n".join(text_lines(target, cluster, cluster.claims, proof)))
     return proof.status

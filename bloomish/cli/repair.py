@@ -9,11 +9,10 @@ import click
 
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.cli.patience import run_change
-from bloomish.cli.status import in_log
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import REPAIR_FROM, REPAIRS
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.cluster.statuses import answering, as_operator
+from bloomish.runtime.operate.cluster.statuses import answering, as_operator, in_log
 
 POLL = 0.1
 """Seconds between two polls of a replica."""

@@ -20,7 +20,7 @@ import click
 from bloomish import ir
 from bloomish.cli.options import EVALUATOR, SEED
 from bloomish.cli.sources import Place, placed
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, counted, with_article
 from bloomish.ir.text import Writer, row_text, type_text
 from bloomish.readers.text import input_lines
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused, Tick, TickFailed
@@ -216,7 +216,7 @@ class Session:
         elif collection.kind not in ("input", "channel", "periodic"):
             raise _Mistake(
                 f"rows go into inputs, channels, periodics and tables; "
-                f"{name} is {_a(collection.kind)}"
+                f"{name} is {with_article(collection.kind)}"
             )
         try:
             self.evaluator.insert(entry, [row])
@@ -232,7 +232,7 @@ class Session:
         rows = self.evaluator.contents(name)
         for row in rows:
             print(f"  {row_text(name, row)}")
-        print(f"  {len(rows):,} row{'' if len(rows) == 1 else 's'}")
+        print(f"  {counted(len(rows), 'row')}")
 
     def _waiting(self, rest: str) -> None:
         for name, row in self.evaluator.arrivals():
@@ -283,7 +283,7 @@ class Session:
                 for column in one.columns
             )
             rows = len(self.evaluator.contents(one.name))
-            print(f"  {one.kind:10} {one.name}({columns})  {rows:,} row{'' if rows == 1 else 's'}")
+            print(f"  {one.kind:10} {one.name}({columns})  {counted(rows, 'row')}")
 
     def _rules(self, name: str) -> None:
         if name:
@@ -300,7 +300,3 @@ def _values(text: str) -> Row:
     except (ValueError, SyntaxError) as fault:
         raise _Mistake(f"write values as in Python; {text} is not Python: {fault}") from fault
     return tuple(values)
-
-
-def _a(kind: str) -> str:
-    return f"an {kind}" if kind[0] in "aeiou" else f"a {kind}"

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable
 from typing import TypeVar
 
@@ -16,6 +15,7 @@ from bloomish.analysis.report.text import render
 from bloomish.analysis.services.explanation import Explained
 from bloomish.analysis.services.lock_file import save
 from bloomish.analysis.services.plan import proved_plan
+from bloomish.cli.printing import print_json
 from bloomish.cli.progress import ProgressLine
 from bloomish.runtime.simulation.explain.targets import Parts
 from bloomish.runtime.simulation.explore.checking import check
@@ -40,7 +40,7 @@ def print_report(
     else:
         data = sarif_data(report)
         reports.add_to_sarif(data, services)
-    click.echo(json.dumps(data, indent=2, ensure_ascii=False))
+    print_json(data)
     return report.status
 
 
@@ -49,7 +49,7 @@ def print_plan(parts: Parts, form: str) -> None:
     services = _print_services(parts, thorough=False, quietly=form == "json")
     if form == "json":
         data = {"name": parts.name, "services": [*map(reports.as_data, services)]}
-        click.echo(json.dumps(data, indent=2, ensure_ascii=False))
+        print_json(data)
 
 
 def _print_services(parts: Parts, thorough: bool, quietly: bool) -> list[Explained]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -25,6 +24,7 @@ from bloomish.cli.options import (
     replay,
     rows,
 )
+from bloomish.cli.printing import print_json, print_lines, write_file
 from bloomish.cli.recorded import recording, run_of
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, counted
@@ -193,11 +193,12 @@ def sim(
     status = 1 if failed else 0 if tried.complete and not report["undecided"] else 3
     report |= {"status": status, **coverage_data(tried)}
     if form == "json":
-        click.echo(json.dumps(json_keys.of_sim(report), ensure_ascii=False, indent=2))
+        print_json(json_keys.of_sim(report))
     else:
         _print(report, tried)
     if trace is not None:
-        _write_trace(trace, settings, last.seed, shrunk)
+        records = recording(settings, last.seed, shrunk)
+        write_file(trace, "".join(to_line(record) + "\n" for record in records))
     return status
 
 
@@ -344,16 +345,14 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
     if report["not_quiet"]:
         runs = counted(len(report["not_quiet"]), "run")
         click.echo(f"  {runs} not at rest after the last tick")
-        for line in busy_lines(report["busy_rules"]):
-            click.echo(line)
+        print_lines(busy_lines(report["busy_rules"]))
     if report["undecided"]:
         runs = counted(len(report["undecided"]), "run")
         click.echo(f"  NOT DECIDED: in {runs}, the search for a linearization reached its limit")
         click.echo("  help: try fewer --rows")
     if report["not_as_told"]:
         click.echo("\nNOT AS TOLD:")
-        for text in report["not_as_told"][:10]:
-            click.echo(f"  {text}")
+        print_lines(report["not_as_told"][:10], "  ")
         return
     if not report["violations"]:
         if tried.complete:
@@ -361,28 +360,14 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
         elif not tried.properties:
             click.echo("  NOTHING WAS TESTED: the program does not say what must hold")
             click.echo("  help: declare an `invariant` or an `eventually`, or `converged(...)`")
-        for line in coverage_lines(tried):
-            click.echo(line)
+        print_lines(coverage_lines(tried))
         return
     click.echo(f"\nVIOLATED with seed {report['seed']}:")
-    for text in report["violations"][:10]:
-        click.echo(f"  {text}")
+    print_lines(report["violations"][:10], "  ")
     click.echo("\nfaults (the fewest that break it):")
-    for text in report["schedule"] or ["none"]:
-        click.echo(f"  {text}")
+    print_lines(report["schedule"] or ["none"], "  ")
     click.echo("\ncalls of clients:" if report["calls"] else "\nrows inserted by clients:")
-    for text in [*report["calls"], *report["inserts"][:20]] or ["none"]:
-        click.echo(f"  {text}")
+    print_lines([*report["calls"], *report["inserts"][:20]] or ["none"], "  ")
     if report["derivation"]:
         click.echo("\nwhy:\n" + indent("\n".join(report["derivation"]), "  "))
     click.echo(f"\nreplay: {report['replay']}")
-
-
-def _write_trace(
-    path: Path, settings: SimulationSettings, seed: int, schedule: FaultSchedule
-) -> None:
-    text = "".join(to_line(record) + "\n" for record in recording(settings, seed, schedule))
-    try:
-        path.write_text(text, encoding="utf-8")
-    except OSError as failure:
-        raise BloomishError(f"cannot write {path}: {failure.strerror}") from None

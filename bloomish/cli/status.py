@@ -7,7 +7,6 @@ import json
 import sys
 from collections.abc import Iterator
 from functools import partial
-from typing import Any
 
 import click
 from rich.console import Console
@@ -124,11 +123,6 @@ def _serve(cluster_file: str, writes: bool, address: str, *options: str | None) 
             return await until_signalled()
 
     return asyncio.run(serve())
-
-
-def in_log(log: dict[str, Any], collection: str) -> str:
-    """Return the full name of a collection of a log that a status lists."""
-    return f"{log['path']}.{collection}" if log["path"] else collection
 
 
 def _rights(statuses: Statuses) -> Iterator[str]:

@@ -13,6 +13,7 @@ import click
 
 from bloomish.analysis.load import load_target
 from bloomish.cli.options import EVALUATOR, FORMAT, TARGET, Number, Seconds, coordinated, replay
+from bloomish.cli.printing import print_lines, worst_status
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.linearizability.report import as_data, report_lines, summary_line
 from bloomish.runtime.simulation.torture import process_faults
@@ -168,10 +169,9 @@ def torture(
         if form == "json":
             click.echo(json.dumps(_data(outcome, again), ensure_ascii=False))
         else:
-            for line in _lines(outcome, again):
-                click.echo(f"  {line}")
+            print_lines(_lines(outcome, again), "  ")
         statuses.add(outcome.status)
-    return 1 if 1 in statuses else max(statuses)
+    return worst_status(statuses)
 
 
 def again_with(seed: int, schedule: str) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from collections.abc import Callable, Iterator
 from contextlib import AsyncExitStack, contextmanager
 from pathlib import Path
@@ -12,6 +11,7 @@ from typing import Any
 import click
 
 from bloomish.cli.options import FORMAT, Number
+from bloomish.cli.printing import print_json
 from bloomish.cli.sources import Place, placed
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.inspect.why.explain import Explainer
@@ -117,7 +117,7 @@ def _print(found: WhyAnswer, limit: int, form: str) -> None:
     tree = lines(found.steps, limit)
     if form == "json":
         data = {"holds": found.holds, "steps": [line.data() for line in tree]}
-        click.echo(json.dumps(data, ensure_ascii=False, indent=2))
+        print_json(data)
     else:
         click.echo("\n".join(map(str, tree)))
 

@@ -7,7 +7,6 @@ reduction and says whether they end alike.
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -17,7 +16,7 @@ import click
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report.text import render
 from bloomish.analysis.result import Report, Verdict
-from bloomish.ir.errors import BloomishError
+from bloomish.cli.printing import print_json, print_lines, write_file
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.explore.checking import check_with_races
 from bloomish.runtime.simulation.explore.nodes import FAILING, REJECTED
@@ -62,14 +61,14 @@ def check_with_witness(
     report, races = check_with_races(loaded, replicas, explain)
     found = [_or_race(one, races) for one in back(report, clusters(loaded), states)]
     if form == "json":
-        click.echo(json.dumps([_data(one) for one in found], ensure_ascii=False, indent=2))
+        print_json([_data(one) for one in found])
     else:
         click.echo(render(report), nl=False)
         for one in found:
             _print(one)
     if page is not None:
         points = [(f"{one.point}  {one.text}", one.searched) for one in found if one.point]
-        _write(page, witness_page(report.name, points))
+        write_file(page, witness_page(report.name, points))
     return 1 if any(one.contradicts for one in found) else report.status
 
 
@@ -80,15 +79,8 @@ def check_with_page(target: str, replicas: int, explain: bool, page: Path) -> in
     drawn = {race.title: race.witness for race in races}
     flagged = (one for one in report.verdicts if one.word == FLAGGED)
     unproved = {one.collection: one.proof for one in flagged if not one.counterexample}
-    _write(page, race_page(report.name, drawn, unproved))
+    write_file(page, race_page(report.name, drawn, unproved))
     return report.status
-
-
-def _write(page: Path, text: str) -> None:
-    try:
-        page.write_text(text, encoding="utf-8")
-    except OSError as failure:
-        raise BloomishError(f"cannot write {page}: {failure.strerror}") from None
 
 
 def _or_race(one: Backed, races: Sequence[Race]) -> Backed:
@@ -169,8 +161,7 @@ def _print(one: Backed) -> None:
         click.echo(f"REFUTED: {names} ({one.text}) ends differently under two schedules")
     else:
         click.echo(f"{one.point}  witness: the same messages end differently in {names}")
-    for line in _schedules(searched.witness):
-        click.echo(f"    {line}")
+    print_lines(_schedules(searched.witness), "    ")
 
 
 def _schedules(found: Witness) -> list[str]:

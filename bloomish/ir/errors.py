@@ -65,6 +65,11 @@ def counted(number: int, noun: str) -> str:
     return f"{number:,} {noun if number == 1 else plural}"
 
 
+def with_article(noun: str) -> str:
+    """Return a noun with its indefinite article: `a table`, `an input`."""
+    return f"an {noun}" if noun[0] in "aeiou" else f"a {noun}"
+
+
 def where(span: Span) -> str:
     """Return `file:line`, relative to the working directory if the file is inside it."""
     if not span.file:

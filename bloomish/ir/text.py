@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import assert_never
 
 from bloomish import ir
@@ -300,3 +300,11 @@ def collection_text(collection: ir.Collection) -> str:
     )
     option = ", fifo=True" if collection.fifo else ", durable=True" if collection.durable else ""
     return f"{collection.name} = {collection.kind}({columns}{option})"
+
+
+def aligned(rows: Sequence[Sequence[str]], underlined: bool = False) -> list[str]:
+    """Return the lines of a table.  With `underlined`, dashes follow the first row."""
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    if underlined:
+        rows = [rows[0], ["-" * width for width in widths], *rows[1:]]
+    return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]

@@ -12,6 +12,7 @@ import click
 
 from bloomish.cli.book.systems import CHAPTERS, System, cluster_of, find_system, systems
 from bloomish.cli.options import EVALUATOR
+from bloomish.cli.printing import print_lines
 from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.story.on_processes import play_on_processes
 from bloomish.runtime.simulation.story.play import Played, play
@@ -74,8 +75,7 @@ def book(
     if system is None:
         if program or story or page or processes:
             raise click.UsageError("--program, --story, --page and --processes need a SYSTEM.")
-        for line in _contents():
-            click.echo(line)
+        print_lines(_contents())
         return 0
     found = replace(find_system(system), story=story)
     if processes:
@@ -118,8 +118,7 @@ def _tell(
     for story, run in runs:
         click.echo(f"The story: {story.title}")
         lines = list(transcript(run.records, cluster))
-        for line in lines[:LINES]:
-            click.echo(line)
+        print_lines(lines[:LINES])
         if len(lines) > LINES:
             click.echo(f"          ... and {len(lines) - LINES} more lines")
         for failure in run.failures:
@@ -181,6 +180,5 @@ def _measure(system: System) -> bool:
     """Print a measurement, and return whether it shows what the book claims."""
     measured: Measured = system.module("measure").measure()
     click.echo("\nMeasured:")
-    for line in measured.lines():
-        click.echo(line)
+    print_lines(measured.lines())
     return all(measured.claims.values())

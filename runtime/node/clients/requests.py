@@ -22,6 +22,7 @@ from typing import Any, NamedTuple, Protocol
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
 from bloomish.deprecated import VERBS
+from bloomish.ir.errors import with_article
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import (
     RejectedRow,
@@ -395,7 +396,8 @@ class ClientRequests:
         declared = self._find(collection)
         if declared.kind != "input":
             raise RequestError(
-                f"clients can insert only into inputs; {collection} is {_a(declared)}"
+                f"clients can insert only into inputs; "
+                f"{collection} is {with_article(declared.kind)}"
             )
         self._core.evaluator.insert(collection, rows)
         self._loop.inserted(collection, rows)
@@ -460,7 +462,9 @@ class ClientRequests:
     def _watch(self, client: ClientConnection, request: int, collection: str) -> None:
         declared = self._find(collection)
         if declared.kind not in WATCHABLE:
-            raise RequestError(f"clients can watch only outputs; {collection} is {_a(declared)}")
+            raise RequestError(
+                f"clients can watch only outputs; {collection} is {with_article(declared.kind)}"
+            )
         _check_room(self._watch_counts[client], "watches")
         watchers = self._watchers.setdefault(collection, {})
         self._watch_counts[client] += (client, request) not in watchers
@@ -682,8 +686,3 @@ def _may_show_changes(request: tuple[Any, ...]) -> bool:
         case (_, _, "ask", (_, _, False)) | (_, _, "follow_log", _):
             return False
     return True
-
-
-def _a(collection: ir.Collection) -> str:
-    article = "an" if collection.kind[0] in "aeiou" else "a"
-    return f"{article} {collection.kind}"

@@ -181,3 +181,8 @@ def upgrades(statuses: Statuses) -> Iterator[str]:
                     f"upgrade: {', '.join(names)} will use version {version} of the program when "
                     f"{', '.join(missing)} {'has' if len(missing) == 1 else 'have'} it, too"
                 )
+
+
+def in_log(log: dict[str, Any], collection: str) -> str:
+    """Return the full name of a collection of a log that a status lists."""
+    return f"{log['path']}.{collection}" if log["path"] else collection

@@ -6,6 +6,7 @@ import json
 from collections.abc import Sequence
 
 from bloomish import ir
+from bloomish.ir.text import aligned
 from bloomish.runtime.simulation.ldfi.execution import RecordedRun
 from bloomish.runtime.simulation.ldfi.faults import NEVER, CrashMode, FaultBounds, crash_times
 from bloomish.runtime.simulation.ldfi.joins import Row
@@ -70,11 +71,7 @@ def diagram(run: RecordedRun, bounds: FaultBounds) -> list[str]:
             down = is_down(run, node, time)
             line.append(_down_mark(bounds.mode) if down else " ".join(receivers) or "|")
         cells.append(line)
-    widths = [max(len(line[column]) for line in cells) for column in range(len(cells[0]))]
-    return [
-        "  ".join(cell.ljust(width) for cell, width in zip(line, widths, strict=True)).rstrip()
-        for line in cells
-    ]
+    return aligned(cells)
 
 
 def _down_mark(mode: CrashMode) -> str:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from bloomish.ir.text import aligned
+
 
 @dataclass(frozen=True)
 class Measured:
@@ -17,17 +19,8 @@ class Measured:
     def lines(self) -> list[str]:
         """Return the table as text, and a line for each claim."""
         cells = [list(map(_text, row)) for row in (self.columns, *self.rows)]
-        widths = [max(map(len, column)) for column in zip(*cells, strict=True)]
-        table = [
-            "  ".join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
-            for row in cells
-        ]
-        table.insert(1, "  ".join("-" * width for width in widths))
-        return [
-            *table,
-            "",
-            *(f"{'yes' if so else 'NO'}: {claim}" for claim, so in self.claims.items()),
-        ]
+        claims = (f"{'yes' if so else 'NO'}: {claim}" for claim, so in self.claims.items())
+        return [*aligned(cells, underlined=True), "", *claims]
 
 
 def _text(value: object) -> str:
