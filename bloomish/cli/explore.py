@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from os.path import commonprefix
 from typing import Any, Literal
@@ -10,7 +9,6 @@ from typing import Any, Literal
 import click
 
 from bloomish.analysis.load import load_target
-from bloomish.cli.explore_services import explore_services
 from bloomish.cli.options import (
     CONVERGED,
     EVALUATOR,
@@ -22,24 +20,14 @@ from bloomish.cli.options import (
     coordinated,
     rows,
 )
-from bloomish.cli.printing import print_json, print_lines
+from bloomish.cli.printing import print_json, print_lines, worst_status
 from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.text import row_text
-from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.simulation.coverage import Coverage, coverage, fired_rules
+from bloomish.runtime.simulation.coverage import Coverage
 from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
-from bloomish.runtime.simulation.explore.explorer import explore as explored
-from bloomish.runtime.simulation.explore.outcomes import (
-    ExploredOutcome,
-    by_decided_log,
-    compare_replicas,
-    endings,
-)
-from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
-from bloomish.runtime.simulation.explore.witness import OutcomeDifference, differences, schedule_of
-from bloomish.runtime.simulation.random.runs import SimulationSettings, rules_that_never_rest
-from bloomish.runtime.simulation.restless import busy_rules
-from bloomish.runtime.simulation.world.agreement import replicated, with_converged
+from bloomish.runtime.simulation.explore.space import ExplorationLimits
+from bloomish.runtime.simulation.explore.summary import summary_of_schedules
+from bloomish.runtime.simulation.services.every_order import summary_of_orders
+from bloomish.runtime.simulation.world.agreement import with_converged
 from bloomish.runtime.simulation.world.simulated_cluster import (
     SimulatedCluster,
     cluster_of_target,
@@ -53,9 +41,6 @@ from bloomish.runtime.simulation.world.workload import (
 )
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
-
-SHOWN = 5
-"""Maximum number of violations in a report."""
 
 
 @click.command()
@@ -184,7 +169,7 @@ def explore(
                 "on a service, `explore` tries the orders of invented calls, without the protocol\n"
                 "  help: leave out the option; `bloomish sim` runs the protocol under faults"
             )
-        return explore_services(loaded, rows, seed or 0, states, form)
+        return _explore_services(loaded, rows, seed or 0, states, form)
     cluster = with_converged(cluster_of_target(loaded, nodes, several=2), converged)
     cluster = with_claims(cluster, evaluator)
     inserts = _inserts(cluster, rows, seed, feeds)
@@ -192,44 +177,15 @@ def explore(
     limits = ExplorationLimits(
         states, duplicates, crashes, losses, idle, not unreduced, step, trusted=trusted
     )
-    started = time.perf_counter()
-    space = explored(cluster, inserts, limits, seed or 0, evaluator)
-    found = endings(space)
-    ends = found.outcomes
-    busy = busy_rules(cluster, found.restless)
-    if not ends:
-        busy = rules_that_never_rest(SimulationSettings(cluster, inserts=inserts), seed or 0)
-    should_converge = replicated(cluster)
-    replicas = compare_replicas(space, found, should_converge)
-    seconds = time.perf_counter() - started
-    logs = list(by_decided_log(space, ends).values())
-    tried = coverage(cluster, fired_rules(space.nodes), True, frozenset(replicas.tested))
-    proved = not trust_verdicts and not busy and not tried.untested and len(space.states) <= states
-    # A program that says what must converge, or that has claims, allows several outcomes.
-    several = not (should_converge or cluster.judge) and any(len(group) > 1 for group in logs)
-    if space.violations or replicas.apart or several:
-        status = 1
-    else:
-        status = 0 if proved and any(end.content for end in ends) else 3
-    report: dict[str, Any] = {
-        "target": str(target),
-        "status": status,
-        "seconds": round(seconds, 3),
-        "trusting_verdicts": trust_verdicts,
-        "busy_rules": busy,
-        "converged": [] if replicas.apart else sorted(replicas.tested),
-        **_report(space, inserts, ends, logs, several),
-        **coverage_data(tried),
-    }
-    report["violations"] += [
-        {"what": f"replicas differ: {difference}", "schedule": _schedule(space, outcome)}
-        for difference, outcome in replicas.apart
-    ]
+    summary, tried = summary_of_schedules(
+        cluster, inserts, limits, seed or 0, evaluator, trust_verdicts
+    )
+    report = {"target": str(target), **summary}
     if form == "json":
         print_json(report)
     else:
         _print(report, tried)
-    return status
+    return int(report["status"])
 
 
 def _trusted(target: Target, cluster: SimulatedCluster) -> frozenset[tuple[str, str]]:
@@ -248,72 +204,6 @@ def _inserts(
     if seed is None:
         return overlapping_inserts(cluster, rows)
     return random_inserts(cluster, seed, rows, 1_000)
-
-
-def _report(
-    space: StateSpace,
-    inserts: Sequence[Insert],
-    ends: Sequence[ExploredOutcome],
-    logs: Sequence[Sequence[ExploredOutcome]],
-    several: bool,
-) -> dict[str, Any]:
-    limits = space.limits
-    report: dict[str, Any] = {
-        "inserts": [
-            f"{one.node}: {row_text(one.collection, row)}" for one in inserts for row in one.rows
-        ],
-        "states": len(space.states),
-        "steps": space.steps,
-        "outcomes": len(ends),
-        "decided_logs": len(logs),
-        "bounded": sorted(space.bounded),
-        "bounds": {
-            "states": limits.states,
-            "duplicates": limits.duplicates,
-            "crashes": limits.crashes,
-            "losses": limits.losses,
-            "reduced": limits.reduce,
-            "step": limits.step,
-        },
-        "violations": [
-            {"what": str(one), "schedule": [str(tick) for tick in schedule_of(space, path).ticks]}
-            for one, path in list(space.violations.items())[:SHOWN]
-        ],
-    }
-    pair = next((group for group in logs if len(group) > 1), None)
-    if pair is not None and several:
-        report["differ"] = _differ(space, pair[0], pair[1])
-    elif len(ends) == 1:
-        report["outcome"] = _contents(ends[0])
-    return report
-
-
-def _differ(space: StateSpace, first: ExploredOutcome, second: ExploredOutcome) -> dict[str, Any]:
-    return {
-        "first": _schedule(space, first),
-        "second": _schedule(space, second),
-        "differences": [_difference(one) for one in differences(first.content, second.content)],
-    }
-
-
-def _schedule(space: StateSpace, outcome: ExploredOutcome) -> list[str]:
-    return [str(tick) for tick in schedule_of(space, space.path(outcome.state)).ticks]
-
-
-def _difference(difference: OutcomeDifference) -> dict[str, str]:
-    return {
-        "where": f"{difference.collection} at {difference.node}",
-        "first": _rows(difference.first),
-        "second": _rows(difference.second),
-    }
-
-
-def _contents(outcome: ExploredOutcome) -> list[str]:
-    return [f"{name} at {node}: {_rows(rows)}" for node, name, rows in outcome.content]
-
-
-def _rows(rows: Sequence[Row]) -> str:
-    return ", ".join(row_text("", row) for row in rows)
 
 
 def _print(report: dict[str, Any], tried: Coverage) -> None:
@@ -365,3 +255,36 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
 def _print_schedule(ticks: Sequence[str], start: int = 1) -> None:
     for number, text in enumerate(ticks, start):
         click.echo(f"  {number:>3}. {text}")
+
+
+def _explore_services(target: Target, rows: int, seed: int, states: int, form: str) -> int:
+    """Explore each service of a target, print a report, and return the exit status."""
+    services = (one for one in target.programs if one.program.service)
+    found = [summary_of_orders(one, rows, seed, states) for one in services]
+    status = worst_status([report["status"] for report, _ in found])
+    if form == "json":
+        reports = [report | coverage_data(tried) for report, tried in found]
+        data = {"target": str(target.spec), "status": status, "services": reports}
+        print_json(data)
+    else:
+        for report, tried in found:
+            _print_service(report, tried)
+    return status
+
+
+def _print_service(report: dict[str, Any], tried: Coverage) -> None:
+    click.echo(
+        f"{report['service']}: {counted(len(report['calls']), 'call')} in every order, "
+        f"{report['states']:,} states, {report['pairs']:,} pairs of calls"
+    )
+    print_lines(report["calls"], "  called: ")
+    print_lines(report["failures"], "  can fail: ")
+    if report["refuted"]:
+        click.echo(f"\nVIOLATED: a free call depends on its place in the log: {report['refuted']}")
+        click.echo(f"  after: {', '.join(report['after']) or 'no call'}")
+        return
+    if not report["complete"]:
+        click.echo("  limit reached: some orders were not tried")
+    if report["pairs"]:
+        click.echo(f"  no order changes the result of: {', '.join(report['free'])}")
+    print_lines(coverage_lines(tried))

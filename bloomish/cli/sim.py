@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from importlib.resources import files
@@ -25,48 +24,23 @@ from bloomish.cli.options import (
     rows,
 )
 from bloomish.cli.printing import print_json, print_lines, write_file
-from bloomish.cli.recorded import recording, run_of
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, counted
-from bloomish.ir.text import row_text
-from bloomish.runtime.inspect.why.steps import lines
 from bloomish.runtime.simulation.coordinated.load import load_judged
-from bloomish.runtime.simulation.coverage import (
-    Coverage,
-    Fired,
-    coverage,
-    with_operations,
-    with_original,
-)
+from bloomish.runtime.simulation.coverage import Coverage
 from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
-from bloomish.runtime.simulation.random.runs import (
-    FAULTY_TIME,
-    SimulationResult,
-    SimulationSettings,
-    inserts_of_seed,
-    rules_that_never_rest,
-    run_seed,
-)
-from bloomish.runtime.simulation.random.shrink import shrink
+from bloomish.runtime.simulation.random.runs import FAULTY_TIME, SimulationSettings
+from bloomish.runtime.simulation.random.summary import run_seeds
+from bloomish.runtime.simulation.recorded import recording
 from bloomish.runtime.simulation.story.play import play, with_story
 from bloomish.runtime.simulation.story.story import Story, read_story, stories_in
 from bloomish.runtime.simulation.world.agreement import with_converged
-from bloomish.runtime.simulation.world.fault_schedule import (
-    SECOND,
-    FaultSchedule,
-    format_schedule,
-    parse_schedule,
-)
-from bloomish.runtime.simulation.world.simulated_cluster import (
-    SimulatedCluster,
-    with_claims,
-)
-from bloomish.runtime.simulation.world.workload import Insert, inserts_from_feeds
+from bloomish.runtime.simulation.world.fault_schedule import format_schedule, parse_schedule
+from bloomish.runtime.simulation.world.simulated_cluster import with_claims
+from bloomish.runtime.simulation.world.workload import inserts_from_feeds
 from bloomish.runtime.trace.trace import to_line
 from bloomish.targets.spec import TargetSpec
-
-DERIVATION_LINES = 40
 
 
 @click.command()
@@ -174,19 +148,17 @@ def sim(
     if stories:
         settings = with_story(settings, next(iter(stories.values())))
     wanted = None if schedule is None else parse_schedule(schedule, cluster.nodes)
-    started = time.perf_counter()
-    outcomes: list[SimulationResult] = []
-    for one in range(seeds) if seed is None else (seed,):
-        outcomes.append(run_seed(settings, one, wanted))
-        if outcomes[-1].violations:
-            break
-    seconds = time.perf_counter() - started
-    last = outcomes[-1]
-    shrunk = last.schedule
-    if last.violations and wanted is None:
-        shrunk, last = _shrunk(settings, last)
-    tried = _tried(cluster, outcomes)
-    report = _report(settings, outcomes, last, shrunk, seconds)
+    summary = run_seeds(settings, range(seeds) if seed is None else (seed,), wanted)
+    report, tried, last = summary.report, summary.tried, summary.last
+    if last.violations:
+        report["replay"] = replay(
+            seed=last.seed,
+            schedule=format_schedule(summary.faults),
+            seeds=None,
+            faults=None,
+            trace=None,
+            form=None,
+        )
     plays = seed is None and wanted is None and not last.violations
     report["not_as_told"] = list(_not_as_told(settings, stories, seeds)) if plays else []
     failed = last.violations or report["not_as_told"]
@@ -197,7 +169,7 @@ def sim(
     else:
         _print(report, tried)
     if trace is not None:
-        records = recording(settings, last.seed, shrunk)
+        records = recording(settings, last.seed, summary.faults)
         write_file(trace, "".join(to_line(record) + "\n" for record in records))
     return status
 
@@ -228,100 +200,6 @@ def _not_as_told(
         played = play(shorter, settings.cluster, settings.evaluator, strict=settings.strict)
         for one in played.failures:
             yield f"{file}:{one.line}: {one}" if one.line else f"{file}: {one}"
-
-
-def _shrunk(
-    settings: SimulationSettings, failed: SimulationResult
-) -> tuple[FaultSchedule, SimulationResult]:
-    """Return the smallest schedule that violates the first property, and its run."""
-    first = failed.violations[0].property
-
-    def fails(candidate: Sequence[Any]) -> bool:
-        outcome = run_seed(settings, failed.seed, tuple(candidate))
-        return any(one.property == first for one in outcome.violations)
-
-    if not fails(failed.schedule):
-        return failed.schedule, failed
-    schedule = tuple(shrink(failed.schedule, fails))
-    return schedule, run_seed(settings, failed.seed, schedule)
-
-
-def _report(
-    settings: SimulationSettings,
-    outcomes: Sequence[SimulationResult],
-    last: SimulationResult,
-    shrunk: FaultSchedule,
-    seconds: float,
-) -> dict[str, Any]:
-    virtual = sum(one.time for one in outcomes) / SECOND
-    not_quiet = [one.seed for one in outcomes if not one.quiet]
-    report: dict[str, Any] = {
-        "target": settings.cluster.target,
-        "nodes": list(settings.cluster.nodes),
-        "seeds": [one.seed for one in outcomes],
-        "ticks": sum(one.ticks for one in outcomes),
-        "messages": sum(one.messages for one in outcomes),
-        "lost": sum(one.lost for one in outcomes),
-        "rejected": sum(one.rejected_rows for one in outcomes),
-        "why_rejected": next((one.why_rejected for one in outcomes if one.rejected_rows), ""),
-        "suspended": {view: why for one in outcomes for view, why in one.suspended.items()},
-        "not_quiet": not_quiet,
-        "undecided": [one.seed for one in outcomes if not all(v.decided for v in one.services)],
-        "busy_rules": rules_that_never_rest(settings, not_quiet[0]) if not_quiet else [],
-        "seconds": round(seconds, 3),
-        "virtual_seconds": round(virtual, 3),
-        "trace_hash": last.trace_hash,
-        "violations": [str(one) for one in last.violations],
-    }
-    if last.violations:
-        report["seed"] = last.seed
-        report["schedule"] = [str(fault) for fault in shrunk]
-        report["inserts"] = [_insert_text(one) for one in inserts_of_seed(settings, last.seed)]
-        report["calls"] = [call for verdict in last.services for call in verdict.calls]
-        report["derivation"] = _derivation(settings, last, shrunk)
-        report["replay"] = replay(
-            seed=last.seed,
-            schedule=format_schedule(shrunk),
-            seeds=None,
-            faults=None,
-            trace=None,
-            form=None,
-        )
-    return report
-
-
-def _derivation(
-    settings: SimulationSettings, failed: SimulationResult, schedule: FaultSchedule
-) -> list[str]:
-    """Return why the first violated invariant has its row, or why an `eventually` has none."""
-    first = failed.violations[0]
-    if first.kind not in ("invariant violated:", "never came:"):
-        return []
-    run = run_of(settings.cluster, recording(settings, failed.seed, schedule), failed.seed)
-    try:
-        steps = run.at_time(first.node, first.time / SECOND, first.collection, first.row)
-    except BloomishError:  # a table is too large for a trace
-        return []
-    return [str(line) for line in lines(steps, DERIVATION_LINES)]
-
-
-def _tried(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> Coverage:
-    """Return what all runs together have tried."""
-    fired = Fired().union(*(one.fired for one in outcomes))
-    compared = frozenset[str]().union(*(one.compared for one in outcomes))
-    programs = replace(cluster, members=tuple(m for m in cluster.members if not m.program.service))
-    tried = coverage(programs, fired, any(one.kept_promise for one in outcomes), compared)
-    if cluster.batch or (cluster.original is not None and cluster.original.is_changed):
-        tried = with_original(tried, any(one.was_compared for one in outcomes))
-    for verdicts in zip(*(one.services for one in outcomes), strict=True):
-        succeeded = frozenset[str]().union(*(one.succeeded for one in verdicts))
-        tried = with_operations(tried, verdicts[0].operations, succeeded)
-    return tried
-
-
-def _insert_text(insert: Insert) -> str:
-    rows = ", ".join(row_text(insert.collection, row) for row in insert.rows)
-    return f"{insert.time / SECOND:.6f} s  {insert.node}  {rows}"
 
 
 def _print(report: dict[str, Any], tried: Coverage) -> None:

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import click
 
-from bloomish.cli.recorded import is_of_library, read_trace, recorded_run
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.runtime.inspect.why.clicks import add_derivations
+from bloomish.runtime.simulation.recorded import is_of_library, read_trace, recorded_run
 from bloomish.runtime.trace.layout import layout
 from bloomish.runtime.trace.page import page
 

@@ -99,7 +99,8 @@ def explain(
             found = answer(question(row, state.rules), [state], Explainer())
             _print(found, limit, form)
     else:
-        from bloomish.cli import recorded  # a node is asked faster without the simulator
+        # A node is asked faster without the simulator.
+        from bloomish.runtime.simulation import recorded
 
         if trace is not None:
             run = recorded.recorded_run(recorded.read_trace(trace), place.program)

@@ -10,8 +10,11 @@ import random
 from collections import Counter, deque
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from typing import Any
 
 from bloomish.ir.service import FAILED, is_scheduled, part
+from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.simulation.coverage import Coverage, with_operations
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 from bloomish.runtime.simulation.services.pairs import Pairs
@@ -142,3 +145,27 @@ def _refutes(
             if found.refuted:
                 return True
     return False
+
+
+def summary_of_orders(
+    service: Compiled, rows: int, seed: int, states: int
+) -> tuple[dict[str, Any], Coverage]:
+    """Return the report of `bloomish explore` as data, and which operations were tried."""
+    assert service.program.service is not None
+    machine, free = Machine(service.program, service.externals), service.program.service.free
+    calls = invented_calls(machine, rows, seed)
+    found = every_order(machine, free, calls, states, service.program.service.escrow)
+    writers = [name for name, one in machine.operations.items() if one.kind != "query"]
+    tried = with_operations(Coverage((), (), ()), writers, found.succeeded)
+    return {
+        "service": service.program.name,
+        "status": 1 if found.refuted else 0 if found.complete and tried.complete else 3,
+        "free": list(free),
+        "calls": list(map(str, found.calls)),
+        "states": found.states,
+        "pairs": found.pairs,
+        "complete": found.complete,
+        "failures": list(found.failures.values()),
+        "refuted": found.refuted,
+        "after": list(map(str, found.path)),
+    }, tried

@@ -1,0 +1,149 @@
+"""Runs many seeds, and sums them up: the report of `bloomish sim`."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.text import row_text
+from bloomish.runtime.inspect.why.steps import lines
+from bloomish.runtime.simulation.coverage import (
+    Coverage,
+    Fired,
+    coverage,
+    with_operations,
+    with_original,
+)
+from bloomish.runtime.simulation.random.runs import (
+    SimulationResult,
+    SimulationSettings,
+    inserts_of_seed,
+    rules_that_never_rest,
+    run_seed,
+)
+from bloomish.runtime.simulation.random.shrink import shrink
+from bloomish.runtime.simulation.recorded import recording, run_of
+from bloomish.runtime.simulation.world.fault_schedule import SECOND, FaultSchedule
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.workload import Insert
+
+DERIVATION_LINES = 40
+
+
+@dataclass(frozen=True)
+class Summary:
+    """What the runs of many seeds have shown."""
+
+    report: dict[str, Any]
+    tried: Coverage
+    last: SimulationResult
+    faults: FaultSchedule
+    """The faults of the last run.  If random faults broke it: the fewest that still do."""
+
+
+def run_seeds(
+    settings: SimulationSettings, seeds: Iterable[int], schedule: FaultSchedule | None
+) -> Summary:
+    """Run the seeds until one fails.  With a schedule, exactly these faults happen."""
+    started = time.perf_counter()
+    outcomes: list[SimulationResult] = []
+    for seed in seeds:
+        outcomes.append(run_seed(settings, seed, schedule))
+        if outcomes[-1].violations:
+            break
+    seconds = time.perf_counter() - started
+    last = outcomes[-1]
+    faults = last.schedule
+    if last.violations and schedule is None:
+        faults, last = _shrunk(settings, last)
+    tried = _tried(settings.cluster, outcomes)
+    return Summary(_report(settings, outcomes, last, faults, seconds), tried, last, faults)
+
+
+def _shrunk(
+    settings: SimulationSettings, failed: SimulationResult
+) -> tuple[FaultSchedule, SimulationResult]:
+    """Return the smallest schedule that violates the first property, and its run."""
+    first = failed.violations[0].property
+
+    def fails(candidate: Sequence[Any]) -> bool:
+        outcome = run_seed(settings, failed.seed, tuple(candidate))
+        return any(one.property == first for one in outcome.violations)
+
+    if not fails(failed.schedule):
+        return failed.schedule, failed
+    schedule = tuple(shrink(failed.schedule, fails))
+    return schedule, run_seed(settings, failed.seed, schedule)
+
+
+def _report(
+    settings: SimulationSettings,
+    outcomes: Sequence[SimulationResult],
+    last: SimulationResult,
+    shrunk: FaultSchedule,
+    seconds: float,
+) -> dict[str, Any]:
+    virtual = sum(one.time for one in outcomes) / SECOND
+    not_quiet = [one.seed for one in outcomes if not one.quiet]
+    report: dict[str, Any] = {
+        "target": settings.cluster.target,
+        "nodes": list(settings.cluster.nodes),
+        "seeds": [one.seed for one in outcomes],
+        "ticks": sum(one.ticks for one in outcomes),
+        "messages": sum(one.messages for one in outcomes),
+        "lost": sum(one.lost for one in outcomes),
+        "rejected": sum(one.rejected_rows for one in outcomes),
+        "why_rejected": next((one.why_rejected for one in outcomes if one.rejected_rows), ""),
+        "suspended": {view: why for one in outcomes for view, why in one.suspended.items()},
+        "not_quiet": not_quiet,
+        "undecided": [one.seed for one in outcomes if not all(v.decided for v in one.services)],
+        "busy_rules": rules_that_never_rest(settings, not_quiet[0]) if not_quiet else [],
+        "seconds": round(seconds, 3),
+        "virtual_seconds": round(virtual, 3),
+        "trace_hash": last.trace_hash,
+        "violations": [str(one) for one in last.violations],
+    }
+    if last.violations:
+        report["seed"] = last.seed
+        report["schedule"] = [str(fault) for fault in shrunk]
+        report["inserts"] = [_insert_text(one) for one in inserts_of_seed(settings, last.seed)]
+        report["calls"] = [call for verdict in last.services for call in verdict.calls]
+        report["derivation"] = _derivation(settings, last, shrunk)
+    return report
+
+
+def _derivation(
+    settings: SimulationSettings, failed: SimulationResult, schedule: FaultSchedule
+) -> list[str]:
+    """Return why the first violated invariant has its row, or why an `eventually` has none."""
+    first = failed.violations[0]
+    if first.kind not in ("invariant violated:", "never came:"):
+        return []
+    run = run_of(settings.cluster, recording(settings, failed.seed, schedule), failed.seed)
+    try:
+        steps = run.at_time(first.node, first.time / SECOND, first.collection, first.row)
+    except BloomishError:  # a table is too large for a trace
+        return []
+    return [str(line) for line in lines(steps, DERIVATION_LINES)]
+
+
+def _tried(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> Coverage:
+    """Return what all runs together have tried."""
+    fired = Fired().union(*(one.fired for one in outcomes))
+    compared = frozenset[str]().union(*(one.compared for one in outcomes))
+    programs = replace(cluster, members=tuple(m for m in cluster.members if not m.program.service))
+    tried = coverage(programs, fired, any(one.kept_promise for one in outcomes), compared)
+    if cluster.batch or (cluster.original is not None and cluster.original.is_changed):
+        tried = with_original(tried, any(one.was_compared for one in outcomes))
+    for verdicts in zip(*(one.services for one in outcomes), strict=True):
+        succeeded = frozenset[str]().union(*(one.succeeded for one in verdicts))
+        tried = with_operations(tried, verdicts[0].operations, succeeded)
+    return tried
+
+
+def _insert_text(insert: Insert) -> str:
+    rows = ", ".join(row_text(insert.collection, row) for row in insert.rows)
+    return f"{insert.time / SECOND:.6f} s  {insert.node}  {rows}"
