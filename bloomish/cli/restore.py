@@ -2,19 +2,49 @@
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from datetime import datetime
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
 
 import click
+from rich.filesize import decimal
 
-from bloomish.cli.destination import destination
-from bloomish.cli.moments import Time, chosen_source, list_moments
 from bloomish.cli.options import Number
 from bloomish.cli.progress import ProgressLine
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.visible import visible
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.backup import Replicas
 from bloomish.runtime.operate.backup_restore import restore_backup
+from bloomish.runtime.operate.beginning import require_waiting, send_stores
+from bloomish.runtime.operate.continuous.folder import INDEX, Folder
+from bloomish.runtime.operate.continuous.moments import Moment, listed_events, spans, time_text
 from bloomish.runtime.store.errors import StoreError
+
+PATIENCE = 600.0
+"""Seconds that replicas may take to start, and to load their stores."""
+LONGEST = 200
+"""How many characters of an edit are shown."""
+
+
+class Time(click.ParamType[float]):
+    """A time in ISO 8601, or in seconds since 1970."""
+
+    name = "time"
+
+    def convert(
+        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
+    ) -> float:
+        """Return the seconds since 1970."""
+        for read in (datetime.fromisoformat, lambda text: datetime.fromtimestamp(float(text))):
+            with suppress(ValueError, OverflowError, OSError):
+                if 0 <= (seconds := read(value).timestamp()) < 1e11:
+                    return seconds
+        self.fail(f"{value} is no time such as 2031-05-17T14:30:00Z.", param, ctx)
 
 
 @click.command()
@@ -90,12 +120,12 @@ def restore(
     if lists + (until is not None) + (before is not None) > 1:
         raise click.UsageError("Choose one of --list, --until and --before.")
     if lists:
-        return list_moments(backup)
+        return _list_moments(backup)
     if cluster_file is None:
         raise click.UsageError("Missing option '--cluster'.")
-    source, file = chosen_source(backup, until, before), ClusterFile.read(cluster_file)
+    source, file = _chosen_source(backup, until, before), ClusterFile.read(cluster_file)
     replicas = Replicas.of(file)
-    with destination(file, replicas.names, data, send) as (stores, deliver):
+    with _destination(file, replicas.names, data, send) as (stores, deliver):
         try:
             with ProgressLine() as line:
                 identity = restore_backup(source, replicas, stores, new_salt, line)
@@ -106,3 +136,89 @@ def restore(
         click.echo(f"the stores have {source.text}")
     click.echo(f"restored as the new cluster {identity}")
     return 0
+
+
+@contextmanager
+def _destination(
+    file: ClusterFile, names: Sequence[str], data: str | None, send: bool
+) -> Iterator[tuple[dict[str, Path], Callable[[str], None]]]:
+    """Yield the stores' paths, and a function to call afterwards with the new identity."""
+    if send == (data is not None):
+        raise click.UsageError("Give either --data or --send.")
+
+    def show(identity: str) -> None:
+        for name, path in stores.items():
+            click.echo(f"{name}: {path.parent}")
+
+    def deliver(identity: str) -> None:
+        with ProgressLine() as line:
+            asyncio.run(send_stores(file, stores, identity, PATIENCE, line))
+
+    if data is not None:
+        stores = {name: Path(data.replace("{node}", name), f"{name}.sqlite") for name in names}
+        yield stores, show
+        return
+    with ProgressLine() as line:
+        asyncio.run(require_waiting(file, names, PATIENCE, line))
+    with TemporaryDirectory() as folder:
+        stores = {name: Path(folder, f"{name}.sqlite") for name in names}
+        yield stores, deliver
+
+
+def _chosen_source(backup: Path, until: float | None, before: int | None) -> Path | Moment:
+    """Return what to restore: a backup file, or a moment of a continuous backup.
+
+    If `backup` is a full copy inside such a folder, the moment is replayed from that copy.
+    """
+    if backup.is_dir():
+        return Moment.chosen(_folder(backup), until, before)
+    if until is None and before is None:
+        return backup
+    if not backup.with_name(INDEX).exists():
+        raise _one_moment(backup)
+    return Moment.chosen(Folder.read(backup.parent), until, before, backup.name)
+
+
+def _folder(path: Path) -> Folder:
+    if not path.is_dir():
+        raise _one_moment(path)
+    if not (path / INDEX).exists() and not any(path.glob("[0-9]*.backup")):
+        raise BloomishError(
+            f"{path} is no folder of `bloomish backup --follow`\n"
+            "  help: name such a folder, a backup, or the .sqlite file of a stopped replica"
+        )
+    return Folder.read(path)
+
+
+def _one_moment(backup: Path) -> BloomishError:
+    return BloomishError(
+        f"{backup} has only one moment\n  help: name a folder of `bloomish backup --follow`"
+    )
+
+
+def _list_moments(path: Path) -> int:
+    """Print what a folder has.  Return 1 if one of its files is damaged."""
+    folder = _folder(path)
+    index = folder.index
+    lines = [
+        (one.time, True, "", f"full copy {one.file}, {decimal(one.size)}") for one in index.copies
+    ]
+    for event in listed_events(index):
+        text = " ".join(event.text.split())
+        text = text if len(text) <= LONGEST else f"{text[:LONGEST]}..."
+        lines.append((event.time, False, str(event.number), visible(f"{event.kind} {text}")))
+    click.echo(f"{'time':<24}  event  what")
+    for time, up, number, text in sorted(lines):
+        click.echo(f"{time_text(time, up)}  {number:>5}  {text}")
+    for first, last in spans(index):
+        if first < last:
+            click.echo(f"any moment from {time_text(first, up=True)} to {time_text(last)}")
+    with ProgressLine() as line:
+        problems = [*folder.problems(line)]
+    for problem in problems:
+        click.echo(f"problem: {problem}")
+    if not index.copies:
+        click.echo("problem: there is no full copy yet")
+    elif not problems:
+        click.echo(f"checked: {counted(len(index.listed()), 'file')}")
+    return 1 if problems or not index.copies else 0

@@ -4,22 +4,42 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import ssl
+from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from bloomish.runtime.network.accepted_tls import AcceptedTls
 from bloomish.runtime.network.context import Context
 from bloomish.runtime.network.forks import not_inherited
 from bloomish.runtime.network.framing import FramedConnection
 from bloomish.runtime.network.inbound import Inbound, InboundConnection, most_unidentified
+from bloomish.runtime.network.native_tls import contexts_of
 from bloomish.runtime.network.outbound import Outbound
 from bloomish.runtime.network.reachability import keep_alive
 from bloomish.runtime.network.records import RECORD
+from bloomish.runtime.network.tls import Credentials
 
 BACKLOG = 2048
 """Connections that the kernel may hold until the node accepts them."""
 ACCEPT_AGAIN = 0.5
 """Wait, in seconds, after a connection could not be accepted."""
+
+
+class AcceptedTls:
+    """The TLS settings of the listening side, which are reloaded when the files change."""
+
+    def __init__(self, credentials: Credentials, warn: Callable[[str, str], None]) -> None:
+        self._credentials = credentials
+        self._warn = warn
+        self._contexts = contexts_of(credentials)
+
+    def context_for(self, first_message: bytes) -> ssl.SSLContext:
+        """Return the settings for a connection.  If new files cannot be used, keep the old ones."""
+        try:
+            self._contexts = contexts_of(self._credentials)
+        except OSError as fault:
+            self._warn("certificate", f"keeps its old certificate; the new one fails: {fault}")
+        return self._contexts.accepting(first_message)
 
 
 def open_listener(host: str, port: int) -> socket.socket:
