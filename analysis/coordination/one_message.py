@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.graph import System, Unit
-from bloomish.analysis.logic.clauses import EMPTY, PICKING, Clause, Moment, Relation
+from bloomish.analysis.logic.clauses import EMPTY, PICKING, Clause, Moment, SymbolicRelation
 from bloomish.analysis.logic.formulas import TRUE
 from bloomish.analysis.logic.integers import IntegerEncoder
 from bloomish.analysis.logic.solver import solve
@@ -41,7 +41,7 @@ class _Tick:
         self.encoder = IntegerEncoder()
         checker = RuleChecker(system.program(role))
         self.moment = Moment(checker, self._read, self.encoder.theory.constant(), 0)
-        self._relations: dict[str, Relation] = {}
+        self._relations: dict[str, SymbolicRelation] = {}
 
     def never(self, unit: Unit) -> bool:
         """Return whether a rule is proved to have no match."""
@@ -49,13 +49,13 @@ class _Tick:
         self.encoder.values.bound_singletons()
         return solve(self.encoder.theory, goal, RLIMIT).result == "unsat"
 
-    def _read(self, atom: ir.Atom) -> Relation:
+    def _read(self, atom: ir.Atom) -> SymbolicRelation:
         id = self.system.id(self.role, atom.collection)
         if id not in self._relations:
             self._relations[id] = self._relation(id)
         return self._relations[id]
 
-    def _relation(self, id: str) -> Relation:
+    def _relation(self, id: str) -> SymbolicRelation:
         system, encoder = self.system, self.encoder
         node, makers = system.nodes[id], system.producers[id]
         collection = node.collection
@@ -70,7 +70,7 @@ class _Tick:
         if is_view and not any(self._is_cyclic(u) or self._breaks_ties(u) for u in makers):
             clauses = [encoder.clause(self._alone(unit), self.moment) for unit in makers]
             return encoder.union(collection, clauses)
-        return Relation(encoder.theory.function(encoder.sorts(collection), "Bool"))
+        return SymbolicRelation(encoder.theory.function(encoder.sorts(collection), "Bool"))
 
     def _is_cyclic(self, unit: Unit) -> bool:
         """Return whether a view depends on itself by way of other views."""

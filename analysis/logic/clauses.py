@@ -32,14 +32,7 @@ from bloomish.analysis.logic.formulas import (
     number,
     or_,
 )
-from bloomish.analysis.logic.values import (
-    Unsupported,
-    Value,
-    Values,
-    carrier,
-    is_chain,
-    parts,
-)
+from bloomish.analysis.logic.values import Unsupported, Value, Values, carrier, is_chain, parts
 from bloomish.checks.type_relations import ANY, BOOL, DECIMAL, FLOAT, INT
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.binding import assigned, firmness, is_positive, ranged
@@ -50,7 +43,7 @@ PICKING = ("min", "max", "argmin", "argmax", "choose")
 """Aggregates whose result is the value of one match."""
 
 
-class Relation(NamedTuple):
+class SymbolicRelation(NamedTuple):
     """The rows of a collection: `has(*plain)`, and `cells[place](*plain)` for each lattice column.
 
     A cell that `cells` lacks may have any value.
@@ -60,7 +53,7 @@ class Relation(NamedTuple):
     cells: Mapping[int, Callable[..., Value]] = {}
 
 
-EMPTY = Relation(lambda *plain: FALSE)
+EMPTY = SymbolicRelation(lambda *plain: FALSE)
 
 
 class Clause(NamedTuple):
@@ -102,7 +95,7 @@ class Moment:
     """
 
     checker: RuleChecker
-    read: Callable[[ir.Atom], Relation]
+    read: Callable[[ir.Atom], SymbolicRelation]
     here: Term
     tick: int | str | None
 
@@ -173,7 +166,7 @@ class Encoder:
     # --------------------------------------------------------------- relations
 
     def rows(
-        self, collection: ir.Collection, relation: Relation, known: Mapping[int, Term] = {}
+        self, collection: ir.Collection, relation: SymbolicRelation, known: Mapping[int, Term] = {}
     ) -> Clause:
         """Return the clause that has the rows of a relation, with the `known` plain columns."""
         sorts = zip(plain_places(collection), self.sorts(collection), strict=True)
@@ -200,7 +193,7 @@ class Encoder:
         types = (column.type for column in collection.columns)
         return Clause((), TRUE, [*map(self.values.constant, row, types)])
 
-    def union(self, collection: ir.Collection, clauses: Sequence[Clause]) -> Relation:
+    def union(self, collection: ir.Collection, clauses: Sequence[Clause]) -> SymbolicRelation:
         """Return the relation with the rows of all clauses, in which cells are merged."""
         clauses = [clause for clause in clauses if clause.condition != FALSE]
         keys = [clause.terms(plain_places(collection)) for clause in clauses]
@@ -219,7 +212,7 @@ class Encoder:
 
         places = cell_places(collection)
         cells = {place: partial(cell, place) if self.lean else merged(place) for place in places}
-        return Relation(self.theory.define(xs, has), cells)
+        return SymbolicRelation(self.theory.define(xs, has), cells)
 
     def _cell(
         self,
@@ -430,7 +423,7 @@ class Encoder:
         return self.values.unknown("matches", [mine, value], BOOL).term
 
     def _found(
-        self, scope: Scope, atom: ir.Atom, collection: ir.Collection, relation: Relation
+        self, scope: Scope, atom: ir.Atom, collection: ir.Collection, relation: SymbolicRelation
     ) -> Term:
         """Return the formula that some row matches an atom whose variables are all bound."""
         rows = self.rows(collection, relation)

@@ -24,26 +24,26 @@ Search = Literal["plain", "narrow", "wide"]
 _ANSWER = r"(?:unsat|sat|unknown|stuck) \d+"
 
 
-class Answer(NamedTuple):
+class SolverAnswer(NamedTuple):
     """What the solver says, and how many steps it took.  Only "unsat" is a proof."""
 
     result: Result
     steps: int = 0
 
 
-def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> Answer:
+def solve(theory: Theory, goal: Term, rlimit: int, search: Search = "plain") -> SolverAnswer:
     """Return whether the axioms and the goal can hold together, within `rlimit` steps."""
     if goal == FALSE:
-        return Answer("unsat")
+        return SolverAnswer("unsat")
     script = theory.script((*theory.axioms, goal))
     digest = blake2b(f"{rlimit} {search}\n{script}".encode(), digest_size=16).hexdigest()
     known = answer_file(cache_folder() / f"answers-{solver_version()}.txt", _ANSWER)
     # The playground has no solver, only cached answers.
     if not solver_version() and known.get(digest) is None:
-        return Answer("no solver")
+        return SolverAnswer("no solver")
     line = known.answer(digest, lambda: "{} {}".format(*run(script, rlimit, search)[0]))
     result, steps = line.split()
-    return Answer(cast(Result, result), int(steps))
+    return SolverAnswer(cast(Result, result), int(steps))
 
 
 @cache
@@ -59,7 +59,7 @@ def solver_version() -> str:
     return ""
 
 
-def run(script: str, rlimit: int, search: Search = "plain") -> tuple[Answer, Any]:
+def run(script: str, rlimit: int, search: Search = "plain") -> tuple[SolverAnswer, Any]:
     """Return the answer of z3, and its solver."""
     import z3  # late: it takes a tenth of a second, and the cache may know all answers
 
@@ -79,8 +79,8 @@ def run(script: str, rlimit: int, search: Search = "plain") -> tuple[Answer, Any
     with watched(context.interrupt, rlimit) as stuck:
         result = str(solver.check())
     if result == "unknown" and stuck.is_set():
-        return Answer("stuck", 50 * rlimit), solver
+        return SolverAnswer("stuck", 50 * rlimit), solver
     if result == "unknown" and "keyboard" in solver.reason_unknown():
         raise KeyboardInterrupt
     count = dict(iter(solver.statistics())).get("rlimit count", 0)
-    return Answer(cast(Result, result), int(count)), solver
+    return SolverAnswer(cast(Result, result), int(count)), solver

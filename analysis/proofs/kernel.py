@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import NamedTuple, TypeVar
 
 from bloomish.analysis.logic.formulas import Term, Theory
-from bloomish.analysis.logic.solver import Answer, Search, solve
+from bloomish.analysis.logic.solver import Search, SolverAnswer, solve
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.proofs.normal import Place
 from bloomish.analysis.proofs.promises import Promise
@@ -121,7 +121,7 @@ def derive(
     return Theorem(claim, frozenset({*methods, method}), frozenset(promises), step, tuple(premises))
 
 
-def refute(goal: Goal, steps: int, search: Search) -> tuple[Theorem | None, Answer]:
+def refute(goal: Goal, steps: int, search: Search) -> tuple[Theorem | None, SolverAnswer]:
     """Ask the solver about a goal.  Only "unsat" is a proof."""
     answer = solve(goal.theory, goal.failure, steps, search)
     return Theorem(goal, frozenset(), goal.promises) if answer.result == "unsat" else None, answer

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import cache
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Relation
+from bloomish.analysis.logic.clauses import SymbolicRelation
 from bloomish.analysis.logic.formulas import (
     TRUE,
     Function,
@@ -24,7 +24,7 @@ from bloomish.analysis.proofs.kernel import Fact, Premises, proves, require
 from bloomish.analysis.proofs.keys import can_reject, conflicts
 from bloomish.analysis.proofs.logs import busy_of, ordered_rules
 from bloomish.analysis.proofs.normal import REMOVING, Place, in_one_tick, slice_of, upstream
-from bloomish.analysis.proofs.origins import Question, State
+from bloomish.analysis.proofs.origins import ObligationEncoder, State
 from bloomish.analysis.proofs.sequences import is_ordered, keeps_lanes_apart
 from bloomish.analysis.proofs.ticks import Batch, Node, Tick, bases, is_state, nothing
 from bloomish.checks.ephemeral import is_volatile
@@ -58,7 +58,7 @@ def merge(place: Place, pause: int) -> Premises:
         for replies in (*first(reply), *second(reply))
     ]
 
-    def end(*batches: Batch) -> Relation:
+    def end(*batches: Batch) -> SymbolicRelation:
         """Return the final rows of the place, after these batches arrive and the node settles."""
         state, rows = node.state, [*sent]
         for batch in (*batches, *settle):
@@ -100,7 +100,9 @@ def _together(*batches: Batch) -> Batch:
     return lambda place: [rows for batch in batches for rows in batch(place)]
 
 
-def _equal(question: Question, place: Place, one: Relation, other: Relation) -> Premises:
+def _equal(
+    question: ObligationEncoder, place: Place, one: SymbolicRelation, other: SymbolicRelation
+) -> Premises:
     """Yield the goals that show that two relations have the same rows and cells."""
     yield from question.below(place, one, other)
     yield from question.below(place, other, one)
@@ -161,7 +163,7 @@ def pace(place: Place, within: bool, waits: bool) -> Premises:
             yield from _equal(question, place, *shown)
 
 
-def _shown(place: Place, *ticks: Tick) -> Relation:
+def _shown(place: Place, *ticks: Tick) -> SymbolicRelation:
     """Return all rows that a place has in some ticks."""
     question = ticks[0].node.question
     rows = [question.rows(place.collection, tick.content(place)) for tick in ticks]
@@ -246,7 +248,9 @@ def refresh(place: Place) -> Premises:
     yield question.never(derives(node.views(node.state)), not_(derives(node.views(later))))
 
 
-def _assume_below(question: Question, place: Place, low: Relation, high: Relation) -> None:
+def _assume_below(
+    question: ObligationEncoder, place: Place, low: SymbolicRelation, high: SymbolicRelation
+) -> None:
     """Assume that `high` has all rows of `low`, with lattice values that are no less."""
     theory, values, xs = question.theory, question.values, question.variables(place)
     theory.assume(forall(xs, implies(low.has(*xs), high.has(*xs))))
@@ -260,7 +264,9 @@ def _assume_below(question: Question, place: Place, low: Relation, high: Relatio
         theory.assume(forall(xs + free, implies(and_(low.has(*xs), mine), theirs)))
 
 
-def _conflict(question: Question, place: Place, has: Function, bound: bool = False) -> Term:
+def _conflict(
+    question: ObligationEncoder, place: Place, has: Function, bound: bool = False
+) -> Term:
     """Return the formula that two different rows have the same key."""
     make = question.theory.variable if bound else question.theory.constant
     one = [make(sort) for sort in question.sorts(place.collection)]
@@ -282,7 +288,7 @@ def key_by_origin(place: Place) -> Premises:
     Premises: the solver shows that for all rows that their origin allows.
     Reason: the origin holds of every row in every run.
     """
-    question = Question(place.role.normal)
+    question = ObligationEncoder(place.role.normal)
     here = question.node(place.role)
     yield question.never(
         _conflict(question, place, lambda *row: question.origin(place)(here, *row))
@@ -303,7 +309,7 @@ def key_without_facts(place: Place) -> Premises:
     for rule in place.rules:
         require(rule.op == "<=" and len(rule.body) == 1 and is_positive(rule.body[0]))
         require(not is_volatile(rule) and not mentions(rule, ir.Aggregate, ir.Here))
-    question = Question(place.role.normal)
+    question = ObligationEncoder(place.role.normal)
     here = question.node(place.role)
     rows = [question.possible(place.role, rule, here) for rule in place.rules]
     yield question.never(_conflict(question, place, question.union(place.collection, rows).has))

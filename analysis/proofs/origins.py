@@ -16,7 +16,7 @@ from itertools import count
 from bloomish import ir
 from bloomish.analysis.graph import reach
 from bloomish.analysis.logic import formulas as f
-from bloomish.analysis.logic.clauses import EMPTY, Clause, Encoder, Moment, Relation
+from bloomish.analysis.logic.clauses import EMPTY, Clause, Encoder, Moment, SymbolicRelation
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.values import Unsupported, Value, carrier, is_chain, is_ordered, parts
 from bloomish.analysis.proofs import search
@@ -31,12 +31,12 @@ from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.structure import has_any
 
-State = Callable[[Place], Relation]
+State = Callable[[Place], SymbolicRelation]
 Barred = tuple[str, Sequence[Term]]
 """The name of a channel on the wire, and a message that was never sent on it."""
 
 
-class Question(Encoder):
+class ObligationEncoder(Encoder):
     """The formulas of one obligation."""
 
     def __init__(self, normal: Normal) -> None:
@@ -67,7 +67,7 @@ class Question(Encoder):
         require(len(place.facts) <= search.FACTS, f"{place} has more than {search.FACTS} facts")
         return [self.fact(place.collection, row) for row in place.facts]
 
-    def below(self, place: Place, low: Relation, high: Relation) -> Iterator[Goal]:
+    def below(self, place: Place, low: SymbolicRelation, high: SymbolicRelation) -> Iterator[Goal]:
         """Yield the goals that show that `high` has all rows and lattice values of `low`."""
         row = self.row(place)
         yield self.never(low.has(*row), not_(high.has(*row)))
@@ -114,7 +114,7 @@ class Question(Encoder):
         ]
         return sent._replace(row=row)
 
-    def view(self, place: Place, read: State, here: Term) -> Relation:
+    def view(self, place: Place, read: State, here: Term) -> SymbolicRelation:
         """Return the facts of a place, and the rows that its rules derive from some relations."""
         clauses = [self.derived(place.role, rule, read, here) for rule in place.rules]
         return self.union(place.collection, self.facts(place) + clauses)
@@ -123,7 +123,7 @@ class Question(Encoder):
         """Return the rows of the places that never change at a node."""
 
         @cache
-        def rows(place: Place) -> Relation:
+        def rows(place: Place) -> SymbolicRelation:
             """Return the rows of a constant; any rows if it is long or recursive."""
             if len(place.facts) > search.FACTS or place in reach(place.reads(), Place.reads):
                 return self.free(place, here)
@@ -242,7 +242,7 @@ class Question(Encoder):
     ) -> Clause:
         """Return all rows that a rule can ever derive at a node, and perhaps more."""
 
-        def read(atom: ir.Atom) -> Relation:
+        def read(atom: ir.Atom) -> SymbolicRelation:
             """Return the rows that an atom may match.
 
             For a negated atom, return the rows that are certainly there.
@@ -259,7 +259,7 @@ class Question(Encoder):
             origin = partial(
                 self._origin, path=path, barred=barred, copies=copies if is_same else ()
             )
-            return Relation(lambda *x: origin(below, node, [*own, *x[len(own) :]]))
+            return SymbolicRelation(lambda *x: origin(below, node, [*own, *x[len(own) :]]))
 
         if mentions(rule, ir.Aggregate) and all(one.constant for one in role.read(rule)):
             rules = (rule, *(r for one in reach(role.read(rule), Place.reads) for r in one.rules))
@@ -304,10 +304,10 @@ class Question(Encoder):
                 return self._fixed(below, copied.index(i), known, depth - 1)
         return None
 
-    def implied(self, sent: Place, reply: Place, here: Term, replies: Relation) -> Clause:
+    def implied(self, sent: Place, reply: Place, here: Term, replies: SymbolicRelation) -> Clause:
         """Return the messages without which a node could not have these replies."""
         message, row = (
-            self.rows(sent.collection, Relation(lambda *row: TRUE)),
+            self.rows(sent.collection, SymbolicRelation(lambda *row: TRUE)),
             self.variables(reply),
         )
         needed = not_(self.origin(reply, sent)(here, *row, *message.variables))
@@ -315,7 +315,7 @@ class Question(Encoder):
             message = message.where(self.is_node(role, message.variables[0]))
         return message.where(f.exists(row, and_(replies.has(*row), needed)))
 
-    def free(self, place: Place, here: Term, keyed: bool = True) -> Relation:
+    def free(self, place: Place, here: Term, keyed: bool = True) -> SymbolicRelation:
         """Return any rows that the origin allows.  If `keyed`, no two of them have the same key."""
         theory, values, plain = self.theory, self.values, place.plain
         # Column 0 of an addressed collection is `here`. Not making it a variable saves the solver
@@ -354,7 +354,7 @@ class Question(Encoder):
         args = [*key_of(xs).values()]
         rest = (equal(x, at(i, args)) for i, x in zip(plain, xs, strict=True) if i not in key)
         has_row = theory.define(xs, and_(has(*args), *rest))
-        return Relation(has_row, {i: partial(cell, i) for i in place.cells})
+        return SymbolicRelation(has_row, {i: partial(cell, i) for i in place.cells})
 
 
 def assumed(place: Place) -> Iterator[tuple[ir.Assume, list[int], list[int]]]:

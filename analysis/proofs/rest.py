@@ -14,7 +14,7 @@ from functools import partial
 
 from bloomish import ir
 from bloomish.analysis.graph import reach
-from bloomish.analysis.logic.clauses import Clause, Relation
+from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
 from bloomish.analysis.logic.formulas import TRUE, Term, and_, equal, forall, implies, not_, or_
 from bloomish.analysis.logic.values import Unsupported
 from bloomish.analysis.proofs import search
@@ -74,7 +74,7 @@ class Flow:
             rows = self._rows(node, source, again or bool(state) or is_volatile(written), hops - 1)
             yield node.clause(rule, lambda one: rows if one is source else self.at_rest[node](one))
 
-    def _rows(self, node: Node, place: Place, again: bool, hops: int) -> Relation:
+    def _rows(self, node: Node, place: Place, again: bool, hops: int) -> SymbolicRelation:
         """Return the one-tick rows that are certain to occur in a place."""
         question = self.question
         clauses = [*self.derived(node, place, ("<=", "<+"), again, hops)]
@@ -192,10 +192,10 @@ def reaches_all(channel: Place) -> Premises:
         yield from question.below(sent, _addressed(content(sent), one), _addressed(sure, other))
 
 
-def _addressed(rows: Relation, to: Term) -> Relation:
+def _addressed(rows: SymbolicRelation, to: Term) -> SymbolicRelation:
     """Return the messages for one node, with any address in the first column."""
     cells = {i: partial(lambda cell, _, *row: cell(to, *row), c) for i, c in rows.cells.items()}
-    return Relation(lambda _, *row: rows.has(to, *row), cells)
+    return SymbolicRelation(lambda _, *row: rows.has(to, *row), cells)
 
 
 @proves(Fact.FUNCTION)

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.analysis.graph import reach
 from bloomish.analysis.logic.formulas import FALSE
-from bloomish.analysis.logic.solver import Answer, Search
+from bloomish.analysis.logic.solver import Search, SolverAnswer
 from bloomish.analysis.proofs.kernel import Goal
 from bloomish.analysis.proofs.normal import Normal, Place, Role, in_one_tick, slice_of
 from bloomish.ir.binding import is_positive
@@ -53,7 +53,7 @@ class Effort:
         first: tuple[Search, int] = ("narrow", steps if self.left > 0 else FEW)
         return [first, ("wide", FEW)] if steps > SOME and length <= USUAL else [first]
 
-    def spend(self, answer: Answer) -> None:
+    def spend(self, answer: SolverAnswer) -> None:
         if answer.result != "unsat":
             self.left -= answer.steps
 

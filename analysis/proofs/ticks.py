@@ -7,19 +7,19 @@ from functools import cache
 
 from bloomish import ir
 from bloomish.analysis.graph import reach
-from bloomish.analysis.logic.clauses import Clause, Relation
+from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
 from bloomish.analysis.logic.formulas import Term, and_, equal, not_
 from bloomish.analysis.proofs import search
 from bloomish.analysis.proofs.kernel import require
 from bloomish.analysis.proofs.normal import Place, Role, entry_of
-from bloomish.analysis.proofs.origins import Question, State, is_addressed
+from bloomish.analysis.proofs.origins import ObligationEncoder, State, is_addressed
 from bloomish.analysis.proofs.promises import TOUCHED
 from bloomish.ir.walk import atoms_of, mentions
 
-Batch = Callable[[Place], Sequence[Relation]]
+Batch = Callable[[Place], Sequence[SymbolicRelation]]
 
 
-def nothing(place: Place) -> Sequence[Relation]:
+def nothing(place: Place) -> Sequence[SymbolicRelation]:
     """Return the arrivals of an empty tick."""
     return ()
 
@@ -31,9 +31,9 @@ class Node:
     """
 
     def __init__(
-        self, role: Role, question: Question | None = None, here: Term | None = None
+        self, role: Role, question: ObligationEncoder | None = None, here: Term | None = None
     ) -> None:
-        self.role, self.question = role, question or Question(role.normal)
+        self.role, self.question = role, question or ObligationEncoder(role.normal)
         self.here = here or self.question.node(role)
         self.state: State = self.any_state()
         self.constants = self.question.constants(self.here)
@@ -42,7 +42,7 @@ class Node:
         """Return a new unknown state, of which only the origins are known."""
         return cache(lambda place: self.question.free(place, self.here))
 
-    def start(self, place: Place) -> Relation:
+    def start(self, place: Place) -> SymbolicRelation:
         """Return the state before the first tick."""
         facts = self.question.facts(place) if place.table else []
         return self.question.union(place.collection, facts)
@@ -58,7 +58,7 @@ class Node:
         """
 
         @cache
-        def rows(place: Place) -> Relation:
+        def rows(place: Place) -> SymbolicRelation:
             """Return the rows of a place in this moment."""
             if place.constant:
                 return self.constants(place)
@@ -71,7 +71,7 @@ class Node:
         """Return an arbitrary batch of arrivals."""
 
         @cache
-        def arrivals(place: Place) -> Sequence[Relation]:
+        def arrivals(place: Place) -> Sequence[SymbolicRelation]:
             """Return arbitrary rows that the origin of a place allows, if its kind may arrive."""
             wanted = timers if place.kind == "periodic" else messages
             return [self.question.free(place, self.here, keyed=False)] if wanted else []
@@ -83,7 +83,7 @@ class Node:
         question, make = self.question, self.question.theory.constant
 
         @cache
-        def arrivals(place: Place) -> Sequence[Relation]:
+        def arrivals(place: Place) -> Sequence[SymbolicRelation]:
             """Return at most one row, with any values."""
             if place not in places:
                 return []
@@ -115,7 +115,7 @@ class Node:
             logs = [one for one in role.places.values() if one.sequence and one.promise]
             slot, others = sender.slot(logs), sender.batch()
 
-            def arrivals(place: Place) -> Sequence[Relation]:
+            def arrivals(place: Place) -> Sequence[SymbolicRelation]:
                 """Return the arrivals of the sender, and note the promise of each log."""
                 if place not in logs:
                     return others(place)
@@ -125,7 +125,7 @@ class Node:
             return Tick(sender, sender.state, arrivals)
 
         @cache
-        def delivered(place: Place) -> Sequence[Relation]:
+        def delivered(place: Place) -> Sequence[SymbolicRelation]:
             """Return any subset of the sent rows: a standing send sends only its new rows."""
             if place not in channels or place.cells or place.flattens:
                 return anything(place)
@@ -175,7 +175,7 @@ class Tick:
         """Return the rows of the rules with one operator."""
         return [self.node.clause(r, self.content, self._number) for r in place.rules if r.op == op]
 
-    def _content(self, place: Place) -> Relation:
+    def _content(self, place: Place) -> SymbolicRelation:
         """Return the rows of a place in this tick: its state, arrivals, facts and `<=` rules."""
         question, collection = self.node.question, place.collection
         if place.constant:
@@ -195,7 +195,7 @@ class Tick:
         here = self.node.here
         return rows._replace(has=lambda to, *row: and_(equal(to, here), rows.has(here, *row)))
 
-    def _after(self, place: Place) -> Relation:
+    def _after(self, place: Place) -> SymbolicRelation:
         """Return the rows that a place carries into the next tick.
 
         A row that is both added and deleted stays.

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import Clause, Relation
+from bloomish.analysis.logic.clauses import Clause, SymbolicRelation
 from bloomish.analysis.logic.formulas import (
     Function,
     Term,
@@ -34,7 +34,7 @@ class KeyEncoder(IntegerEncoder):
         each other column."""
 
     def rows(
-        self, collection: ir.Collection, relation: Relation, known: Mapping[int, Term] = {}
+        self, collection: ir.Collection, relation: SymbolicRelation, known: Mapping[int, Term] = {}
     ) -> Clause:
         """Return the clause that has the rows of a relation."""
         if known or relation.has not in self.tables:

@@ -8,11 +8,7 @@ from functools import cached_property
 from itertools import combinations, product
 
 from bloomish import ir
-from bloomish.analysis.logic.clauses import (
-    Clause,
-    Relation,
-    plain_places,
-)
+from bloomish.analysis.logic.clauses import Clause, SymbolicRelation, plain_places
 from bloomish.analysis.logic.formulas import (
     TRUE,
     Function,
@@ -208,7 +204,9 @@ class Writes:
             assert before.count is not None
             old = if_(before.has(*key), before.count(*key), ZERO)
             count = theory.define(key, apply("+", old, self.amount(*key), sort="Int"))
-            relation = Relation(lambda *row: and_(has(*row[:-1]), equal(row[-1], count(*row[:-1]))))
+            relation = SymbolicRelation(
+                lambda *row: and_(has(*row[:-1]), equal(row[-1], count(*row[:-1])))
+            )
             return Table(relation, has, count, changed=self._changed())
         rows = machine.encoder.rows(self.collection, before.relation)
         kept = rows.where(not_(self.doing(["put", "drop"], self._key(rows))))

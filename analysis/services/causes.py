@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from bloomish import ir
 from bloomish.analysis.services.footprints import Footprints
-from bloomish.analysis.services.prover import Question
+from bloomish.analysis.services.prover import PairQuestion
 from bloomish.ir.service import REFUSE, part
 from bloomish.ir.walk import atoms_of, walk
 
@@ -26,7 +26,7 @@ class Cause:
     unknown: tuple[str, ...]
 
 
-def cause_of(footprints: Footprints, question: Question, refusal: str | None) -> Cause:
+def cause_of(footprints: Footprints, question: PairQuestion, refusal: str | None) -> Cause:
     """Return the rules and invariants that cause the conflict in a question.
 
     `refusal` is the reason that a replay has shown.  It is "" if the replay has shown something

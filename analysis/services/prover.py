@@ -55,26 +55,26 @@ Claim = tuple[Term, Term]
 which it is known to hold."""
 
 
-class Question(NamedTuple):
+class PairQuestion(NamedTuple):
     """A condition, for a call of `operation` and one of `other`."""
 
     condition: Condition
     operation: str
     other: str
 
-    def canonical(self) -> Question:
+    def canonical(self) -> PairQuestion:
         """Return the canonical form of equivalent questions.  Its condition is never "harmless"."""
         if self.condition == "harmless":
-            return Question("stable", self.other, self.operation)
+            return PairQuestion("stable", self.other, self.operation)
         if self.condition == "commuting":
-            return Question("commuting", *sorted(self[1:]))
+            return PairQuestion("commuting", *sorted(self[1:]))
         return self
 
 
 class Obstacle(NamedTuple):
     """A question without a proof.  `result` is "sat", or says why the solver did not decide it."""
 
-    question: Question
+    question: PairQuestion
     result: str
 
 
@@ -95,10 +95,10 @@ class Prover:
         self.stamps = Stamps(self.footprints)
         self.calls = [name for name, one in written.operations.items() if one.kind != "query"]
         self._checker = _Checker(self.footprints.program)
-        self._results: dict[Question, str] = {}
+        self._results: dict[PairQuestion, str] = {}
         self._first_try, self._races = cache(self._tried), cache(self._has_race)
         self._small = lru_cache(64)(self._translated_small)
-        self._refuting: dict[Question, tuple[Prover, frozenset[str] | None]] = {}
+        self._refuting: dict[PairQuestion, tuple[Prover, frozenset[str] | None]] = {}
         """The prover that has found a counterexample, and the only tables that had rows in it."""
         self._writers = Counter(t for name in self.calls for t in self.footprints.of(name).changes)
         self._raises, self._tolerates = cache(self._never_lowers), cache(self._survives_growth)
@@ -143,8 +143,10 @@ class Prover:
         others = sorted(among or self.calls, key=lambda other: other != name)
         conditions: list[Condition] = ["stable"]
         conditions += () if name in marked else ("commuting", "harmless")
-        questions = [Question(one, name, other) for one in conditions for other in others]
-        questions += (Question("independent", name, other) for other in others if other in marked)
+        questions = [PairQuestion(one, name, other) for one in conditions for other in others]
+        questions += (
+            PairQuestion("independent", name, other) for other in others if other in marked
+        )
         commuting = (one for one in questions if one.condition == "commuting")
         doubtful = (one for one in commuting if not self.footprints.commute(*one[1:]))
         races = (one for one in islice(doubtful, RACES) if self._races(one.canonical()))
@@ -158,7 +160,7 @@ class Prover:
             if question != shortcut:
                 yield from self.unproved([question])
 
-    def unproved(self, questions: Iterable[Question]) -> Iterator[Obstacle]:
+    def unproved(self, questions: Iterable[PairQuestion]) -> Iterator[Obstacle]:
         """Yield the questions that have no proof."""
         for question in questions:
             canonical = question.canonical()
@@ -167,7 +169,7 @@ class Prover:
             if self._results[canonical] != "unsat":
                 yield Obstacle(question, self._results[canonical])
 
-    def _tried(self, question: Question) -> tuple[str, bool]:
+    def _tried(self, question: PairQuestion) -> tuple[str, bool]:
         """Return the result of a quick try, and whether a "sat" may be due to an unknown total."""
         footprints, (condition, f, g) = self.footprints, question
         easy = {"stable": footprints.cannot_spoil, "commuting": footprints.commute}
@@ -188,12 +190,12 @@ class Prover:
                 return "sat", sparse.has_totals
         return result, machine.has_totals
 
-    def _refuted(self, question: Question, tables: frozenset[str] | None) -> Machine | None:
+    def _refuted(self, question: PairQuestion, tables: frozenset[str] | None) -> Machine | None:
         """Return a machine with a small counterexample, which is easier to find than any other."""
         small, goal = self._small(question, ROWS, tables)
         return small.machine if solve(small.machine.theory, goal, SMALL) == "sat" else None
 
-    def _has_race(self, question: Question) -> bool:
+    def _has_race(self, question: PairQuestion) -> bool:
         """Return whether two calls write one key differently, ignoring invariants with totals."""
         footprints = self.footprints
         if any(map(self.never_succeeds, question[1:])):
@@ -212,7 +214,7 @@ class Prover:
         aggregates = (arg for rule in rules for arg in rule.args if isinstance(arg, ir.Aggregate))
         return any(one.name in ("count", "sum", "avg") for one in aggregates)
 
-    def _ask(self, question: Question) -> str:
+    def _ask(self, question: PairQuestion) -> str:
         result, has_totals = self._first_try(question)
         if result == "unknown" and self._refuted(question, None) is not None:
             result = "sat"
@@ -228,7 +230,7 @@ class Prover:
             return solve(machine.theory, goal, RLIMIT) if result == "unknown" else result
         return result
 
-    def is_proved_by_key(self, question: Question) -> bool:
+    def is_proved_by_key(self, question: PairQuestion) -> bool:
         """Return whether the other translation gives a proof: at once, or for each claim alone."""
         machine = Machine(self.footprints, self._checker, by_key=True)
         given, claims = self._claims(machine, question, lemmas=True)
@@ -281,7 +283,9 @@ class Prover:
             return False
         return solve(machine.theory, goal, QUICK) == "unsat"
 
-    def examples(self, question: Question, other: Callable[[ir.Type], Any]) -> Iterator[Example]:
+    def examples(
+        self, question: PairQuestion, other: Callable[[ir.Type], Any]
+    ) -> Iterator[Example]:
         """Yield small states and two calls that may break a condition.
 
         `other` gives a value of a type that the logic does not look into.
@@ -297,7 +301,7 @@ class Prover:
             if solve(small.machine.theory, goal, SMALL * (rows - 1)) == "sat":
                 yield from filter(None, [small.example(goal, SMALL * (rows - 1), other)])
 
-    def _near(self, question: Question) -> frozenset[str] | None:
+    def _near(self, question: PairQuestion) -> frozenset[str] | None:
         """Return the tables that two calls use or that their rows refer to, or None if all are.
 
         Most counterexamples need no other rows, and the invariants over the other tables slow the
@@ -313,20 +317,20 @@ class Prover:
         return None if all_tables <= tables else tables
 
     def _translated_small(
-        self, question: Question, rows: int, tables: frozenset[str] | None
+        self, question: PairQuestion, rows: int, tables: frozenset[str] | None
     ) -> tuple[Small, Term]:
         machine, goal = self.negation(question, rows, tables)
         return Small(machine), goal
 
     def negation(
-        self, question: Question, rows: int = 0, tables: frozenset[str] | None = None
+        self, question: PairQuestion, rows: int = 0, tables: frozenset[str] | None = None
     ) -> tuple[Machine, Term]:
         """Return that two calls break the condition of a canonical question; raise Unsupported."""
         machine = Machine(self.footprints, self._checker, rows, filled=tables)
         return machine, _broken(*self._claims(machine, question))
 
     def _claims(
-        self, machine: Machine, question: Question, lemmas: bool = False
+        self, machine: Machine, question: PairQuestion, lemmas: bool = False
     ) -> tuple[list[Term], list[Claim]]:
         """Return what a canonical question assumes of two calls, and what must follow.
 

@@ -15,7 +15,7 @@ from bloomish.analysis.logic.clauses import (
     EMPTY,
     Clause,
     Moment,
-    Relation,
+    SymbolicRelation,
     cell_places,
     plain_places,
 )
@@ -56,7 +56,7 @@ FACTS = 50
 class Table:
     """A table in one state.  `has` tests a key, and `count` is the value of a counter."""
 
-    relation: Relation
+    relation: SymbolicRelation
     has: Function
     count: Function | None = None
     columns: Mapping[int, Function] = field(default_factory=dict)
@@ -122,7 +122,7 @@ class Machine:
         """Given a rule with an aggregate and a state, returns another state in which the rule is
         proved to have the same matches, or None."""
         self._stale: dict[tuple[str, Call], Table] = {}
-        self._views: dict[Hashable, Relation] = {}
+        self._views: dict[Hashable, SymbolicRelation] = {}
         self._clauses: dict[Hashable, Clause] = {}
 
     @property
@@ -222,7 +222,9 @@ class Machine:
         def column(place: int) -> Function:
             return lambda *key: cell(place, key).term
 
-        relation = Relation(has_row, {place: reader(place) for place in cell_places(collection)})
+        relation = SymbolicRelation(
+            has_row, {place: reader(place) for place in cell_places(collection)}
+        )
         columns = {place: column(place) for place in plain_places(collection)[size:]}
         if self.is_read_by_key(name):
             return self.keyed(has, columns)
@@ -242,7 +244,7 @@ class Machine:
 
         if self._by_key:
             self.encoder.tables[has_row] = has, columns
-        return Table(Relation(has_row), has, columns=columns)
+        return Table(SymbolicRelation(has_row), has, columns=columns)
 
     def _new_keys(self, prefixes: Sequence[str], type_: ir.Type) -> list[Term]:
         """Return the keys that the calls would mint.
@@ -269,7 +271,7 @@ class Machine:
 
     # ------------------------------------------------------------------ rules in a state
 
-    def relation(self, name: str, state: State) -> Relation:
+    def relation(self, name: str, state: State) -> SymbolicRelation:
         """Return the rows of any collection."""
         collection = self.written.collections[name]
         if name in self.written.counters:
@@ -281,13 +283,13 @@ class Machine:
             self._views[key] = self._derived(collection, state, key)
         return self._views[key]
 
-    def _counter(self, table: Table) -> Relation:
+    def _counter(self, table: Table) -> SymbolicRelation:
         def has(*row: Term) -> Term:
             assert table.count is not None
             self._counts[row[-1]] = table.count(*row[:-1])
             return table.relation.has(*row)
 
-        return Relation(has)
+        return SymbolicRelation(has)
 
     def version(self, names: Iterable[str], state: State, timed: bool = False) -> Hashable:
         """Return what these collections depend on in a state.  Equal versions have equal rows."""
@@ -297,7 +299,7 @@ class Machine:
         timed |= any(mentions(r, ir.Now) for name in below for r in self.footprints.rules[name])
         return tables, state.call if timed else None
 
-    def _derived(self, collection: ir.Collection, state: State, key: Hashable) -> Relation:
+    def _derived(self, collection: ir.Collection, state: State, key: Hashable) -> SymbolicRelation:
         name, call = collection.name, state.call
         if collection.kind == "input":
             if call is None or name not in (call.operation, part(call.operation, ID)):
@@ -321,13 +323,13 @@ class Machine:
             collection, [*clauses, *(self.encoder.fact(collection, row) for row in facts)]
         )
 
-    def _any_relation(self, collection: ir.Collection, key: Hashable) -> Relation:
+    def _any_relation(self, collection: ir.Collection, key: Hashable) -> SymbolicRelation:
         def reader(place: int) -> Callable[..., Value]:
             type_ = collection.columns[place].type
             return lambda *plain: self._unknown_value((key, place), type_, plain)
 
         has = self.theory.function(self.encoder.sorts(collection), "Bool", key)
-        return Relation(has, {place: reader(place) for place in cell_places(collection)})
+        return SymbolicRelation(has, {place: reader(place) for place in cell_places(collection)})
 
     def _moment(self, state: State) -> Moment:
         tick = state.call.tick if state.call else "no call"
@@ -443,7 +445,9 @@ class Machine:
         broken = or_(*(self.some(name, state) for name in invariants), self.failing(rules, state))
         return not_(broken)
 
-    def same(self, collection: ir.Collection, one: Relation, other: Relation) -> Term:
+    def same(
+        self, collection: ir.Collection, one: SymbolicRelation, other: SymbolicRelation
+    ) -> Term:
         """Return the formula that two relations have the same rows."""
         xs = self.theory.variables(self.encoder.sorts(collection))
         cells = (self.values.same(one.cells[i](*xs), other.cells[i](*xs)) for i in one.cells)

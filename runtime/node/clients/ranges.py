@@ -94,7 +94,7 @@ class Range(NamedTuple):
 
 
 @dataclass(slots=True)
-class _Question:
+class _WaitingQuestion:
     client: ClientConnection
     request: int
     bounds: tuple[Key, Key]
@@ -129,7 +129,7 @@ class _Followed:
         """A random name that distinguishes these cursors from those of other nodes and of earlier
         runs."""
         self.used = time.monotonic()
-        self.questions: list[_Question] = []
+        self.questions: list[_WaitingQuestion] = []
         self.last = 0
         """The number of the last tick that has changed the object, counting only such ticks."""
         self._history: deque[_Tick] = deque()
@@ -389,7 +389,9 @@ class Ranges:
                 followed.used = now = time.monotonic()
                 wait = wait and len(followed.questions) < WAITING
                 until = now + PATIENCE if wait else now
-                followed.questions.append(_Question(client, request, asked.bounds, after, until))
+                followed.questions.append(
+                    _WaitingQuestion(client, request, asked.bounds, after, until)
+                )
                 if after != followed.last or not wait:
                     self._answer_soon(followed)
             case _:
@@ -418,7 +420,7 @@ class Ranges:
         """Answer all waiting clients at once.  With many clients, each answer has more changes."""
         began, due, self._due = time.thread_time(), self._due, set()
         for followed in due:
-            asking: dict[int, list[_Question]] = {}
+            asking: dict[int, list[_WaitingQuestion]] = {}
             for question in followed.questions:
                 if question.client.open:
                     asking.setdefault(question.after, []).append(question)
@@ -428,7 +430,7 @@ class Ranges:
         self._resting = time.monotonic() + REST * (time.thread_time() - began)
 
     def _answer(
-        self, followed: _Followed, changes: list[Change] | None, questions: list[_Question]
+        self, followed: _Followed, changes: list[Change] | None, questions: list[_WaitingQuestion]
     ) -> None:
         """Answer the questions that these changes concern.  The others go on waiting."""
         now, known = time.monotonic(), changes or []

@@ -18,7 +18,7 @@ from bloomish.analysis.services.explanation import Explained, Explanation, Witne
 from bloomish.analysis.services.fixes import COST, Fixes
 from bloomish.analysis.services.partitioned import explained
 from bloomish.analysis.services.plan import BREAKS, Plan, decision, plan_of
-from bloomish.analysis.services.prover import Prover, Question
+from bloomish.analysis.services.prover import PairQuestion, Prover
 from bloomish.analysis.services.stale import stale_writes
 from bloomish.analysis.services.task_keys import unstable_keys
 from bloomish.checks.lattice_elements import Elements
@@ -181,7 +181,7 @@ class Explainer:
             return replace(found, rule=rule)
         return _with_cause(found, prover, questions[0]) if questions else found
 
-    def _sought(self, prover: Prover, question: Question) -> Witness | None:
+    def _sought(self, prover: Prover, question: PairQuestion) -> Witness | None:
         replay = Replay(self.machine, question.condition, self.timed)
         examples = prover.examples(question, lambda type_: self.elements.small(type_)[-1])
         found = confirmed(self.machine, question.operation, question.other, examples, replay.story)
@@ -197,7 +197,7 @@ class Explainer:
         )
 
 
-def _with_cause(one: Explanation, prover: Prover, question: Question) -> Explanation:
+def _with_cause(one: Explanation, prover: Prover, question: PairQuestion) -> Explanation:
     cause = cause_of(prover.footprints, question, one.witness.refusal if one.witness else None)
     unknown = () if one.witness else cause.unknown
     return replace(

@@ -19,7 +19,7 @@ from bloomish.analysis.logic.values import Unsupported, Values
 from bloomish.analysis.proofs import origins, search, ticks
 from bloomish.analysis.proofs.forms import WithForms
 from bloomish.analysis.proofs.normal import slice_of
-from bloomish.analysis.proofs.origins import Question
+from bloomish.analysis.proofs.origins import ObligationEncoder
 from bloomish.analysis.proofs.ticks import Node, Tick
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from tests.analysis.nearmiss.shape import compiled
@@ -73,7 +73,7 @@ def answers(program, externals, seed):
         if not search.is_unwieldy(place)
     ]
     for claim in (_ticks, _state) if real and not program.assumptions else ():
-        question = Question(normal)
+        question = ObligationEncoder(normal)
         node = Node(role, question, question.theory.text(HERE))
         question.theory.assume(question.is_node(role.name, node.here))
         with suppress(Unsupported):
@@ -144,7 +144,7 @@ FEATURES = {
     ),
     "origin": (
         f"{CELLS.format('Max(int)')}; left(k, v) <= put(k, v)",
-        (origins.Question, "_origin", lambda *args, **named: FALSE),
+        (origins.ObligationEncoder, "_origin", lambda *args, **named: FALSE),
     ),
     "count": (f"{ROWS}; left(k, count(v)) <= puts(k, v)", None),
     "rank": (f"{ROWS}; left(index(v), v) <= puts(_, v)", None),

@@ -98,7 +98,7 @@ FAULTS = {
         "left(0) <= total(n) & (n < 2)",
     ),
     "a row has no origin": (
-        (origins.Question, "_origin", lambda *args, **named: FALSE),
+        (origins.ObligationEncoder, "_origin", lambda *args, **named: FALSE),
         "left = table(k=Key(int), v=int); left(k, v) <+- put(k, v)",
     ),
     "no key has a conflict": (

@@ -9,7 +9,7 @@ import pytest
 from bloomish import compile
 from bloomish.analysis.services import prover as proving
 from bloomish.analysis.services.plan import free_operations
-from bloomish.analysis.services.prover import Prover, Question
+from bloomish.analysis.services.prover import PairQuestion, Prover
 from bloomish.ir.service import Written
 from tests.services.large import large
 from tests.services.programs import applications, classified, everyday
@@ -40,7 +40,7 @@ def test_classes(name):
 def test_a_late_call_that_enables_an_operation_orders_it():
     prover = Prover(Written(classified.Enabled.ir))
     assert [one.question for one in prover.obstacles("use")] == [
-        Question("independent", "use", "allow")
+        PairQuestion("independent", "use", "allow")
     ]
 
 
@@ -77,13 +77,13 @@ def test_growth_as_a_whole_frees_nothing_more(name, monkeypatch):
 
 QUESTIONS = """
 from bloomish.analysis.services import prover
-from bloomish.analysis.logic.solver import Answer
+from bloomish.analysis.logic.solver import SolverAnswer
 from bloomish.ir.service import Written
 from tests.services.programs import classified as c
 
 def solve(theory, goal, *limits):
     print(theory.script([*theory.axioms, goal]))
-    return Answer("sat")
+    return SolverAnswer("sat")
 
 prover.solve = solve
 for cls in (c.Tournament, c.Shop, c.Scheduler, c.Cells, c.ErasingFeed):
