@@ -316,7 +316,10 @@ class ObligationEncoder(Encoder):
         return message.where(f.exists(row, and_(replies.has(*row), needed)))
 
     def free(self, place: Place, here: Term, keyed: bool = True) -> SymbolicRelation:
-        """Return any rows that the origin allows.  If `keyed`, no two of them have the same key."""
+        """Return arbitrary rows that the origin allows.
+
+        If `keyed`, no two of them have the same key.
+        """
         theory, values, plain = self.theory, self.values, place.plain
         # Column 0 of an addressed collection is `here`. Not making it a variable saves the solver
         # many steps.

@@ -20,10 +20,10 @@ from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import atoms_of, mentions, walk
 
 RULES, SETTLING = 40, 3
-"""The most rules in one question, and the most empty ticks that a node gets to settle."""
+"""The maximum number of rules in one question, and of empty ticks in which a node may settle."""
 DEPTH, UNFOLDED, FACTS = 7, 60, 24
-"""The most levels and collections that an origin formula unfolds, and the most facts that a formula
-lists."""
+"""The maximum number of levels and of collections that an origin formula unfolds, and of facts that
+a formula lists."""
 HOPS = 5
 """The maximum number of passing collections through which a message is followed."""
 FEW, SOME, USUAL, MOST = 30_000, 50_000, 150_000, 1_500_000

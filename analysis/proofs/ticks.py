@@ -110,7 +110,7 @@ class Node:
 
         @cache
         def sending(role: Role) -> Tick:
-            """Return an arbitrary tick of the one node of a role."""
+            """Return an arbitrary tick of a role's only node."""
             sender = Node(role, question)
             logs = [one for one in role.places.values() if one.sequence and one.promise]
             slot, others = sender.slot(logs), sender.batch()

@@ -277,7 +277,10 @@ class Outcome:
         return State({**self._before.written, **{n: one.after() for n, one in self.writes.items()}})
 
     def succeeds(self) -> Term:
-        """Return that the call is not refused, does not fail, and keeps keys and invariants."""
+        """Return the formula that the call succeeds.
+
+        It is not refused, does not fail, and keeps all keys and invariants.
+        """
         return and_(*self.requirements())
 
     def requirements(self) -> list[Term]:
@@ -312,7 +315,7 @@ class Outcome:
         return and_(machine.failing(rules, state), machine.theory.constant("Bool"))
 
     def same(self, other: Outcome) -> Term:
-        """Return that the same call has this answer and these writes in another state."""
+        """Return the formula that the call has the same answer and writes in another state."""
         machine, name = self.machine, part(self.call.operation, ANSWER)
         alike = [
             one for table, mine in self.writes.items() for one in mine.same(other.writes[table])

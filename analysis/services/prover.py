@@ -325,7 +325,10 @@ class Prover:
     def negation(
         self, question: PairQuestion, rows: int = 0, tables: frozenset[str] | None = None
     ) -> tuple[Machine, Term]:
-        """Return that two calls break the condition of a canonical question; raise Unsupported."""
+        """Return the formula that two calls break the condition of a canonical question.
+
+        Raise Unsupported if a rule has no translation.
+        """
         machine = Machine(self.footprints, self._checker, rows, filled=tables)
         return machine, _broken(*self._claims(machine, question))
 

@@ -164,7 +164,10 @@ class Machine:
         return self.theory.variables(self.encoder.sorts(collection)[:size])
 
     def grown(self, name: str) -> Table:
-        """Return any table with all rows of the first state, where no cell or counter is lower."""
+        """Return an arbitrary table that has grown from the first state.
+
+        It has all rows of that state, and no lattice value or counter is lower.
+        """
         old, new, key = self.table(name, State()), self._any_table(name, "grown"), self.key(name)
         if name in self.written.counters:
             assert old.count is not None and new.count is not None
@@ -405,7 +408,7 @@ class Machine:
         return exists([*one.variables, *other.variables], both)
 
     def clash(self, rules: Sequence[ir.Rule], state: State, size: int, places: list[int]) -> Term:
-        """Return that rules derive two rows with one key that differ at some of the `places`."""
+        """Return the formula that rules derive two rows with one key that differ at `places`."""
         pairs = combinations_with_replacement(rules if places else (), 2)
         return or_(
             *(
@@ -416,7 +419,7 @@ class Machine:
         )
 
     def failing(self, rules: Iterable[ir.Rule], state: State) -> Term:
-        """Return that one of these rules fails, or that two rows of a scratch have one key."""
+        """Return the formula that one of these rules fails, or a scratch has a key conflict."""
         found, heads = [], {}
         for rule in rules:
             if mentions(rule, ir.Binary, ir.Call, ir.Method, ir.Field):

@@ -24,8 +24,8 @@ class Scalar:
     """A type whose values are numbered in their order.
 
     - `code` marks its values in frames and stores, so it never changes.
-    - `to_number` and `of_number` convert to a number of 128 bits, and back.  Only a Decimal's
-      number is no int, but the Decimal itself.
+    - `to_number` and `of_number` convert to a number of 128 bits, and back.  The number is an int,
+      except for a Decimal, which is its own number.
     - `text` and `parse` convert to the text in JSON, CSV and SQLite, and back.  `schema` is the
       JSON Schema of that text.
     - `source` returns a value as Python.
@@ -51,7 +51,8 @@ class Scalar:
     def normal(self, value: Any) -> Any:
         """Return the one form of a value, or raise ValueError with the reason."""
         if type(value) is datetime is self.cls and value.tzinfo is UTC and not value.fold:
-            return value  # most have that form, and a round trip takes ten times as long
+            # Most values have this form already, and a round trip takes ten times as long.
+            return value
         try:
             return self.of_number(self.to_number(value))
         except OverflowError:
@@ -75,7 +76,7 @@ class Scalar:
 # -------------------------------------------------------------------- Decimal
 
 DIGITS, PLACES = 38, 100
-"""A Decimal has at most this many digits, and none further from the point than this."""
+"""A Decimal has at most DIGITS digits, and no digit more than PLACES places from the point."""
 _ROUNDED = decimal.Context(DIGITS, decimal.ROUND_HALF_EVEN)
 _QUOTIENT = decimal.Context(28, decimal.ROUND_HALF_EVEN)  # Python's default
 EXACT = decimal.Context(3 * PLACES, decimal.ROUND_HALF_EVEN)
@@ -260,7 +261,7 @@ AMOUNTS = frozenset(name for name in BY_NAME if ARITHMETIC.get((name, "+", name)
 
 
 def beside(value: Any, steps: int) -> Any:
-    """Return the value that is some steps further, or itself if there is none.
+    """Return the value that lies `steps` steps after `value`, or `value` if there is none.
 
     The step of a Decimal is 0.01.
     """
@@ -293,7 +294,8 @@ _OPERATORS: dict[str, tuple[Callable[[Any, Any], Any], Callable[[Any, Any], Any]
     "//": (operator.floordiv, _ROUNDED.divide_int),
     "%": (operator.mod, _ROUNDED.remainder),
 }
-"""Each operator for any values, and for Decimals, whatever the context of the thread is."""
+"""For each operator: its function for any values, and its function for Decimals, which ignores the
+thread's decimal context."""
 
 
 def computed(op: str, operands: Sequence[Any]) -> Any:
