@@ -27,22 +27,27 @@ class State(Program):
     leaderboard = use(Leaderboard)
 
 
+class QuickPuts(Program):
+    """Lets clients send a plain `map.put` as `map.put_item`, which is faster than `map.change`.
+
+    A subclass of `State` lacks this by default, because its rules may read `map.change`, and would
+    then miss those puts. If they do not, write `class Shop(QuickPuts, State)`.
+    Clients look for the constant `unextended`.
+    """
+
+    unextended = const(yes=bool)
+
+    unextended <= [(True,)]
+
+
 _Extensible = State
 
 
-def _unextended() -> type[Program]:
-    """Return `State` with the constant `unextended`, which a user's subclass of `State` lacks.
-
-    The rules of such a subclass may read `map.change`, which `map.put_item` bypasses. So clients
-    use `map.put_item` only if the program has this constant.
-    """
-
-    class State(_Extensible):       # clients know the program by this name
-        unextended = const(yes=bool)
-
-        unextended <= [(True,)]
+def _with_quick_puts() -> type[Program]:
+    class State(QuickPuts, _Extensible):    # clients know the program by this name
+        pass
 
     return State
 
 
-cluster = Cluster(replica=_unextended() * 3)
+cluster = Cluster(replica=_with_quick_puts() * 3)

@@ -25,7 +25,7 @@ from bloomish import (
     timer,
     variables,
 )
-from bloomish.programs.state import State, cluster
+from bloomish.programs.state import QuickPuts, State, cluster
 from bloomish.programs.state.lock import Lock, Locks
 from bloomish.programs.state.map import Map, Maps, QuickMaps
 from bloomish.programs.state.queue import Queue, Queues
@@ -106,6 +106,11 @@ def test_a_put_takes_the_short_way_only_if_no_rule_of_a_user_can_miss_it() -> No
 
         changed_maps(x) <= State.map.change(_, x, _, _)
 
+    class Listed(QuickPuts, State):
+        maps = table(map=str)
+
+        maps(x) <= State.map.items(x, _, _)
+
     def question_to(program: Any) -> str:
         node = AsyncMock(collections={one.name: one for one in program.collections})
         asyncio.run(SharedState.map(node, "flags").put("dark", "on"))
@@ -114,6 +119,7 @@ def test_a_put_takes_the_short_way_only_if_no_rule_of_a_user_can_miss_it() -> No
     shipped = cluster.roles["replica"].program.ir
     assert (shipped.name, question_to(shipped)) == ("State", "map.put_item")
     assert question_to(Audited.ir) == "map.change"
+    assert question_to(Listed.ir) == "map.put_item"
 
 
 class All(Maps, Locks, Queues):
