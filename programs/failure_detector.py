@@ -64,7 +64,7 @@ class FailureDetector(Program):
         beat(_) & silence(peer, beats) & notin(suspect(peer)) & notin(heartbeat(_, peer))
     )
 
-    # A heartbeat from a suspected node proves a mistake, so allow it a longer silence next time.
+    # A heartbeat from a suspected node proves a mistake, so raise the timeout for that node.
     patience(peer, FIRST_PATIENCE) <= watched(peer)
     patience(peer, beats + 2) <+ (
         heartbeat(_, peer) & suspect(peer) & silence(peer, beats) & (beats < LONG)

@@ -1,8 +1,8 @@
 """Seals: know for certain that nothing more will come.
 
-Silence does not prove that a total is complete. A promise of the only node that may add something
-does. When a producer closes a group, it sends a *manifest*: the number of items in the group. A
-consumer with that many items has all of them, whatever their order.
+Silence does not prove that a total is complete. The proof must be a promise from the only node that
+may add items. When a producer closes a group, it sends a *manifest*: the number of items in the
+group. A consumer with that many items has all of them, whatever their order.
 
 If there are several producers, all of them must close the group, and the consumer must know who
 they are. So a registrar first closes the *crew* of the group, and sends it in one row.

@@ -155,7 +155,7 @@ class Counting(Program):
 
 
 class Terminating(Counting):
-    """Sends and keeps rows, and detects when none is left and none is on its way."""
+    """Sends and keeps rows, and detects when no node has a row left to send or in transit."""
 
     peers = scratch(node=Address)
     send = scratch(consumer=Address, part=Any, row=Any)

@@ -29,7 +29,7 @@ class Batch(NamedTuple):
 
 
 NEVER = (0, 0, "")
-"""The ballot of a vote that nobody cast."""
+"""The placeholder ballot in a vote that stands for "has not voted"."""
 Vote = Lex(Max(Ballot), Max(Batch))
 Votes = MapUnion(int, Vote)
 

@@ -135,7 +135,7 @@ LINE = "line"
 HEARD = "heard"
 """The table with the slot that each member has last reported."""
 TRUNCATING = ("bound", "silent")
-"""The collections that keep the log from deleting what an unsuspected member lacks."""
+"""The collections that keep the log from deleting entries that an unsuspected member lacks."""
 LEADER, SUSPECT = "detector.leader", "detector.suspect"
 """The collections with the replica that seems to lead, and the replicas that seem to be down."""
 READY, FREE = "ready", "free"

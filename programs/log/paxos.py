@@ -66,7 +66,7 @@ class Change(NamedTuple):
 
 
 class Named(NamedTuple):
-    """A single value in a snapshot, or in an entry."""
+    """A named value in a snapshot, or in an entry."""
 
     name: str
     value: str

@@ -4,16 +4,19 @@ A command may hang, or need more memory than a machine has. That does not mean t
 everywhere: a faster or larger replica may have finished it, and answered. So a replica *stalls*. It
 applies nothing, and asks the others at each beat whether they are past that round.
 
-- If one is, the round stands, and the stalled replica takes its snapshot.
+- If another replica has finished the round, that result counts, and the stalled replica takes a
+  snapshot from that replica.
 - A replica may *renounce* a command: it promises on its disk never to finish it. When every member
   has renounced it, the command is *given up*, and the round is applied without it.
-- A replica that has renounced a command applies the round only when that one is given up. So all
-  that finish a round leave out the same commands.
-- If each member has renounced a command, but not the same one, none can finish the round. Only
-  then do all renounce the first of these commands, although it may succeed at some of them.
+- A replica that has renounced a command applies the round only when that command is given up. So
+  all replicas that finish a round leave out the same commands.
+- If every member has renounced some command, but they differ in which, no member can finish the
+  round. Only in that case, all members renounce the first of these commands, although it might
+  succeed at some members.
 - A command that may only be slow is tried again after a pause, unless the operator gives it up.
 - The log cannot remove a member while it stalls. So the others *waive* a silent member that the
-  operator removes: they promise not to take its state. When all have, they do not wait for it.
+  operator removes: they promise not to take its state. When all the others have promised that,
+  they stop waiting for the silent member.
 """
 
 from bloomish import (
@@ -98,7 +101,7 @@ class Stalls(Repairs):
 
     # --- ask whether another member has already finished the stalled round
 
-    # A replica stalls in a round that this one has finished.
+    # Another replica has reported a stall in a round that this replica has finished.
     passed_round = scratch(replica=Address, position=int)
     passed_without = scratch(position=Key(int), ranks=Any)
     known_given_up = scratch(replica=Address, position=int, rank=int)

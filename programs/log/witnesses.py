@@ -32,7 +32,7 @@ ballot, beats, disk, least, mark, member, number, old, other, replica, slot, sta
 now, witness = variables("now witness")
 
 GRACE = 20
-"""For how many beats a replica that a majority has confirmed waits for the other members."""
+"""Once a majority has confirmed its disk, a replica waits this many beats for the other members."""
 
 
 class Mark(NamedTuple):

@@ -35,13 +35,13 @@ NOT_DUE = "not due"
 """The reason with which a timer refuses a row that is no longer due."""
 
 CALL, BUNDLE, RETURN = "call", "bundle", "return"
-"""The kinds of commands. The last one gives back escrow rights."""
+"""Kinds of commands: an ordered call, a bundle of free calls, and a return of escrow rights."""
 FAILURE, RESET = "failure", "reset"
-"""The kinds of commands that count a failed attempt of a task, and that drop the count."""
+"""Kinds of commands: `FAILURE` counts a failed attempt of a task, and `RESET` drops the count."""
 TIME, SET_BACK = "time", "set back"
-"""The kinds of commands that only move the agreed time forward, and back."""
+"""Kinds of commands: `TIME` only moves the agreed time forward, and `SET_BACK` moves it back."""
 MIGRATE, MIGRATED = "migrate", "migrated"
-"""The kinds of commands that close a group for a migration, and that end the attempt."""
+"""Kinds of commands: `MIGRATE` closes a group for a migration, and `MIGRATED` ends the attempt."""
 ACCEPT = "accept"
 """The kind of command with which an operator accepts a version that lacks a migration."""
 DROP = "drop"
@@ -124,19 +124,19 @@ class Boundary(NamedTuple):
 
 
 class Prefix(NamedTuple):
-    """The first values of a row, as a `Boundary` has them. The last one may be cut short."""
+    """The length of a `Boundary`: its number of columns, and of characters in the last column."""
 
     columns: int
     characters: int
 
     @property
     def number(self) -> int:
-        """Both counts as one positive int."""
+        """`columns` and `characters`, packed into one positive int."""
         return self.columns << 32 | self.characters
 
     @staticmethod
     def of_number(number: int) -> "Prefix":
-        """Return the prefix whose `number` this is."""
+        """Unpack an int that the property `number` has made."""
         return Prefix(*divmod(number, 1 << 32))
 
 

@@ -9,13 +9,13 @@ A deleted row is a *tombstone*: a value that is greater than those that it delet
   stamp of all tombstones that it was asked to store. It *doubts* a value of an unknown key that is
   not above the horizon, and takes it only if a member still has the key.
 - A new replica learns the horizon from all others. Until then, it doubts every unknown key.
-- A replica that was removed has missed deletions. If it comes back with its disk, its word does not
-  count for rows that are as old as those. Such rows get a new tombstone, unless they are its own
-  writes that never got out.
-- A replica whose disk may be an older copy may have missed deletions, too. It vouches for no
-  key.
-- A replica may write while it is no member. Nobody tells it of deletions then. So the members keep
-  the tombstones of the keys that it has written, until it is added.
+- A replica that was removed has missed deletions. If it comes back with its disk, it is not trusted
+  about rows that are as old as those deletions. Such rows get a new tombstone, unless they are the
+  replica's own writes that never reached another replica.
+- A replica whose disk may be an older copy may have missed deletions, too. So it never confirms to
+  others that a doubted key exists.
+- A replica may write while it is not a member. Nobody tells it of deletions then. So the members
+  keep the tombstones of the keys that it has written, until it is added.
 
 A program that embeds this one derives `replicas`, `dead`, and `told` from `tell`. It inserts its
 writes into `rows` with stamps above `horizon`, and names them in `written`. It inserts a tombstone

@@ -31,7 +31,7 @@ class Leases(Program):
     since = table(renewal=Key(str), number=int)     # the first beat that saw the renewal
 
     since(renewal, number) <+ beat(number) & live(renewal, _) & notin(since(renewal, _))
-    # A beat can be late, so the first one does not count.
+    # A beat can be late, so the first interval between beats does not count towards the `ttl`.
     lapsed(renewal) <= (
         beat(number) & since(renewal, first) & live(renewal, ttl)
         & ((number - first - 1) * PERIOD > ttl)

@@ -33,8 +33,9 @@ FRAME_MAXIMUM = 16 * MIB
 """Larger frames are refused.  A single row may need a frame above FRAME_LIMIT."""
 FRAME_VERSION = 1
 RECENT = 3.0
-"""For how many seconds a failed search for due rows is remembered.  The leader soon repeats the
-search."""
+"""The seconds for which a failed search for due rows is remembered.  The leader soon repeats the
+search.
+"""
 
 
 @dataclass(slots=True)  # not frozen, because that makes creating one four times as slow

@@ -99,7 +99,7 @@ class Replicas(Assumed):
         Seen.vote(node, _, cast) & Seen.promised(node, highest) & (cast.version() > highest)
     )
 
-    # Above the truncation point, only a later vote replaces a vote.
+    # Above the truncation point, an acceptor keeps each vote until a later vote replaces it.
     vote_forgotten = lemma(node=Address).using(
         "row_missing voted_ahead ballot_ahead synced_vote_forgotten"
     )

@@ -1,4 +1,4 @@
-"""A leader has heard of all earlier votes of its quorum, and proposes the last one again."""
+"""A leader has heard of all earlier votes of its quorum, and proposes the latest vote again."""
 
 from bloomish import Address, Any, _, as_record, each, lemma, notin, scratch, variables
 from bloomish.programs.log.functions import Ballot, Batch
@@ -161,7 +161,7 @@ class Promises(Ballots):
         & (earlier <= between) & (between < ballot)
     )
 
-    # New commands get slots above all that the quorum has voted for.
+    # New commands get slots above every slot in which the quorum has voted.
     free_too_low = lemma(ballot=Ballot).using(ELECTION, after=REAL_BALLOTS)
     free_too_low(ballot) <= (
         Seen.free(_, ballot, first) & earlier_vote(ballot, slot, _) & (slot >= first)

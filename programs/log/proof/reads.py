@@ -101,7 +101,8 @@ class Polls(Beginnings):
         Seen.poll(node, ballot, _, _) & Seen.current(node, slot, _) & (ballot.epoch > slot)
     )
 
-    # A leader has heard of the decisions of lower ballots, and has proposed those of its own.
+    # A leader knows the decisions of lower ballots, and has itself proposed each decision of its
+    # own ballot.
     decided_above_free = lemma(slot=int).implied_by(
         "quorums_apart free_too_low slot_reused never_proposed unelected won_badly"
     )

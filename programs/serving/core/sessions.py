@@ -1,4 +1,4 @@
-"""Lets a request wait until this replica has all that its session has seen.
+"""Lets a request wait until this replica has every change that the client's session has seen.
 
 A token names a position of the log, and free calls of some senders. The request is *ready* when the
 base has both. If that takes too long, the client is told why.
@@ -18,7 +18,7 @@ after, call, cluster, last, needs, number, position, request, sender, since = va
 )
 
 SESSION_PATIENCE = 5.0
-"""For how many seconds a request waits for the free calls of another replica."""
+"""The seconds that a request may wait for the free calls of another replica."""
 CALLS_LOST = "no reachable replica has the session's calls"
 OTHER_CLUSTER = "the session belongs to another cluster"
 TOO_FAR_BEHIND = "this replica has not caught up with the session"

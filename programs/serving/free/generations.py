@@ -27,7 +27,7 @@ attempt, beats, edit, entry, epoch, id_, member, name, names, replica, request =
 )
 
 LINGER = 30
-"""For how many beats the members stay drained, so that the next step of a load need not wait."""
+"""The members stay drained for this many beats, so that the next step of a load need not wait."""
 NOT_DRAINED = "free calls depend on these rows, so all members must drain first; it waits for "
 
 

@@ -134,7 +134,7 @@ class LockRules(Answers, Catalog, Contacts, Locks, LoggedCalls, Queries, Rounds,
     # --- resume a waiting call whose keys are all free. The log applies it before any new command
 
     queue_front = scratch(key=Any, position=int)    # the position of the first calls in a queue
-    # For how many unlocked keys a call is first in the queue.
+    # The number of unlocked keys in whose queue a call is first.
     free_count = scratch(position=int, id=str, keys=int)
     # The command of a call that is first for all its keys, and finds them unlocked.
     next_command = scratch(position=int, id=str, command=Command)

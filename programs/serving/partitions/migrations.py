@@ -22,9 +22,9 @@ attempt, beats, id_, last, mark, me, node, other, problem, role, time = variable
 )
 
 RECENT = 2.0
-"""For how many seconds a group counts as ready after it has said so."""
+"""A group counts as ready for this many seconds after it has said so."""
 PATIENCE = 600
-"""For how many beats group 0 waits for the trials of the others."""
+"""Group 0 waits this many beats for the trials of the other groups."""
 
 
 class GroupMigrationRules(Closings, Contacts, Locks, Migrations, LogPort):

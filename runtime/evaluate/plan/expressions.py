@@ -19,7 +19,7 @@ ANY = ir.Plain("Any")
 
 
 MEASURED = ("SetUnion", "MapUnion", "Antichain")
-"""Lattices whose size is the length of their carrier."""
+"""Lattices whose `size()` is the length of the set or map that represents them."""
 
 
 FAST = {"bloomish.programs.log.rounds.batched": "batched"} | {

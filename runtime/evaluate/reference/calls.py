@@ -43,9 +43,10 @@ class KeyWrites:
             (self.inserted if rule.op == "<+" else self.replacing).append(row)
 
     def next_rows(self, schema: CollectionSchema, old: Row | None) -> list[Row] | None:
-        """Return the rows of the key after the call, which may merge; None if the writes conflict.
+        """Return the rows of this key after the call, or None if the writes conflict.
 
-        Raise Misfit if a counter overflows.
+        With lattice columns there may be several rows, which the caller must merge.  Raise Misfit
+        if a counter overflows.
         """
         if self.cells:
             return None if self.inserted or self.replacing or self.dropped else self._set(old)

@@ -678,7 +678,7 @@ class TickRun:
             part = staged.get(name, Staged())
             had = set(map(identity, before.events + before.view))
             will = set(map(identity, part.events + part.view))
-            # An event that ends is not a change, but a row that a view loses is one.
+            # A new row or a row lost from a view is a change.  The end of an event is not.
             if not had >= will or not will.issuperset(map(identity, before.view)):
                 return True
         return False

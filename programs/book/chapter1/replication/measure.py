@@ -12,7 +12,7 @@ from bloomish.runtime.simulation.world.world import World
 
 TARGET = "bloomish.programs.book.chapter1.replication.system"
 DOWN = 0.1
-"""The share of its time for which each replica is down."""
+"""The fraction of the time that each replica is down."""
 HOURS = 2
 QUESTIONS = 4_000
 

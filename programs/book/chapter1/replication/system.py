@@ -29,7 +29,7 @@ class Replica(Messages):
 
     converged(held)
 
-    # The claim: each replica ends with all that was put.
+    # The claim: in the end, each replica has every row that was put.
     pre = scratch(key=str, value=str)
     post = scratch(key=str, value=str)
     ghost(pre, post)

@@ -80,7 +80,7 @@ def _answers(run: Played, nodes: Sequence[str]) -> int:
 
 
 def _events(records: Sequence[Record]) -> Iterator[HistoryEvent]:
-    """Yield the beginning and the end of each operation; each has a process of its own."""
+    """Yield the start and the end of each operation.  Each operation counts as its own process."""
     kinds: dict[Any, str] = {}
     for record in records:
         if not isinstance(record, TickRecord):

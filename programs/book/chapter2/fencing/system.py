@@ -14,7 +14,7 @@ client, last, now_, server, text, token, until = variables(
 )
 
 LEASE = 10
-"""For how many beats a client may hold the lock."""
+"""The length of a lease on the lock, in beats."""
 
 
 class Messages(Program):

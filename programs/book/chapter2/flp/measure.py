@@ -74,7 +74,7 @@ class Run:
 
 
 def measure() -> Measured:
-    """Show that no message has to be lost, or even late, for nothing to be decided."""
+    """Show that the nodes can fail to decide, even if no message is lost or late."""
     runs = {
         "oldest message first": Run(RIVALS, adversary=False, seed=None),
         "any message but the one that decides": Run(RIVALS, adversary=True, seed=1),

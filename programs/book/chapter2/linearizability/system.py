@@ -1,4 +1,4 @@
-"""A value on three nodes that looks like a single copy, because reads take their turn, too.
+"""A value on three nodes that looks like a single copy, because reads go through the log too.
 
 Source: Herlihy, Wing, "Linearizability: A Correctness Condition for Concurrent Objects" (TOPLAS
 1990).

@@ -33,13 +33,13 @@ class Member(Zab):
     leads = output(term=str, node=Address)
     leads(name, argmin(node, by=n)) <= log(n, "lead", name, node)
 
-    # Mutual exclusion: the lock belongs to the first who has not given it back.
+    # Mutual exclusion: the lock belongs to the first requester in the log who has not released it.
     given_back = scratch(n=int)
     holds = output(lock=str, node=Address)
     given_back(n) <= log(n, "lock", name, node) & log(last, "unlock", name, node) & (n < last)
     holds(name, argmin(node, by=n)) <= log(n, "lock", name, node) & notin(given_back(n))
 
-    # Commit: all have said yes before anybody lost patience.
+    # Commit: a transaction commits if the log has a yes from every node before the first no.
     yes = scratch(name=str, node=Address, n=int)
     said_yes = scratch(name=str, voters=int, last=int)
     lost_patience = scratch(name=str, first=int)

@@ -1,4 +1,4 @@
-"""One failure detector, and a node that is slow in three ways, but never dies."""
+"""Tests one failure detector on a node that never dies, but is slow in three different ways."""
 
 from __future__ import annotations
 

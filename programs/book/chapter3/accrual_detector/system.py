@@ -14,7 +14,7 @@ app, busy, first, last, level, limit, n, node, number = variables(
 )
 
 WINDOW = 10
-"""How many of the last intervals count."""
+"""The number of recent intervals between pulses that the detector averages."""
 
 
 class Pulse(Program):

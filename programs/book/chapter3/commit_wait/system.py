@@ -1,4 +1,4 @@
-"""Servers that wait until the error of their clocks does no harm.
+"""Servers that delay each answer until the error of their clocks cannot reorder commits.
 
 Source: Corbett et al., "Spanner: Google's Globally-Distributed Database" (OSDI 2012), section 4.
 """

@@ -28,7 +28,7 @@ class Node(Program):
     happens(event) <= tell(event, _)
     happens("hear of " + event) <= letter(_, event, _)
 
-    # Each step adds one to the latest time that the node knows, be it its own or that of a letter.
+    # Each step adds one to the latest time that the node knows, from its clock or from a letter.
     latest(time) <= clock(time)
     latest(stamp) <= letter(_, _, stamp)
     stamped(event, time + 1) <= happens(event) & latest(time)

@@ -29,7 +29,7 @@ class Replica(Program):
     before(old, version) <= before(old, middle) & parent(version, middle)
     heads(version) <= parent(version, _) & notin(before(version, _))
 
-    # The claim: a version on which nothing builds is shown, and no other.
+    # The claim: `heads` has exactly the versions that are not the parent of another version.
     known = table(version=str, parent=str)
     work_lost = invariant(version=str)
     outdated = invariant(version=str)

@@ -15,19 +15,19 @@ event, exact, first, later, node, other, second, stamp, step, time, to = variabl
 )
 
 ENTRIES = 2
-"""The most entries of a stamp."""
+"""The maximum number of entries in a stamp."""
 
 
 @function
 def pruned(time: VectorClock, own: Address) -> VectorClock:
-    """Return the own entry, and the greatest of the others."""
+    """Keep `ENTRIES` entries of a clock: the entry of the node `own`, then the largest others."""
     entries = sorted(time, key=lambda entry: (entry[0] != own, -entry[1], entry[0]))
     return dict(entries[:ENTRIES])
 
 
 @function
 def counts(stamp: VectorClock, node: Address) -> int:
-    """Return of how many steps of a node a stamp knows."""
+    """Return how many steps of `node` the stamp has counted."""
     return dict(stamp).get(node, 0)
 
 

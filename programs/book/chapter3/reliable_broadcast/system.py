@@ -23,7 +23,7 @@ class Node(Program):
     heard(text) <= tell(_, text)
     tell(node, text) <~ heard(text) & nodes(node)
 
-    # The claim: all have heard the same, and that includes what each has said.
+    # The claim: all nodes hear the same messages, including every message that they have said.
     pre = table(text=str)
     post = scratch(text=str)
     ghost(pre, post)

@@ -44,7 +44,7 @@ class Bank(Audit):
     changed(sum_(amount)) <= change(_, _, amount)
     money(1, amount + item) <+- money(1, amount) & changed(item)
 
-    # When the count begins, save the own money, and send a marker over each link.
+    # When the count begins, a bank saves its balance, and sends a marker over each link.
     marker = scratch(sender=Address)
     begins = scratch(bank=Address)
     saved = table(bank=Address, number=int, amount=int, durable=True)
@@ -54,7 +54,7 @@ class Bank(Audit):
     links.send(to, ("marker",)) <= begins(_) & Audit.banks(to) & (to != here)
     saved(here, OWN, amount) <+ begins(_) & money(1, amount)
 
-    # Until the marker of another bank arrives, its payments were on their way: save them, too.
+    # During the count, a payment that arrives before its sender's marker was in transit: save it.
     counting = scratch(bank=Address)
     closed = table(banks=SetUnion(Address), durable=True)
     total = scratch(amount=int)

@@ -36,7 +36,7 @@ class Node(Messages):
     happens(event) <= tell(event, _)
     happens("hear of " + event) <= Messages.letter(_, event, _)
 
-    # Merge what the node and the letters know about all nodes, and count a step of this one.
+    # Merge this node's clock with the stamps of arriving letters, and add one to its own entry.
     latest(time) <= clock(time)
     latest(stamp) <= Messages.letter(_, _, stamp)
     stamped(event, time.tick(here)) <= happens(event) & latest(time)

@@ -14,7 +14,7 @@ from bloomish.runtime.trace.trace import TickRecord
 
 BOOK = "bloomish.programs.book"
 FAR, SLOW = 0.05, 0.5
-"""How many seconds a message takes between two nodes, and to or from a slow one."""
+"""The seconds that a message takes between two nodes, and to or from a slow node."""
 BEGIN = 3.0
 """When the first write comes.  By then, all nodes know each other."""
 
@@ -29,7 +29,7 @@ class Way:
     """The nodes that store the value.  The first one takes the write."""
     write: str
     write_elsewhere: str
-    """A second write, at another node if the way allows that."""
+    """A second write, at another node if the method allows that."""
     done: str
     """What the first writer sees when the write is done."""
     done_elsewhere: str
@@ -122,7 +122,7 @@ def measure() -> Measured:
 
 
 def _time(way: Way, slow: float) -> float:
-    """Return how many seconds a write takes, if the last node is that far away."""
+    """Return how many seconds a write takes, if messages of the last node take `slow` seconds."""
     collection = way.done.split()[2].partition("(")[0]
     run = _play(way, *_distances(way, slow), f"{BEGIN} {way.write}", f"end {way.done}")
     return next(
@@ -153,7 +153,7 @@ def _transactions(way: Way) -> str:
 
 
 def _loss(way: Way) -> str:
-    """Cut the first node off, write there, and let it die.  Is a write lost that was confirmed?"""
+    """Cut the first node off, write there, and let it die.  Is a confirmed write lost?"""
     story = (
         f"{BEGIN}-{BEGIN + 5} partition {way.nodes[0]}|{','.join(way.nodes[1:])}",
         f"{BEGIN + 0.1} {way.write}",
@@ -185,7 +185,7 @@ def _distances(way: Way, slow: float) -> Iterator[str]:
 
 
 def _play(way: Way, *lines: str) -> Played:
-    """Play a story in which `{}` is tea."""
+    """Play a story, with the value "tea" in place of each `{}`."""
     text = "\n".join((way.ready, *lines)).replace("{}", "tea")
     cluster = load_cluster(way.target)
     return play(parse_story(text, "workload", cluster), cluster)

@@ -1,4 +1,4 @@
-"""A cache that may answer alone for a second, and a server that waits until it no longer does.
+"""A cache that answers by itself under a lease, and a server whose writes wait until it ends.
 
 Source: Gray, Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache
 Consistency" (SOSP 1989).
@@ -13,7 +13,7 @@ from bloomish.programs.book.lib.fresh import Fresh
 asked, cache, n, node, number, until, value = variables("asked cache n node number until value")
 
 LEASE = 1.0
-"""For how many seconds a cache may answer without asking."""
+"""The length of a lease in seconds.  During a lease, a cache answers without asking."""
 
 
 class Messages(Program):

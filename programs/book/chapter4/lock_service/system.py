@@ -29,7 +29,7 @@ class Messages(Program):
 
 
 class Replica(Zab, Messages):
-    """Numbers all requests. The first one has the lock, until its session ends."""
+    """Orders all requests in a log.  A lock goes to the earliest request whose session is open."""
 
     clients = roster("client")
     requests = scratch(n=int, client=Address, session=int, lock=str)

@@ -1,4 +1,4 @@
-"""Five replicas of a log that decides itself who belongs to it.
+"""Five replicas of a log whose membership is decided through the log itself.
 
 Source: Lamport, Malkhi, Zhou, "Reconfiguring a State Machine" (SIGACT News 2010).
 """

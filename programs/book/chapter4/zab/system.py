@@ -130,7 +130,7 @@ class Node(Zab):
 
     Zab.wishes <= submit
 
-    # The claim: all deliver the same, and that includes what each has submitted.
+    # The claim: all nodes deliver the same changes, including every change that they submitted.
     pre = table(change=Any)
     post = scratch(change=Any)
     ghost(pre, post)

@@ -51,7 +51,7 @@ class Station(Program):
     pre <= routes
     post(start, end) <= way(start, end) & routes(start, end)
 
-    # The lattices sum up these routes.
+    # The lattices `circular` and `counts` must agree with `routes`.
     total = scratch(start=str, ends=int)
     left_out = invariant(start=str)
     ghost(total, left_out)

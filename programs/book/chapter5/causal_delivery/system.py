@@ -42,7 +42,7 @@ class Person(Program):
     explained(text) <= arrived(text, after) & notin(missing(text, after))
     too_early(text) <= chat(text) & notin(explained(text))
 
-    # Everybody reads what they have said themselves.
+    # Each person's own messages appear in that person's chat.
     pre = table(text=str)
     post = scratch(text=str)
     ghost(pre, post)

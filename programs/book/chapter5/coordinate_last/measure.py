@@ -17,7 +17,7 @@ STAGES = 2
 
 
 def measure() -> Measured:
-    """Count the messages behind the sieve, without those that nodes send while nothing happens."""
+    """Count the messages after the sieve stage, minus the messages that idle nodes send anyway."""
     rows = []
     for way, module in WAYS.items():
         cluster = load_cluster(TargetSpec(f"{FOLDER}.{module}", coordinate=True))

@@ -25,7 +25,7 @@ class Node(Program):
     chosen(argmin(node, by=random())) <= clock(_) & nodes(node) & (node != here)
     tell(peer, rumour) <~ chosen(peer) & rumours(rumour)
 
-    # The claim: all know the same, and that includes what each was told.
+    # The claim: all nodes end with the same rumours, including every rumour that they were told.
     pre = table(rumour=str)
     post = scratch(rumour=str)
     ghost(pre, post)

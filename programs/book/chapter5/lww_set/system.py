@@ -1,4 +1,4 @@
-"""A list on three phones, in which the latest word on each thing counts.
+"""A list on three phones, in which the latest addition or removal of each thing wins.
 
 Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Replicated Data Types"
 (2011), section 3.3.3, "LWW-element-Set".

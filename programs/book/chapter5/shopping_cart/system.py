@@ -15,7 +15,7 @@ change, item, quantity, replica, request, requests, session = variables(
 
 @function
 def listed(requests: Any) -> Any:
-    """Return the requests of a checkout; a number stands for all from 1 to this one."""
+    """Return the requests that a checkout lists.  A single number n stands for 1, 2, ..., n."""
     return tuple(range(1, requests + 1)) if isinstance(requests, int) else requests
 
 

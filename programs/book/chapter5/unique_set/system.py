@@ -1,4 +1,4 @@
-"""Notes on three screens. Each note is written once, so a removed one needs no mark.
+"""Notes on three screens. Each note is added only once, so a removed note needs no tombstone.
 
 Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Replicated Data Types"
 (2011), section 3.3.2, "U-Set".

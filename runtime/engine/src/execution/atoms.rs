@@ -325,7 +325,7 @@ impl<'a> Exec<'a, '_> {
     }
 }
 
-/// The gathering of rows for one match.
+/// Collects the rows that extend one partial match, the match in `lane`.
 struct Gathering<'g, 'a, 'e, 'b> {
     exec: &'g mut Exec<'a, 'e>,
     at: usize,

@@ -1,7 +1,7 @@
 //! Computes an expression for all matches of a batch at once, in the usual cases.
 //!
-//! Each part of the expression is then one short loop. In any other case, and at any error, this
-//! gives up, and `eval` computes one match after the other.
+//! Each part of the expression is then one short loop. In an unusual case, or at any error, this
+//! module gives up, and `eval` computes one match after the other.
 
 use crate::execution::batch::{Batch, Column};
 use crate::execution::env::Env;

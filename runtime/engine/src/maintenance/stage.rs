@@ -44,7 +44,7 @@ impl Fixpoint<'_, '_> {
         keys: &mut Vec<Word>,
         outcome: &mut Outcome,
     ) -> Run<()> {
-        // Each of the three operators has at most an event and a view.
+        // Each of `<+`, `<-` and `<+-` has at most two relations: an event and a view.
         let (mut room, mut count) = ([0; 6], 0);
         for source in table.sources() {
             if self.work.is_used(source) && !self.relations[source].is_empty() {

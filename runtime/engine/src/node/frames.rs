@@ -76,7 +76,7 @@ impl Mark {
         Mark(engine.arrivals.iter().map(Vec::len).collect())
     }
 
-    /// Return the rows that have arrived since, each with the place of its channel.
+    /// Return the rows that have arrived since this mark, each with the place of its channel.
     pub fn later_rows<'a>(
         &'a self,
         engine: &'a Engine,

@@ -47,7 +47,7 @@ pub struct Link {
     pub confirmed: i64,
     gathered: Vec<u8>,
     pub sent: Vec<Vec<u8>>,
-    /// Bytes that the kernel has not taken, and bytes that were read and not handled.
+    /// Bytes that the kernel has not accepted yet, and bytes that were read but not handled yet.
     pub unwritten: Vec<u8>,
     pub unread: Vec<u8>,
 }

@@ -11,7 +11,7 @@ use std::os::fd::RawFd;
 /// How `[9, watch, tick, added, removed, false]` begins and ends.
 const UPDATE: &[u8] = b"\x96\x09";
 const NOT_FIRST: u8 = 0xC2;
-/// Python splits an update with more rows.
+/// The most rows in an update that the engine sends. Python splits and sends larger updates.
 const ROWS: usize = 20_000;
 
 /// For each watching client: its socket and the number of its request. `None` if Python must send

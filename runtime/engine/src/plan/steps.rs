@@ -47,7 +47,7 @@ pub struct Atom {
 pub struct Order {
     pub column: u16,
     pub descending: bool,
-    /// Stop when the rows so far have derived this many head rows. 0 means never.
+    /// Stop the scan once it has derived this many head rows. 0 means no limit.
     pub first: usize,
     /// Bounds on the column. Later steps would drop any row below `least` or above `most`.
     pub least: Option<Operand>,

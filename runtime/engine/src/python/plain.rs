@@ -7,7 +7,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyInt, PyString, PyTuple};
 
 pub const FALSE: u8 = 0xC2;
-/// Python packs values that nest deeper.
+/// The engine packs values up to this depth of nesting. Python packs deeper values.
 const DEEPEST: usize = 8;
 
 pub type Object = Py<PyAny>;

@@ -40,7 +40,7 @@ impl Taker<'_> {
     }
 }
 
-/// Do what `answered_in_python` does.
+/// The fast version of `answered_in_python` in `runtime/node/clients/questions.py`.
 #[pyfunction]
 pub fn answered<'py>(
     rows: &Bound<'py, PyAny>,

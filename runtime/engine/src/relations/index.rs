@@ -187,7 +187,7 @@ impl Index {
         self.places[last as usize] = place;
     }
 
-    /// Replace each hash by the id of a row that probably has it.
+    /// Replace each hash in `found` by the id of a row whose key probably has that hash.
     pub fn guess(&self, found: &mut [u64]) {
         self.heads.guess(found);
         found.iter_mut().for_each(|one| *one = self.buckets[*one as usize].start.into());

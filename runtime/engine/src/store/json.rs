@@ -1,6 +1,6 @@
 //! Writes and reads the JSON text of stored values, as `runtime/store/tables.py` does.
 //!
-//! Both functions leave whatever is unusual to functions of that file.
+//! Both functions call back into that Python file for unusual values.
 
 use crate::store::digest::{hex, usual};
 use crate::values::convert::set_to_python;

@@ -103,7 +103,7 @@ const SWEEP_STEP: usize = 1 << 12;
 const SWEEP_AHEAD: usize = 1 << 6;
 /// A string or bytes of this length is long. A journal holds such a value only once.
 const LONG: usize = 1 << 11;
-/// The link of a tuple that has never been wrapped.
+/// The link of a tuple that no other tuple has wrapped yet: see the top of this file.
 const UNWRAPPED: u32 = u32::MAX;
 
 #[derive(Clone, Default)]
@@ -258,7 +258,7 @@ impl Interner {
         // A free entry owns nothing, so skip its drop. That saves a copy of the new value.
         std::mem::forget(std::mem::replace(&mut entry.obj, make()));
         self.fresh += entry.obj.weight();
-        // A sweep that is under way must keep it.
+        // If a sweep is under way, mark the new value so that the sweep keeps it.
         if let Some(marks) = self.marks.get_mut(handle as usize / 64) {
             *marks |= 1 << (handle % 64);
         }
