@@ -32,7 +32,7 @@ copy, other, replica, row, rows, slot, version = variables(
 )
 
 PATIENCE = 50
-"""For how many beats a taker waits for a block, and the other replicas wait for a taker."""
+"""A taker waits this many beats for a block. The other replicas wait as long for a taker."""
 
 
 class Snapshots(Versions):
@@ -139,7 +139,7 @@ class Snapshots(Versions):
     idle(n, beats) <- ended(_) & idle(n, beats)
     taken(block, number, row) <- ended(_) & taken(block, number, row)
 
-    # --- which slots of the log takers will need
+    # --- a replica that takes a snapshot tells the others from which slot on it will need the log
 
     needed = table(replica=Key(Address), slot=int, beats=int)
     latest = scratch(replica=Address, slot=int)

@@ -19,7 +19,7 @@ clock, first, given, id_, me, name, number, offset, pinned, position, result = v
 seconds, step, time, until = variables("seconds step time until")
 
 MADE_UP_SECONDS = 120.0
-"""For how long an id is remembered that the client library generated. A client retries for a
+"""An id that the client library generated is remembered for this long. A client retries for a
 minute.
 """
 FORGOTTEN_AT_ONCE = 16

@@ -22,7 +22,7 @@ epoch, leader, member, other, replica, request, until, version = variables(
 )
 
 LEAVING_SECONDS = 120.0
-"""For how many seconds after `leave_request` a replica expects to be removed."""
+"""After a `leave_request`, a replica expects to be removed within this many seconds."""
 
 
 class Draining(Program):

@@ -28,7 +28,7 @@ call, entry, free, id_, kind, limit, me, name, number, request, result, sender =
 time, token = variables("time token")
 
 DROWSY = 2.0
-"""For how many seconds a replica turns requests away after its process was paused."""
+"""After its process was paused, a replica turns requests away for this many seconds."""
 
 
 class Requests(Program):

@@ -35,7 +35,7 @@ name, number, result, sender, share, time, write = variables(
 )
 
 QUIET_SECONDS = 10.0
-"""For how many seconds a recalled key gets no new grant. Unused rights stay with their holder for
+"""A recalled key gets no new grant for this many seconds. Unused rights stay with their holder for
 the same time.
 """
 HELD_ELSEWHERE = (

@@ -26,7 +26,7 @@ body, command, entry, first, kind, leader, low, mark, me, name, node, number, ot
 payment, payments, rank, session, time = variables("payment payments rank session time")
 
 LEADER_BEATS, FOLLOWER_BEATS = 3, 15
-"""After how many beats a leader and a follower repeat a debt. Followers repeat it too, in case the
+"""A leader and a follower repeat a debt after this many beats. Followers repeat it too, in case the
 leader's links to the other group are cut.
 """
 WINDOW = 1000

@@ -88,7 +88,7 @@ class GroupMigrationRules(Closings, Contacts, Locks, Migrations, LogPort):
     recent_group = scratch(group=int, mark=str)
     # The first group that has not reported a successful trial.
     lacking_group = scratch(attempt=int, role=Address)
-    # For how many beats group 0 has waited for the others.
+    # The number of beats that group 0 has waited for the other groups.
     beat_count = table(attempt=Key(int), beats=int)
 
     closing_notice(node, attempt, mark) <~ (

@@ -431,7 +431,7 @@ class _Planner:
             self._plan.sends.append(send)
         relation = send.events if ephemeral else send.standing
         if relation is None:
-            # Several rows with one key are all sent, but values of lattices merge.
+            # Several rows with the same key are all sent, but values of lattices merge.
             merges = bool(self._schemas[c.name].merged)
             relation = self._relation(c, "event" if ephemeral else "view", as_set=not merges)
             if ephemeral:

@@ -179,7 +179,7 @@ class _Text:
 def _labels(plan: Plan) -> list[str]:
     """Return a name for each relation: its collection's, with the operator that fills it.
 
-    Relations that would have one name get numbers.
+    Relations that would have the same name get numbers.
     """
     operators: dict[int, str] = {}
     for table in plan.tables:

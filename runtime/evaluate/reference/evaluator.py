@@ -489,7 +489,7 @@ class TickRun:
     ) -> bool:
         """Add rows that `origin` derived, and return whether anything changed.
 
-        Two rows with one key fail the tick.
+        Two rows with the same key fail the tick.
         """
         schema = relation.schema
         changed = False
@@ -612,7 +612,7 @@ class TickRun:
     def _next_tables(self) -> dict[str, Relation]:
         """Return the tables after `<-`, `<+-` and `<+`, in this order.
 
-        Inserted rows and replacing rows with one key are a conflict.
+        Inserted rows and replacing rows with the same key are a conflict.
         """
         schemas = self._node._schemas
         tables = {name: self._db[name].copy() for name in self._before.tables}
@@ -733,7 +733,7 @@ class TickRun:
 
 
 class SentSchema(CollectionSchema):
-    """The schema of rows to be sent: lattices merge, but rows with one key are all sent."""
+    """The schema of rows to be sent: lattices merge, but rows with the same key are all sent."""
 
     def __init__(self, schema: CollectionSchema) -> None:
         self.__dict__.update(schema.__dict__)

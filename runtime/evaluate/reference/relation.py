@@ -29,8 +29,8 @@ class Conflict(Exception):
 class CollectionSchema:
     """The columns of a collection: their types, the key, and how lattice columns merge.
 
-    With a lattice column, a collection has one row per key, and rows with one key merge.  Without
-    one, it is a set of rows, in which no two rows may have one key.
+    With a lattice column, a collection has one row per key, and rows with the same key merge.
+    Without a lattice column, it is a set of rows, in which no two rows may have the same key.
     """
 
     def __init__(self, collection: ir.Collection, values: Values) -> None:
@@ -70,7 +70,7 @@ class CollectionSchema:
         return tuple(row)
 
     def key(self, row: Row) -> Any:
-        """Return the key of a row: two rows with one key cannot both be there."""
+        """Return the key of a row: two rows with the same key cannot both be there."""
         key = tuple(row[place] for place in self.key_places)
         return order_key(key) if self._tagged else key
 

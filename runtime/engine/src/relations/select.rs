@@ -58,7 +58,8 @@ pub struct Selection {
     seen: usize,
     /// With a limit: the candidates. They include the `limit` smallest rows so far.
     least: Vec<usize>,
-    /// With a limit: a row that is known to be beyond the limit. No greater row can be a candidate.
+    /// With a limit: a row that is known not to be among the `limit` smallest rows. Only smaller
+    /// rows become candidates.
     beyond: Option<usize>,
 }
 
