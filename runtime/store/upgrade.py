@@ -396,7 +396,7 @@ def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str
         return
     if (forgotten := [*forgotten_keys(old, new)]) and _has_keys(tables):
         yield from forgotten
-    # The trial of a migration looks at the tables that it declares.
+    # Tables that a migration declares are left out here, because its trial checks them.
     declared = {stored_name(t.name) for one in new_migrations(old, new) for t in old_tables(one)}
     yield from rounded_rows(old, new, {name: tables[name] for name in tables.keys() - declared})
 

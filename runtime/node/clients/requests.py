@@ -559,7 +559,7 @@ class ClientRequests:
         return declared
 
     def tell_of_gap(self) -> None:
-        """Let each watch of events begin again, as it does on a new connection."""
+        """Tell each watch of events that it has begun again, so that its client notes a gap."""
         for name in self._watchers.keys() - self._views:
             for client, watch in tuple(self._watchers.get(name, ())):
                 reply(client, watch, False)
