@@ -8,11 +8,12 @@ from unittest.mock import patch
 from uuid import UUID
 
 import msgpack
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from bloomish import Any, Key, Program, table
 from bloomish.ir.scalars import Scalar
+from bloomish.ir.sets import set_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import join_changes, pack_changes, referring
 from bloomish.runtime.evaluate.evaluators import make_evaluator
@@ -25,7 +26,9 @@ from bloomish.runtime.store.translating import Translator
 class Mixed(Program):
     plain = table(key=Key(int), text=str, share=float, data=bytes, yes=bool, maybe=int | None)
     loose = table(value=Any)
-    typed = table(id=UUID, at=datetime, day=date, price=Decimal, maybe=datetime | None)
+    typed = table(
+        id=UUID, at=datetime, day=date, price=Decimal, maybe=datetime | None, span=timedelta
+    )
 
 
 TABLES = {one.name: stored_table(one, one.name, Values()) for one in Mixed.ir.collections}
@@ -58,7 +61,26 @@ DECIMALS = st.builds(
     st.integers(-60, 60) | st.integers(-7, 2),
 )
 MOMENTS = st.datetimes(timezones=st.just(UTC))
-TYPED = st.tuples(st.uuids(), MOMENTS, st.dates(), DECIMALS, st.none() | MOMENTS)
+SPANS = st.timedeltas(min_value=-timedelta(999_999_999)) | st.builds(
+    timedelta,
+    **dict.fromkeys(("days", "hours", "minutes", "seconds", "milliseconds"), st.integers(-1, 1)),
+)
+TYPED = st.tuples(st.uuids(), MOMENTS, st.dates(), DECIMALS, st.none() | MOMENTS, SPANS)
+RANKED = st.recursive(
+    st.one_of(st.none(), st.booleans(), INTS, st.text(), st.binary(), MOMENTS, st.uuids(), SPANS),
+    lambda inner: st.lists(inner, max_size=3).map(tuple),
+    max_leaves=5,
+)
+
+
+@given(st.lists(RANKED, max_size=8).map(set_of))
+@example(frozenset(range(40_000, 0, -1)))
+def test_the_engine_writes_the_elements_of_a_set_in_their_order(elements):
+    joined, translator = (
+        join_changes(pack_changes({"loose": ([], [(elements,)])})),
+        Translator(TABLES),
+    )
+    assert translator._engine.translate(joined, {}, True) == translator.in_python(joined, None)
 
 
 @given(st.lists(TYPED, min_size=1, max_size=5))
@@ -70,13 +92,15 @@ def test_the_engine_writes_times_decimals_and_uuids_as_python_does(rows):
 
 class Typed(Program):
     typed = table(
-        id=Key(UUID), at=datetime, day=date, price=Decimal, maybe=datetime | None, durable=True
-    )
+        id=Key(UUID), at=datetime, day=date, price=Decimal, maybe=datetime | None, span=timedelta,
+        spans=Any, prices=list[Decimal], durable=True,
+    )  # fmt: skip
 
 
 @settings(max_examples=20, deadline=None)
 @given(st.lists(TYPED, min_size=1, max_size=20, unique_by=lambda row: row[0]))
-def test_the_engine_loads_and_sums_times_decimals_and_uuids_without_python(tmp_path_factory, rows):
+def test_the_engine_loads_and_sums_scalars_sets_and_lists_without_python(tmp_path_factory, rows):
+    rows = [(*row, frozenset({row[5], timedelta(0)}), (row[3], Decimal(1))) for row in rows]
     path = tmp_path_factory.mktemp("typed") / "a.sqlite"
     with closing(Store(path, "a", Typed.ir, Values())) as store:
         store.apply(pack_changes({"typed": ([], rows)}))
@@ -140,4 +164,4 @@ def test_python_takes_over_only_at_unusual_values():
         return Translator(TABLES)._engine.translate(joined, {}, True) is not None
 
     assert is_native(("ok", "", ((0, (1.5, b"\0", None, True)),)))
-    assert not any(map(is_native, [frozenset({1}), timedelta(1), (float("inf"),)]))
+    assert not any(map(is_native, [frozenset({1.5}), frozenset({Decimal(1)}), (float("inf"),)]))

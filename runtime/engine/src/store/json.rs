@@ -2,16 +2,23 @@
 //!
 //! Both functions call back into that Python file for unusual values.
 
+use crate::store::cells::Cell;
 use crate::store::digest::{hex, usual};
-use crate::values::convert::set_to_python;
+use crate::values::convert::{scalar_to_python, set_to_python};
+use crate::values::interner::Interner;
+use crate::values::scalar::Scalar;
+use crate::values::word::{bool_word, Word, NONE};
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyFloat, PyFrozenSet, PyInt, PyString, PyTuple};
+use std::borrow::Cow;
 use std::io::Write;
 
 /// Python handles values that nest deeper.
 const DEEPEST: usize = 16;
 const BYTES: &str = "{\"bytes\":\"";
-const SET: &str = "{\"set\":";
+pub const SET: &str = "{\"set\":";
+/// A scalar begins so. Its class and its text follow: `{"$date":"2030-01-31"}`.
+pub const TAG: &str = "{\"$";
 /// The characters that have a short escape, and the letter of each.
 const ESCAPES: [(u8, u8); 7] = [
     (b'"', b'"'),
@@ -116,8 +123,13 @@ pub fn from_json<'py>(
 
 /// Return the value of a text, if it has this shape: a class, a tuple of shapes, or None for any.
 pub fn shaped<'py>(mut text: &str, shape: &Any<'py>) -> Option<Any<'py>> {
-    let value = read(shape.py(), &mut text, DEEPEST)?;
+    let value = read(&mut shape.py(), &mut text, DEEPEST)?;
     (text.is_empty() && (shape.is_none() || has_shape(&value, shape))).then_some(value)
+}
+
+/// Return the word of a JSON text, without making any Python object.
+pub fn word_of(interner: &mut Interner, mut text: &str) -> Option<Word> {
+    read(interner, &mut text, DEEPEST).filter(|_| text.is_empty())
 }
 
 /// If a JSON text is a string without escapes, return that string.
@@ -141,37 +153,95 @@ fn skips(rest: &mut &str, text: &str) -> bool {
     rest.strip_prefix(text).map(|after| *rest = after).is_some()
 }
 
-fn read<'py>(py: Python<'py>, rest: &mut &str, depth: usize) -> Option<Any<'py>> {
+/// Makes the values that `read` finds: Python objects, or words.
+trait Maker {
+    type Value;
+    fn plain(&mut self, cell: Cell) -> Self::Value;
+    fn tagged(&mut self, scalar: Scalar) -> Option<Self::Value>;
+    fn many(&mut self, items: Vec<Self::Value>, is_set: bool) -> Option<Self::Value>;
+}
+
+impl<'py> Maker for Python<'py> {
+    type Value = Any<'py>;
+
+    fn plain(&mut self, cell: Cell) -> Any<'py> {
+        cell.value(*self)
+    }
+
+    fn tagged(&mut self, scalar: Scalar) -> Option<Any<'py>> {
+        scalar_to_python(*self, scalar).ok()
+    }
+
+    fn many(&mut self, items: Vec<Any<'py>>, is_set: bool) -> Option<Any<'py>> {
+        match is_set {
+            true => set_to_python(*self, &items).ok(),
+            false => Some(PyTuple::new(*self, items).ok()?.into_any()),
+        }
+    }
+}
+
+impl Maker for Interner {
+    type Value = Word;
+
+    fn plain(&mut self, cell: Cell) -> Word {
+        match cell {
+            Cell::Null => NONE,
+            Cell::Bool(truth) => bool_word(truth),
+            Cell::Int(int) => self.int(int),
+            Cell::Float(float) => self.float(float),
+            Cell::Text(text) => self.str(text),
+            Cell::Blob(bytes) => self.bytes(bytes),
+        }
+    }
+
+    fn tagged(&mut self, scalar: Scalar) -> Option<Word> {
+        Some(self.scalar_word(scalar))
+    }
+
+    fn many(&mut self, items: Vec<Word>, is_set: bool) -> Option<Word> {
+        Some(if is_set { self.set(items) } else { self.tuple(&items) })
+    }
+}
+
+fn read<M: Maker>(maker: &mut M, rest: &mut &str, depth: usize) -> Option<M::Value> {
     if skips(rest, "\"") {
-        return read_string(py, rest);
+        return Some(maker.plain(Cell::Text(&read_string(rest)?)));
     }
     let is_set = skips(rest, SET);
     if skips(rest, "[") {
         let mut items = Vec::new();
         while !skips(rest, "]") {
             (items.is_empty() || skips(rest, ",")).then_some(())?;
-            items.push(read(py, rest, depth.checked_sub(1)?)?);
+            items.push(read(maker, rest, depth.checked_sub(1)?)?);
         }
-        return match is_set {
-            true => skips(rest, "}").then(|| set_to_python(py, &items).ok())?,
-            false => Some(PyTuple::new(py, items).ok()?.into_any()),
-        };
+        (!is_set || skips(rest, "}")).then_some(())?;
+        return maker.many(items, is_set);
     }
     (!is_set).then_some(())?;
     if skips(rest, BYTES) {
-        let (digits, after) = rest.split_at(rest.find('"')?);
-        *rest = after.strip_prefix("\"}")?;
+        let digits = until(rest, "\"}")?;
         let bytes: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(byte_of).collect();
-        return Some(PyBytes::new(py, &bytes?).into_any());
+        return Some(maker.plain(Cell::Blob(&bytes?)));
+    }
+    if skips(rest, TAG) {
+        let class = until(rest, "\":\"")?;
+        return maker.tagged(Scalar::of_class(class, until(rest, "\"}")?)?);
     }
     let (word, after) = rest.split_at(rest.find([',', ']']).unwrap_or(rest.len()));
     *rest = after;
-    Some(match word {
-        "null" => py.None().into_bound(py),
-        "true" | "false" => PyBool::new(py, word == "true").to_owned().into_any(),
-        _ if word.contains(['.', 'e']) => PyFloat::new(py, word.parse().ok()?).into_any(),
-        _ => PyInt::new(py, word.parse::<i64>().ok()?).into_any(),
-    })
+    Some(maker.plain(match word {
+        "null" => Cell::Null,
+        "true" | "false" => Cell::Bool(word == "true"),
+        _ if word.contains(['.', 'e']) => Cell::Float(word.parse().ok()?),
+        _ => Cell::Int(word.parse().ok()?),
+    }))
+}
+
+/// Return the text before the next quote, where `end` must begin. Skip both.
+fn until<'t>(rest: &mut &'t str, end: &str) -> Option<&'t str> {
+    let (before, after) = rest.split_at(rest.find('"')?);
+    *rest = after.strip_prefix(end)?;
+    Some(before)
 }
 
 fn byte_of(digits: &[u8]) -> Option<u8> {
@@ -180,14 +250,13 @@ fn byte_of(digits: &[u8]) -> Option<u8> {
 }
 
 /// Read a string, after its opening quote.
-fn read_string<'py>(py: Python<'py>, rest: &mut &str) -> Option<Any<'py>> {
+fn read_string<'t>(rest: &mut &'t str) -> Option<Cow<'t, str>> {
     let mut string = String::new();
     loop {
         let (plain, after) = rest.split_at(usual(rest.as_bytes(), is_special));
         *rest = after;
         if skips(rest, "\"") {
-            let whole = if string.is_empty() { plain } else { &(string + plain) };
-            return Some(PyString::new(py, whole).into_any());
+            return Some(if string.is_empty() { plain.into() } else { (string + plain).into() });
         }
         string.push_str(plain);
         let (byte, length) = match after.as_bytes() {

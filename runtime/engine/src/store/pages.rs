@@ -5,8 +5,8 @@
 
 use crate::store::cells::Cell;
 use crate::store::digest::Sum;
-use crate::store::json::{plain_string, shaped};
-use crate::values::convert::{from_python, quick};
+use crate::store::json::{plain_string, shaped, word_of};
+use crate::values::convert::quick;
 use crate::values::interner::{hash_bytes, Interner};
 use crate::values::lattice::{conform, NoCallbacks, Type};
 use crate::values::scalar::Scalar;
@@ -64,7 +64,7 @@ impl Column {
         match (self.string(cell, type_), cell, type_) {
             (Some(text), ..) => Some(interner.str(text)),
             (_, Cell::Int(int), Type::Int) => Some(interner.int(int)),
-            (_, Cell::Text(text), _) if self.3.is_some() => of_json(py, interner, text, type_)
+            (_, Cell::Text(text), _) if self.3.is_some() => of_json(interner, text, type_)
                 .or_else(|| quick(interner, &self.value(py, cell).ok()?, type_)),
             (_, Cell::Null, Type::Optional(_)) if self.3.is_none() => {
                 quick(interner, &cell.value(py), type_)
@@ -88,8 +88,8 @@ fn scalar(cell: Cell, type_: &Type) -> Option<Scalar> {
 }
 
 /// Return the word of a JSON text, such as the batch in a vote, unless that needs Python's help.
-fn of_json(py: Python, interner: &mut Interner, text: &str, type_: &Type) -> Option<Word> {
-    let word = from_python(interner, &shaped(text, py.None().bind(py))?).ok()?;
+fn of_json(interner: &mut Interner, text: &str, type_: &Type) -> Option<Word> {
+    let word = word_of(interner, text)?;
     conform(interner, &mut NoCallbacks, word, type_).ok()
 }
 

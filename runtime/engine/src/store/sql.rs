@@ -1,13 +1,13 @@
 //! Translates packed changes for SQLite, and sums their digests.
 //!
-//! `runtime/store/tables.py` defines both. That module also takes over if the changes have a set, a
-//! duration, or a long value that is only in a journal.
+//! `runtime/store/tables.py` defines both. It also takes over at a long value that is only in a
+//! journal, and at a set whose elements have no `Rank`.
 
 use crate::store::cells::Cell;
 use crate::store::digest::{put_digits, Sum};
-use crate::store::json::{put_bytes, put_float, put_string};
-use crate::values::references::{BYTES, REFERENCE_HEADER, TEXT, TUPLE};
-use crate::values::scalar::Scalar;
+use crate::store::json::{self, put_bytes, put_float, put_string};
+use crate::values::references::{BYTES, REFERENCE_HEADER, SET, TEXT, TUPLE};
+use crate::values::scalar::{Scalar, DECIMAL};
 use crate::values::wire::Reader;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -27,6 +27,19 @@ struct Source<'b, 'py> {
     py: Python<'py>,
     reader: Reader<'b>,
     long: &'b Long<'py>,
+}
+
+/// Sorts the elements of a set as `bloomish/ir/order.py` does. A float, a decimal and an inner set
+/// have no rank.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Rank<'b> {
+    Null,
+    Bool(bool),
+    Int(i64),
+    Text(&'b str),
+    Blob(&'b [u8]),
+    Tuple(Vec<Rank<'b>>),
+    Scalar(u8, i128),
 }
 
 /// The name of a table, the salt of its digests, and for each column whether it has JSON.
@@ -136,6 +149,9 @@ impl<'b> Source<'b, '_> {
     }
 
     fn put_json(&mut self, text: &mut Vec<u8>, depth: usize) -> Option<()> {
+        if let Some(elements) = self.reader.marked(SET) {
+            return self.put_set(text, elements, depth.checked_sub(1)?);
+        }
         let cell = match self.reader.peek()? {
             0x90..=0x9F | 0xDC | 0xDD => return self.put_array(text, depth),
             0xC7 if self.has_scalar() => return self.put_tagged(text),
@@ -168,10 +184,51 @@ impl<'b> Source<'b, '_> {
         Some(())
     }
 
+    /// Write the packed elements of a set in their order. Python packs them in any order.
+    fn put_set(&self, text: &mut Vec<u8>, packed: &'b [u8], depth: usize) -> Option<()> {
+        let [mut ranks, mut values] =
+            [packed; 2].map(|it| Source { reader: Reader::new(it), ..*self });
+        let (mut texts, mut elements) = (Vec::new(), Vec::new());
+        ranks.reader.array().ok()?;
+        for _ in 0..values.reader.array().ok()? {
+            let start = texts.len();
+            values.put_json(&mut texts, depth)?;
+            elements.push((ranks.rank()?, start, texts.len()));
+        }
+        elements.sort_unstable();
+        text.extend(json::SET.bytes().chain([b'[']));
+        for (place, (_, start, end)) in elements.into_iter().enumerate() {
+            text.extend((place > 0).then_some(b','));
+            text.extend_from_slice(&texts[start..end]);
+        }
+        text.extend(b"]}");
+        Some(())
+    }
+
+    /// Read a value that `put_json` has accepted, and that is therefore not too deep.
+    fn rank(&mut self) -> Option<Rank<'b>> {
+        if let 0x90..=0x9F | 0xDC | 0xDD = self.reader.peek()? {
+            let items = (0..self.reader.array().ok()?).map(|_| self.rank());
+            return items.collect::<Option<_>>().map(Rank::Tuple);
+        }
+        if self.has_scalar() {
+            let scalar = self.scalar().filter(|scalar| scalar.code != DECIMAL)?;
+            return Some(Rank::Scalar(scalar.code, scalar.number));
+        }
+        Some(match self.cell()? {
+            Cell::Null => Rank::Null,
+            Cell::Bool(truth) => Rank::Bool(truth),
+            Cell::Int(int) => Rank::Int(int),
+            Cell::Float(_) => return None,
+            Cell::Text(text) => Rank::Text(text),
+            Cell::Blob(bytes) => Rank::Blob(bytes),
+        })
+    }
+
     /// Write a scalar as JSON that tells its type.
     fn put_tagged(&mut self, text: &mut Vec<u8>) -> Option<()> {
         let scalar = self.scalar()?;
-        for part in ["{\"$", scalar.class()?, "\":\""] {
+        for part in [json::TAG, scalar.class()?, "\":\""] {
             text.extend_from_slice(part.as_bytes());
         }
         scalar.put_text(text)?;

@@ -51,7 +51,7 @@ fn scalar_type_of(value: &Bound<'_, PyAny>) -> Option<&'static ScalarType> {
 }
 
 #[inline(never)]
-fn scalar_to_python(py: Python<'_>, value: Scalar) -> PyResult<Bound<'_, PyAny>> {
+pub fn scalar_to_python(py: Python<'_>, value: Scalar) -> PyResult<Bound<'_, PyAny>> {
     let row = scalar_types(py)?.iter().find(|row| row.code == value.code);
     let row = row.expect("each scalar has come from the table");
     match value.code {

@@ -10,7 +10,7 @@ use std::cmp::Ordering;
 pub const DECIMAL: u8 = 2;
 pub const DATE: u8 = 3;
 pub const DATETIME: u8 = 4;
-const TIMEDELTA: u8 = 5;
+pub const TIMEDELTA: u8 = 5;
 pub const UUID: u8 = 6;
 
 /// Dates count days since 1970, and the other times count microseconds.

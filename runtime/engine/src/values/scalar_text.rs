@@ -2,24 +2,31 @@
 //!
 //! Python takes over where these functions return `None`.
 
-use crate::values::scalar::{Scalar, DATE, DATETIME, DAY, DECIMAL, UUID};
+use crate::values::scalar::{Scalar, DATE, DATETIME, DAY, DECIMAL, TIMEDELTA, UUID};
 use std::io::Write;
 
 const MICROSECONDS: i64 = DAY as i64;
 /// The days from 1 March of the year 0 to 1970, and the days in 400 years.
 const BEFORE_1970: i64 = 719_468;
 const ERA: i64 = 146_097;
+/// The code of each type whose text is known here, and the name of its class in Python.
+const CLASSES: [(u8, &str); 5] = [
+    (DECIMAL, "Decimal"),
+    (DATE, "date"),
+    (DATETIME, "datetime"),
+    (TIMEDELTA, "timedelta"),
+    (UUID, "UUID"),
+];
 
 impl Scalar {
     /// Return the name of the value's class in Python, if `put_text` knows its text.
     pub fn class(self) -> Option<&'static str> {
-        match self.code {
-            DECIMAL => Some("Decimal"),
-            DATE => Some("date"),
-            DATETIME => Some("datetime"),
-            UUID => Some("UUID"),
-            _ => None,
-        }
+        CLASSES.iter().find(|class| class.0 == self.code).map(|class| class.1)
+    }
+
+    /// Return the value that has this class and this text.
+    pub fn of_class(name: &str, text: &str) -> Option<Scalar> {
+        Scalar::of_text(CLASSES.iter().find(|class| class.1 == name)?.0, text)
     }
 
     /// Append the text of a value that is `checked`.
@@ -28,6 +35,7 @@ impl Scalar {
             DECIMAL => put_decimal(text, self.shortest()),
             DATE => put_date(text, self.number as i64),
             DATETIME => put_datetime(text, self.number as i64),
+            TIMEDELTA => put_duration(text, self.number).ok()?,
             UUID => {
                 let start = text.len();
                 write!(text, "{:032x}", self.number as u128 ^ 1 << 127).ok()?;
@@ -45,6 +53,7 @@ impl Scalar {
             DECIMAL => Scalar::parse(text)?,
             DATE => Scalar::new(code, days(bytes)?.into()),
             DATETIME => Scalar::new(code, microseconds(bytes)?.into()),
+            TIMEDELTA => Scalar::new(code, duration(text)?),
             UUID => {
                 let number = u128::from_str_radix(&text.replace('-', ""), 16).ok()?;
                 Scalar::new(code, (number ^ 1 << 127) as i128)
@@ -101,6 +110,49 @@ fn put_datetime(text: &mut Vec<u8>, number: i64) {
         put_number(text, b".", fraction, 6);
     }
     text.extend_from_slice(b"+00:00");
+}
+
+/// Write a duration as in ISO 8601: `P3DT4H`.
+fn put_duration(text: &mut Vec<u8>, number: i128) -> std::io::Result<()> {
+    let (days, time) = (number.abs() / DAY, (number.abs() % DAY) as i64);
+    let (seconds, fraction) = (time / 1_000_000, time % 1_000_000);
+    text.extend_from_slice(if number < 0 { b"-P" } else { b"P" });
+    if days > 0 {
+        write!(text, "{days}D")?;
+    }
+    text.extend((time > 0 || days == 0).then_some(b'T'));
+    for (amount, unit) in [(seconds / 3600, 'H'), (seconds / 60 % 60, 'M')] {
+        if amount > 0 {
+            write!(text, "{amount}{unit}")?;
+        }
+    }
+    if fraction > 0 {
+        write!(text, "{}.{}S", seconds % 60, format!("{fraction:06}").trim_end_matches('0'))?;
+    } else if seconds % 60 > 0 || number == 0 {
+        write!(text, "{}S", seconds % 60)?;
+    }
+    Ok(())
+}
+
+/// Return the microseconds of a duration. The result is right only for a text of `put_duration`.
+fn duration(text: &str) -> Option<i128> {
+    let (sign, parts) = text.split_once('P')?;
+    let mut sum = 0;
+    for part in parts.split_inclusive(['D', 'H', 'M', 'S']) {
+        let (amount, unit) = part.split_at_checked(part.len() - 1)?;
+        let amount = amount.trim_start_matches('T');
+        let (whole, fraction) = amount.split_once('.').unwrap_or((amount, "0"));
+        let seconds = match unit {
+            "D" => 86_400,
+            "H" => 3600,
+            "M" => 60,
+            _ => 1,
+        };
+        let scale = 10_i128.pow(6_usize.checked_sub(fraction.len())? as u32);
+        sum += i128::from(whole.parse::<u32>().ok()?) * seconds * 1_000_000;
+        sum += i128::from(fraction.parse::<u32>().ok()?) * scale;
+    }
+    Some(if sign.is_empty() { sum } else { -sum })
 }
 
 fn number(text: &[u8], start: usize, width: usize) -> Option<i64> {

@@ -496,6 +496,20 @@ impl<'b> Reader<'b> {
         self.bytes.starts_with(start)
     }
 
+    /// If an extension with this mark comes next, read it and return its content.
+    pub fn marked(&mut self, mark: u8) -> Option<&'b [u8]> {
+        let mut ahead = Reader::new(self.bytes);
+        let length = match ahead.byte().ok()? {
+            code @ 0xC7..=0xC9 => ahead.length(1 << (code - 0xC7)).ok()?,
+            code @ 0xD4..=0xD8 => 1 << (code - 0xD4),
+            _ => return None,
+        };
+        ahead.expect(&[mark]).ok()?;
+        let content = ahead.take(length).ok()?;
+        self.bytes = ahead.bytes;
+        Some(content)
+    }
+
     /// Read a scalar, after its first byte.
     pub fn extension(&mut self) -> Taken<Scalar> {
         let (length, code, exponent) = (self.byte()?, self.byte()?, i32::from(self.byte()? as i8));
