@@ -33,8 +33,16 @@ PROGRAM = Path(__file__).parent / "programs" / "shelf.py"
 BLOOMISH = [sys.executable, "-m", "bloomish"]
 TABLE = "CREATE TABLE notes (id bigint PRIMARY KEY, name text, text text, made timestamptz)"
 PATIENCE, MB = 1800, 1e6
-TRICKLE = 400
-"""For so many seconds, a replica gets one row a second.  An erasure would begin within 330."""
+TRICKLE = 180
+"""For so many seconds, a replica gets one row a second.  Its answers begin to expire after 120."""
+HASTY = [
+    sys.executable,
+    "-c",
+    "from bloomish.runtime.node.step import upkeep; upkeep.ERASE_DELAY /= 10\n"
+    "from bloomish.cli.main import main; main()",
+]
+"""The command with a tenth of the usual delay of erasures, so that one would begin within 33 s."""
+SECTOR = 512
 
 
 def run(quick: bool) -> Iterable[Row]:
@@ -75,8 +83,8 @@ def measure(rows: int, trickle: int) -> Iterator[Row]:
         site.list(3)
         seconds, _ = site.cost("restore", folder / "backup", "--data", folder / "new" / "{node}")
         yield beside(f"restore, three replicas{of}", "s CPU", seconds, "one", restore, at_most=2)
+        yield from _written(site, trickle, of)
         yield from _new_replica(site, of)
-        yield _written(site, trickle, of)
         yield _deletion(site, rows, of)
 
 
@@ -113,18 +121,39 @@ def _new_replica(site: Site, of: str) -> Iterator[Row]:
     yield Row(f"new replica: longest call{of}", "s", max(waits))
 
 
-def _written(site: Site, seconds: int, of: str) -> Row:
-    """Return the bytes that the first replica writes to its files, scaled to an hour.
+def _written(site: Site, seconds: int, of: str) -> Iterator[Row]:
+    """Yield the bytes that reach the disk while one replica gets rows, scaled to an hour.
 
-    The new replica rewrites its store once, because its snapshot may have bytes of deleted rows.
+    The figure includes the file system's own writes, and those of other processes.
     """
     log.info("one insert a second, for %d s", seconds)
-    counters = site.nodes["replica-0"].io_counters
-    before, began = counters().write_chars, time.monotonic()
+    site.list(1)
+    site.stop("replica-0")
+    site.start("replica-0", command=HASTY)
+    node = site.nodes["replica-0"]
+    os.sync()
+    before = _sent_to_disk(site.folder, node), node.io_counters().write_chars, time.monotonic()
     with site.calls(pause=1.0):
         time.sleep(seconds)
-    hourly = (counters().write_chars - before) * 3600 / (time.monotonic() - began)
-    return at_most(f"written per hour at one insert a second{of}", "MB", hourly / MB, 1000)
+    os.sync()
+    scale = 3600 / (time.monotonic() - before[2]) / MB
+    on_disk = (_sent_to_disk(site.folder, node) - before[0]) * scale
+    yield at_most(f"written per hour at one insert a second{of}", "MB", on_disk, 1000)
+    in_files = (node.io_counters().write_chars - before[1]) * scale
+    yield Row(f"of these, what the replica passes to its files{of}", "MB", in_files)
+
+
+def _sent_to_disk(folder: Path, node: psutil.Process) -> int:
+    """Return how many bytes the block device of a folder has written so far.
+
+    Without a device, as in a container, return the node's `write_bytes`.  That count is many times
+    too high, because Linux adds a whole folio of up to 2 MB when one block of it becomes dirty.
+    """
+    device = folder.stat().st_dev
+    counters = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+    if not counters.exists():
+        return int(node.io_counters().write_bytes)
+    return SECTOR * int(counters.read_text().split()[6])
 
 
 def _deletion(site: Site, rows: int, of: str) -> Row:
@@ -179,9 +208,9 @@ class Site:
         lines = (f'replica-{n} = "127.0.0.1:{self._ports[n]}"\n' for n in range(replicas))
         self.file.write_text(f'program = "{PROGRAM}"\n[nodes]\n{"".join(lines)}')
 
-    def start(self, name: str, waits: bool = True) -> None:
+    def start(self, name: str, waits: bool = True, command: Iterable[str] = BLOOMISH) -> None:
         words = ["node", name, "--cluster", self.file, "--data", self.folder / name]
-        self.nodes[name] = psutil.Popen([*BLOOMISH, *words], stderr=subprocess.DEVNULL)
+        self.nodes[name] = psutil.Popen([*command, *words], stderr=subprocess.DEVNULL)
         if waits:
             self.put(name)
 
