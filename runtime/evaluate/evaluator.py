@@ -267,6 +267,9 @@ class Evaluator(Protocol):
         With `at_once`, also free all unused values before the next series of ticks.
         """
 
+    def unbuilt_indexes(self) -> int:
+        """Return about how many bytes the indexes need that rules build at their first use."""
+
     def hide(self, outputs: Set[str]) -> None:
         """From now on, let ticks report only that these outputs have changed, without rows."""
 

@@ -114,6 +114,8 @@ class Machines:
         self.happened: Counter[str] = Counter()
         self.on_output: Callable[[Machine, str, Row], None] = lambda machine, output, row: None
         self.on_function: Callable[[Machine, str], None] = lambda machine, word: None
+        self.spare_memory: Callable[[Machine], int | None] = lambda machine: None
+        """Returns how many bytes the large calls of a tick may take at a machine."""
         self.compares = False
         """Whether machines that start from now on compare their checksums."""
         self.names = count(1)
@@ -225,6 +227,8 @@ class Machine:
             trial=MigrationTrial.of(software.program, offered, self.evaluator),
         )
         self.core.tail = tail or self.core.tail
+        if self.core.stalls:
+            self.core.stalls.watch.find_spare_memory = lambda: self.world.spare_memory(self)
         if files := FileSnapshots.of(self.evaluator):
             self.core.snapshots.files = SimulatedFiles(self, files, software.program)
             if has_installed:

@@ -114,6 +114,11 @@ def service_with_function() -> Workload:
 
 
 @cache
+def service_with_large_calls() -> Workload:
+    return replace(_service("bulky.py", "sift", "sifted"), more_tables=("sizes",))
+
+
+@cache
 def coordinated_with_function() -> Workload:
     write = Write("take", lambda word: (word, word), "totals", 0)
     return Workload(_version(f"{HERE}/weighed.py:program", True), (write,), calls_function=write)

@@ -312,6 +312,9 @@ class ReferenceEvaluator:
     def save_memory(self, thrift: int, at_once: bool) -> None:
         pass  # Python frees each value at once
 
+    def unbuilt_indexes(self) -> int:
+        return 0  # it makes no estimate
+
     def hide(self, outputs: Set[str]) -> None:
         self._hidden = outputs
 

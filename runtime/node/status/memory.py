@@ -48,20 +48,21 @@ class Usage(NamedTuple):
         )
 
 
-def usage() -> Usage:
+def usage(reserved: int = 0) -> Usage:
     """Return the limit that this process is nearest to."""
-    return max(_usages(), key=lambda one: one.share)
+    return max(_usages(reserved), key=lambda one: one.share)
 
 
-def spare() -> int:
+def spare(reserved: int = 0) -> int:
     """Return how many bytes the ordered calls of a tick may take."""
-    return max(int(SPARE * min(one.limit - one.used for one in _usages())), 0)
+    return max(int(SPARE * min(one.limit - one.used for one in _usages(reserved))), 0)
 
 
-def _usages() -> list[Usage]:
+def _usages(reserved: int) -> list[Usage]:
+    """Return the usage of each limit.  `reserved` bytes count as used already."""
     import resource  # a browser lacks it
 
-    resident, virtual, data = _sizes()
+    resident, virtual, data = (size + reserved for size in _sizes())
     machine = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
     found = [Usage(resident, machine, "the machine")]
     found += (Usage(resident, limit, "its cgroup") for limit in _cgroup_limits())

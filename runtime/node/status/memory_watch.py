@@ -53,13 +53,16 @@ class MemoryWatch:
         self._told, self._has_warned = 0.0, False
         self._most_rows = 0
         """The peak number of rows since the values of deleted rows were last freed."""
+        self._reserved = 0
+        """The bytes of the indexes that are not built yet.  The first deletion may build them, and
+        it must find room even if the node has taken rows up to its limit."""
         self.usage: memory.Usage | None = None
         """What the last look has found."""
         self.refusal = ""
         """Why the replica turns away calls that add rows, if it does."""
         if service and core.stalls:
             share = WITH_FEED if service.feed else 1
-            core.stalls.watch.find_spare_memory = lambda: memory.spare() // share
+            core.stalls.watch.find_spare_memory = lambda: memory.spare(self._reserved) // share
 
     @property
     def verbs(self) -> dict[str, Callable[..., None]]:
@@ -76,7 +79,8 @@ class MemoryWatch:
                 self._telling.cancel()
 
     def _look(self) -> float:
-        self.usage = usage = memory.usage()
+        self._reserved = self._core.evaluator.unbuilt_indexes() if self._life.begun else 0
+        self.usage = usage = memory.usage(self._reserved)
         if usage.share >= memory.WARNING and not self._has_warned:
             self._context.log.warning("this node uses %s\n  help: %s", usage, memory.CURE)
         self._has_warned = usage.share >= memory.WARNING - 0.05 * self._has_warned

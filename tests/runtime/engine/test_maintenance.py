@@ -409,3 +409,45 @@ def test_a_rule_that_reads_an_empty_table_looks_at_nothing() -> None:
         node.insert("drop", drop)
         node.tick()
     assert LOOKED_AT == []
+
+
+class Summaries(Program):
+    put = input(x=int, y=int)
+    drop = input(x=int, y=int)
+    edge = table(x=int, y=int)
+    two_steps = scratch(x=int, z=int)
+    ends = scratch(y=int)
+    spread = scratch(x=Key(int), least=int, most=int)
+    far = scratch(x=Key(int), most=int, ways=int)
+    far_end = scratch(x=Key(int), most=int)
+
+    edge(x, y) <+ put(x, y)  # fmt: skip
+    edge(x, y) <- drop(x, y)  # fmt: skip
+    two_steps(x, z) <= edge(x, y) & edge(y, z)
+    ends(y) <= edge(_, y) & notin(edge(y, _))
+    spread(x, min_(y), max_(y)) <= edge(x, y)
+    far(x, max_(z), count()) <= edge(x, y) & edge(y, z)
+    far_end(x, max_(y)) <= edge(x, y) & notin(edge(y, _))
+
+
+def test_views_follow_changes_that_the_engine_takes_in_several_chunks() -> None:
+    node, chance, edges = evaluator(Summaries), random.Random(0), set[Edge]()
+    for dropped in (0, 2500, 1500):
+        gone = set(chance.sample(sorted(edges), dropped))
+        new = {(chance.randrange(1500), chance.randrange(2000)) for _ in range(4000 - dropped)}
+        node.insert("drop", gone)
+        node.insert("put", new - edges)
+        node.tick()
+        node.tick()
+        edges = (edges | new) - gone
+        graph = networkx.DiGraph(edges)
+        after = {x: [*graph[x]] for x in graph if graph[x]}
+        later = {x: [z for y in ys for z in graph[y]] for x, ys in after.items()}
+        last = {x: [y for y in ys if not graph[y]] for x, ys in after.items()}
+        assert {name: set(node.contents(name)) for name in ("two_steps", "ends", "spread")} == {
+            "two_steps": {(x, z) for x, zs in later.items() for z in zs},
+            "ends": {(y,) for ys in last.values() for y in ys},
+            "spread": {(x, min(ys), max(ys)) for x, ys in after.items()},
+        }
+        assert set(node.contents("far")) == {(x, max(zs), len(zs)) for x, zs in later.items() if zs}
+        assert set(node.contents("far_end")) == {(x, max(ys)) for x, ys in last.items() if ys}

@@ -1,10 +1,12 @@
 //! How much a tick may derive. The numbers and the messages are those of `bloomish.ir.limits`.
 
 use crate::execution::turns::size_of;
-use crate::plan::program::{Plan, RulePlan};
+use crate::plan::program::{Kind, Plan, RulePlan};
+use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::word::Word;
 use pyo3::prelude::*;
+use std::collections::HashSet;
 
 pub struct Limits {
     /// The most rounds of a recursion that computes new values.
@@ -36,6 +38,14 @@ impl Limits {
 /// The calls of a tick may always use this many bytes. Beyond that, the engine asks Python how much
 /// memory is free.
 const FREE: usize = 16 << 20;
+/// The views count only for calls that need more bytes themselves. A smaller call may have been
+/// answered before it entered the log, so it must not fail on a guess.
+const SMALL: usize = 1 << 20;
+/// A row that a view loses takes so many bytes until the tick is over.
+const LOST: usize = 32;
+/// The bytes of a row in an index, and in each of its orders.
+const INDEXED: usize = 32;
+const ORDERED: usize = 48;
 /// The bytes that one word of a scratch costs: in the matches, in its relation and in the hash
 /// table.
 const SCRATCH_WORD: usize = 48;
@@ -52,9 +62,12 @@ pub enum Role {
     #[default]
     None,
     Scratch,
-    /// The rule writes a table of the service. Each of its rows causes this many removed and added
+    /// The rule writes the table with this plan. Each of its rows causes `rows` removed and added
     /// rows there: 2 for a replacement, and 1 otherwise.
-    Write(u8),
+    Write {
+        rows: u8,
+        table: u32,
+    },
 }
 
 impl Role {
@@ -63,9 +76,11 @@ impl Role {
             return Role::Scratch;
         }
         let of_call = rule.reads.iter().any(|&read| plan.relations[read].metered);
-        let mut tables = plan.tables.iter().filter(|_| of_call);
-        match tables.find(|table| table.sources().any(|source| source == rule.head)) {
-            Some(table) => Role::Write(1 + u8::from(table.replace.contains(&rule.head))),
+        let mut tables = plan.tables.iter().zip(0..).filter(|_| of_call);
+        match tables.find(|(spec, _)| spec.sources().any(|source| source == rule.head)) {
+            Some((spec, table)) => {
+                Role::Write { rows: 1 + u8::from(spec.replace.contains(&rule.head)), table }
+            }
             None => Role::None,
         }
     }
@@ -76,9 +91,62 @@ impl Role {
         match self {
             Role::None => 0,
             Role::Scratch => SCRATCH_WORD * words.len(),
-            Role::Write(rows) => usize::from(rows) * words.iter().map(written).sum::<usize>(),
+            Role::Write { rows, .. } => {
+                usize::from(rows) * words.iter().map(written).sum::<usize>()
+            }
         }
     }
+}
+
+/// A table, and the views that follow it. They change in the tick after a write. No call can fail
+/// in that tick, so their need is estimated together with the write.
+pub struct Followers {
+    table: usize,
+    views: Vec<usize>,
+}
+
+impl Followers {
+    pub fn of(plan: &Plan, table: usize) -> Followers {
+        let mut views = Vec::new();
+        for stratum in plan.strata.iter().filter(|_| plan.budget.tables.contains(&table)) {
+            let rules = stratum.rules.iter().map(|&rule| &plan.rules[rule]);
+            let mut read = rules.flat_map(|rule| &rule.deltas).map(|delta| delta.relation);
+            if read.any(|relation| relation == table || views.contains(&relation)) {
+                let is_view = |&&relation: &&usize| plan.relations[relation].kind == Kind::View;
+                views.extend(stratum.relations.iter().filter(is_view));
+            }
+        }
+        Followers { table, views }
+    }
+
+    /// Return about how many bytes the views need if so many rows of the table come or go.
+    ///
+    /// For each of these rows, each view may gain a row, and lose its average share of rows.
+    pub fn bytes(&self, relations: &[Relation], rows: usize) -> usize {
+        let views = self.views.iter().map(|&view| &relations[view]);
+        let lost = |view: &Relation| view.live() * rows / relations[self.table].live().max(rows);
+        views.map(|view| rows * view.arity * SCRATCH_WORD + lost(view) * LOST).sum()
+    }
+}
+
+/// Return about how many bytes the indexes need that rules will build when they first read them.
+pub fn unbuilt_indexes(plan: &Plan, relations: &[Relation]) -> usize {
+    let mut missing = HashSet::new();
+    for rule in &plan.rules {
+        let deltas = rule.deltas.iter().map(|delta| &delta.steps);
+        let of_changes = deltas.chain(rule.bound.iter().map(|bound| &bound.steps));
+        let used = of_changes.filter(|_| !rule.each_tick);
+        let used = used.chain(rule.each_tick.then_some(&rule.full));
+        for index in used.flat_map(|steps| &steps.indexes) {
+            let orders = [None, index.order].into_iter();
+            let lacking =
+                orders.filter(|&order| !relations[index.relation].has_index(index.slot, order));
+            missing.extend(lacking.map(|order| (index.relation, index.slot, order)));
+        }
+    }
+    let lasting = missing.into_iter().filter(|&(relation, ..)| !plan.relations[relation].ephemeral);
+    let each = |order: Option<u16>| order.map_or(INDEXED, |_| ORDERED);
+    lasting.map(|(relation, _, order)| relations[relation].live() * each(order)).sum()
 }
 
 /// The memory that the ordered calls of a tick need, up to the commit of their writes.
@@ -91,6 +159,8 @@ pub struct Memory {
     pub role: Role,
     /// The bytes that the calls of this tick need so far.
     pub needed: usize,
+    /// The bytes that views will need for their writes.
+    pub for_views: usize,
     /// The bytes that the replica can spare; `None` until Python has been asked.
     spare: Option<u64>,
 }
@@ -99,7 +169,8 @@ impl Memory {
     /// Return whether the calls may use `more` additional bytes. `ask` returns the bytes that the
     /// replica can spare.
     pub fn allows(&mut self, more: usize, ask: impl FnOnce() -> Option<u64>) -> bool {
-        let needed = self.needed + more;
+        let own = self.needed + more;
+        let needed = if own <= SMALL { own } else { own + self.for_views };
         let spare = || ask().map_or(u64::MAX, |bytes| bytes.min(MOST));
         needed <= FREE || needed as u64 <= *self.spare.get_or_insert_with(spare)
     }

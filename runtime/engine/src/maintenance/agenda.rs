@@ -8,7 +8,7 @@
 //! compact, and tells whether a rule has work without reading the rule or its relations.
 
 use crate::execution::batch::Column;
-use crate::execution::limits::Role;
+use crate::execution::limits::{Followers, Role};
 use crate::maintenance::selectors::{bit_of, selected, shared_selectors, Selector};
 use crate::plan::program::{Kind, Plan, RulePlan, StratumPlan};
 use crate::relations::relation::Relation;
@@ -70,6 +70,8 @@ pub struct Agenda {
     selectors: Vec<Selector>,
     /// For each rule: how its rows count towards the memory of ordered calls.
     pub roles: Vec<Role>,
+    /// For each table plan: the views that follow the table.
+    pub followers: Vec<Followers>,
 }
 
 impl Agenda {
@@ -148,6 +150,7 @@ impl Agenda {
             later_facts,
             selectors,
             roles: plan.rules.iter().map(|rule| Role::of(plan, rule)).collect(),
+            followers: plan.tables.iter().map(|it| Followers::of(plan, it.relation)).collect(),
         }
     }
 }

@@ -6,7 +6,7 @@
 
 use crate::execution::env::Env;
 use crate::execution::exec::{Fail, Mode, Run};
-use crate::maintenance::maintain::{Fixpoint, Source};
+use crate::maintenance::maintain::{Fixpoint, Source, CHUNK};
 use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan};
 use crate::plan::program::{BoundPlan, DeltaPlan, RULES};
 use crate::plan::steps::Steps;
@@ -14,9 +14,7 @@ use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
 use crate::values::operators::Arith;
 use crate::values::scalar::Scalar;
-use crate::values::word::{alike, handle_of, same_words, Mixer, Value, Word, NONE};
-use hashbrown::HashSet;
-use std::cell::OnceCell;
+use crate::values::word::{alike, handle_of, same_words, Value, Word, NONE};
 use std::cmp::Ordering;
 
 /// Reorder the matches so that matches with the same first `width` columns are adjacent.
@@ -43,6 +41,11 @@ fn grouped<'m>(matches: Vec<&'m [Word]>, width: usize, groups: &mut Relation) ->
 
 fn alike_in(width: usize) -> impl Fn(&&[Word], &&[Word]) -> bool {
     move |a, b| same_words(&a[..width], &b[..width])
+}
+
+/// Split changed rows, so that the matches of a large change are never held all at once.
+fn in_chunks<T: Copy>(ids: &[u32], label: T) -> impl Iterator<Item = (&[u32], T)> {
+    ids.chunks(CHUNK as usize).map(move |chunk| (chunk, label))
 }
 
 impl Fixpoint<'_, '_> {
@@ -86,12 +89,10 @@ impl Fixpoint<'_, '_> {
             let came: Vec<u32> = relation.added().collect();
             let left: Vec<u32> = relation.removed().collect();
             let (gaining, losing) = if delta.negated { (left, came) } else { (came, left) };
-            for (ids, mode) in [(gaining, Mode::Now), (losing, Mode::Lost)] {
-                if ids.is_empty() {
-                    continue;
-                }
+            for (ids, mode) in in_chunks(&gaining, Mode::Now).chain(in_chunks(&losing, Mode::Lost))
+            {
                 let driver = Some(delta.literal);
-                let source = Source::Ids(&ids);
+                let source = Source::Ids(ids);
                 let found = self.collect(rule, &delta.steps, driver, source, mode, (0, &[]))?;
                 for found in found.chunks_exact(width) {
                     let _ = affected.insert(&found[..aggregate.group], 0);
@@ -120,12 +121,9 @@ impl Fixpoint<'_, '_> {
             let relation = &self.relations[delta.relation];
             let came: Vec<u32> = relation.added().collect();
             let left: Vec<u32> = relation.removed().collect();
-            for (ids, sign) in [(came, 1), (left, -1)] {
-                if ids.is_empty() {
-                    continue;
-                }
+            for (ids, sign) in in_chunks(&came, 1).chain(in_chunks(&left, -1)) {
                 let driver = Some(delta.literal);
-                let source = Source::Ids(&ids);
+                let source = Source::Ids(ids);
                 let mode = Mode::Between;
                 let found = self.collect(rule, &delta.steps, driver, source, mode, (0, &[]))?;
                 tallies.expect(aggregate, found.len() / width);
@@ -241,10 +239,8 @@ struct Tallies {
     /// added scalars.
     sums: Vec<i128>,
     best: Vec<Word>,
-    /// The lost values, each with its group and column. `gone_set` is built from them on demand,
-    /// because few results need it.
-    gone: Vec<[Word; 3]>,
-    gone_set: OnceCell<HashSet<[Word; 3], Mixer>>,
+    /// For each group and column: the best value lost for `min` or `max`.
+    best_lost: Vec<Word>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -263,8 +259,7 @@ impl Tallies {
             counts: Vec::new(),
             sums: Vec::new(),
             best: Vec::new(),
-            gone: Vec::new(),
-            gone_set: OnceCell::new(),
+            best_lost: Vec::new(),
         }
     }
 
@@ -276,6 +271,7 @@ impl Tallies {
         self.counts.reserve(more);
         self.sums.reserve(more * aggregate.columns.len());
         self.best.reserve(more * aggregate.columns.len());
+        self.best_lost.reserve(more * aggregate.columns.len());
     }
 
     fn take(&mut self, interner: &Interner, aggregate: &AggregatePlan, found: &[Word], sign: i64) {
@@ -285,6 +281,7 @@ impl Tallies {
             self.counts.push(Tally::default());
             self.sums.resize(self.sums.len() + width, 0);
             self.best.resize(self.best.len() + width, NONE);
+            self.best_lost.resize(self.best.len(), NONE);
         }
         let tally = &mut self.counts[group];
         tally.gained += sign.max(0);
@@ -305,7 +302,7 @@ impl Tallies {
                     self.best[at] = value;
                 }
                 (AggregateName::Min | AggregateName::Max, _) if sign < 0 => {
-                    self.gone.push([group as Word, place as Word, value]);
+                    self.best_lost[at] = better(interner, column.name, self.best_lost[at], value);
                 }
                 (AggregateName::Min | AggregateName::Max, _) => {
                     self.best[at] = better(interner, column.name, self.best[at], value);
@@ -345,8 +342,7 @@ impl Tallies {
         row.extend_from_slice(self.groups.row(group));
         for (place, column) in aggregate.columns.iter().enumerate() {
             let at = group as usize * width + place;
-            let gone = || self.gone_set.get_or_init(|| self.gone.iter().copied().collect());
-            let is_gone = |value| gone().contains(&[Word::from(group), place as Word, value]);
+            let lost = self.best_lost[at];
             let known = old.map_or(NONE, |row| row[plain + place]);
             let value = match (column.name, env.interner.value(known)) {
                 (AggregateName::Count, _) => env.interner.int(count),
@@ -378,9 +374,10 @@ impl Tallies {
                 }
                 (AggregateName::Sum, _) => return None,
                 _ if all_new => self.best[at],
-                _ if is_gone(known) => return None,
-                // A value that came and went within the tick is not an extreme.
-                _ if is_gone(self.best[at]) => return None,
+                // The known extreme has gone, or a better value has come and gone within the tick.
+                _ if lost != NONE && better(env.interner, column.name, lost, known) == lost => {
+                    return None;
+                }
                 _ => better(env.interner, column.name, known, self.best[at]),
             };
             row.push(value);

@@ -25,6 +25,7 @@
 
 use crate::execution::env::Env;
 use crate::execution::exec::{self, Delta, Fail, Job, Mode, Run, ALL};
+use crate::execution::limits::Role;
 use crate::maintenance::agenda::{Agenda, Work};
 use crate::plan::program::{
     origin_name, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
@@ -42,7 +43,7 @@ const BATCH: usize = 1 << 13;
 /// cache.
 const AT_ONCE: usize = 1 << 8;
 /// How many delta rows are processed at once.
-const CHUNK: u32 = 1 << 10;
+pub const CHUNK: u32 = 1 << 10;
 
 pub struct Fixpoint<'a, 'e> {
     pub plan: &'a Plan,
@@ -367,7 +368,14 @@ impl Fixpoint<'_, '_> {
 
     /// Fail if the replica lacks the memory for these rows of an ordered call.
     fn reserve(&mut self, rule: usize, rows: &[Word]) -> Run<()> {
-        let bytes = self.agenda.roles[rule].bytes(self.env.interner, rows);
+        let role = self.agenda.roles[rule];
+        let bytes = role.bytes(self.env.interner, rows);
+        if let Role::Write { rows: each, table } = role {
+            let arity = self.relations[self.plan.rules[rule].head].arity;
+            let count = usize::from(each) * rows.len().div_ceil(arity.max(1));
+            let followers = &self.agenda.followers[table as usize];
+            self.env.memory.for_views += followers.bytes(self.relations, count.max(1));
+        }
         if !self.env.has_memory(bytes) {
             return Err(Fail::beyond(rule, &self.env.externals.limits.too_little_memory));
         }
@@ -657,26 +665,17 @@ impl Fixpoint<'_, '_> {
                     } else {
                         relation.removed().collect()
                     };
-                    self.suspect(rule, delta, &ids, &mut suspects)?;
+                    for ids in ids.chunks(CHUNK as usize) {
+                        self.suspect(rule, delta, ids, &mut suspects)?;
+                        if !stratum.recursive {
+                            self.remove_unsupported(stratum, &mut suspects)?;
+                        }
+                    }
                 }
             }
         }
         while !suspects.is_empty() {
-            let mut gone: Vec<Vec<u32>> = vec![Vec::new(); stratum.relations.len()];
-            for (head, id) in std::mem::take(&mut suspects) {
-                if !self.relations[head].alive(id) {
-                    continue;
-                }
-                if !plan.relations[head].merges.is_empty() {
-                    self.relations[head].remove(id);
-                } else if !self.supported(stratum, head, id)? {
-                    self.relations[head].remove(id);
-                    let place = stratum.relations.iter().position(|&r| r == head);
-                    if let (Some(place), true) = (place, stratum.recursive) {
-                        gone[place].push(id);
-                    }
-                }
-            }
+            let gone = self.remove_unsupported(stratum, &mut suspects)?;
             for (place, ids) in gone.iter().enumerate().filter(|(_, ids)| !ids.is_empty()) {
                 for &rule in &stratum.rules {
                     let spec = &plan.rules[rule];
@@ -692,6 +691,31 @@ impl Fixpoint<'_, '_> {
             }
         }
         self.bring_back(stratum)
+    }
+
+    /// Empty `suspects`, and remove those that have lost their support. In a recursive stratum,
+    /// return their ids for each relation.
+    fn remove_unsupported(
+        &mut self,
+        stratum: &StratumPlan,
+        suspects: &mut Vec<(usize, u32)>,
+    ) -> Run<Vec<Vec<u32>>> {
+        let mut gone = vec![Vec::new(); usize::from(stratum.recursive) * stratum.relations.len()];
+        for (head, id) in suspects.drain(..) {
+            if !self.relations[head].alive(id) {
+                continue;
+            }
+            if !self.plan.relations[head].merges.is_empty() {
+                self.relations[head].remove(id);
+            } else if !self.supported(stratum, head, id)? {
+                self.relations[head].remove(id);
+                let place = stratum.relations.iter().position(|&r| r == head);
+                if let Some(ids) = place.and_then(|place| gone.get_mut(place)) {
+                    ids.push(id);
+                }
+            }
+        }
+        Ok(gone)
     }
 
     /// Add the rows that may have depended on the changed rows to `suspects`.

@@ -6,6 +6,7 @@
 use crate::execution::env::Externals;
 use crate::execution::exec::Fail;
 use crate::execution::gil::Gil;
+use crate::execution::limits::unbuilt_indexes;
 use crate::execution::limits::Limits;
 use crate::maintenance::engine::{fault, Engine, Series};
 use crate::maintenance::state::{recycle, Outcome, Shown, Snapshot};
@@ -574,6 +575,10 @@ impl Node {
     fn save_memory(&mut self, thrift: u32, at_once: bool) {
         self.engine.interner.thrift = thrift.min(16);
         self.engine.must_sweep |= at_once;
+    }
+
+    fn unbuilt_indexes(&self) -> usize {
+        unbuilt_indexes(&self.engine.plan, &self.engine.relations)
     }
 
     fn keep_to_itself(&mut self) {

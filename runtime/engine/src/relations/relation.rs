@@ -727,6 +727,12 @@ impl Relation {
         }
     }
 
+    /// Return whether the index in `slot` exists, with the order by this column if one is given.
+    pub fn has_index(&self, slot: usize, order: Option<u16>) -> bool {
+        let index = self.indexes[slot].as_ref();
+        index.is_some_and(|index| order.is_none_or(|column| index.order(column).is_some()))
+    }
+
     /// Build the index in `slot`, if it does not exist yet.
     pub fn ensure_index(&mut self, slot: usize, columns: &[u16]) {
         if self.indexes[slot].is_some() {

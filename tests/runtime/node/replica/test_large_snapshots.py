@@ -171,6 +171,30 @@ def test_calls_go_on_while_a_second_replica_takes_the_state(tmp_path, monkeypatc
         until(lambda: is_equal(site, "replica-1"))
 
 
+def test_the_log_and_the_metrics_show_the_progress_of_a_snapshot(site, caplog, monkeypatch):
+    checking, may_check, port = threading.Event(), threading.Event(), free_port()
+    monkeypatch.setattr(transfers, "sync_file", lambda path: (checking.set(), may_check.wait(60)))
+    monkeypatch.setattr(transfers, "NEWS", -1)
+
+    def metrics():
+        with closing(HTTPConnection("127.0.0.1", port)) as connection:
+            connection.request("GET", "/metrics")
+            lines = connection.getresponse().read().decode().splitlines()
+        values = dict(line.rsplit(" ", 1) for line in lines if not line.startswith("#"))
+        return [
+            float(values[f"bloomish_{one}"]) for one in ("taking_snapshot", "snapshot_progress")
+        ]
+
+    leave_behind(site)
+    name = "replica-2"
+    with join(site.file, name=name, data=site.folder / name, http=f"127.0.0.1:{port}"):
+        assert checking.wait(60) and metrics() == [1, 1]
+        for text in ("taking a snapshot from replica-", "the snapshot has "):
+            assert any(text in line for line in caplog.messages)
+        may_check.set()
+        until(lambda: installs(caplog) and metrics() == [0, 0])
+
+
 def test_probes_are_answered_although_a_snapshot_restarts_the_node(site, monkeypatch):
     probe, install = HTTPConnection("127.0.0.1", port := free_port()), transfers.Transfers.install
     asked = threading.Event()

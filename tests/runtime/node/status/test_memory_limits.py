@@ -61,7 +61,7 @@ def test_while_a_member_is_short_only_new_calls_that_add_rows_are_turned_away(
         return look(watch)
 
     monkeypatch.setattr(memory_watch.MemoryWatch, "_look", look_as)
-    monkeypatch.setattr(memory, "usage", lambda: Usage(used[looking[0]], 100, "its cgroup"))
+    monkeypatch.setattr(memory, "usage", lambda _: Usage(used[looking[0]], 100, "its cgroup"))
     monkeypatch.setattr(memory_watch, "BELIEVED", 2.0)
     with site_of(tmp_path, SHELF, *THREE) as site:
         node = site.nodes["replica-0"]
@@ -89,7 +89,7 @@ def test_while_a_member_is_short_only_new_calls_that_add_rows_are_turned_away(
 
 def test_the_spare_memory_is_that_of_the_limit_with_the_least_room(monkeypatch):
     usages = [Usage(900, 1200, "`ulimit -v`"), Usage(100, 250, "its cgroup")]
-    monkeypatch.setattr(memory, "_usages", lambda: usages)
+    monkeypatch.setattr(memory, "_usages", lambda _: usages)
     assert (memory.usage().limit, memory.spare()) == (1200, 100)
     usages.append(Usage(101, 100, "the machine"))
     assert memory.spare() == 0
@@ -117,7 +117,7 @@ def test_a_deletion_that_no_replica_has_memory_for_fails_and_smaller_ones_pass(
 
     lines = (f"{n},name,{n:x<900},2030-01-31T00:00:00Z" for n in range(20_000))
     with site_of(tmp_path, str(PROGRAM), *THREE) as site:
-        monkeypatch.setattr(memory, "spare", lambda: 0)
+        monkeypatch.setattr(memory, "spare", lambda _: 0)
         assert site.load(notes="id,name,text,made\n" + "\n".join(lines))[0] == 0
         node = site.nodes["replica-0"]
         with pytest.raises(Failed, match=r"lacks the memory for the call\n  help: .* fewer rows"):
@@ -126,11 +126,86 @@ def test_a_deletion_that_no_replica_has_memory_for_fails_and_smaller_ones_pass(
         until(lambda: have(18_000))
         # Only the first replica that asks lacks the memory.  It takes a snapshot of the others.
         amounts = [0]
-        monkeypatch.setattr(memory, "spare", lambda: amounts.pop() if amounts else 1 << 30)
+        monkeypatch.setattr(memory, "spare", lambda _: amounts.pop() if amounts else 1 << 30)
         with suppress(OutcomeUnknown):  # a snapshot may skip the result
             node.ask("drop_from", 10, timeout=60)
         until(lambda: have(10))
         assert not amounts
+
+
+LIBRARY = """
+from bloomish import *
+first, id, kind, n, tag = variables("first id kind n tag")
+
+class Library(Service):
+    items = table(id=Key(int), kind=int)
+    tags = table(kind=int, tag=int)
+    tagged = scratch(id=int, tag=int)
+    newest = scratch(tag=Key(int), id=int)
+    drop_from = operation(first=int)
+    latest = query(tag=int).returns(id=int)
+    items(id) <- drop_from(first) & items(id, _) & (id >= first)
+    tagged(id, tag) <= items(id, kind) & tags(kind, tag)
+    newest(tag, max_(id)) <= tagged(id, tag)
+    latest.answer(id) <= latest(tag) & newest(tag, id)
+
+cluster = Cluster(replica=Library * 1)
+"""
+
+
+@pytest.mark.slow
+def test_views_and_their_unbuilt_indexes_count_towards_the_memory(tmp_path, monkeypatch):
+    """The rows of the table alone need less than 16 MiB, which a call may always take."""
+    (tmp_path / "library.py").write_text(LIBRARY)
+    monkeypatch.setattr(memory, "_sizes", lambda: (0, 0, 0))
+    with site_of(tmp_path, str(tmp_path / "library.py"), "replica-0") as site:
+        node = site.nodes["replica-0"]
+        assert site.load(items="id,kind\n" + "".join(f"{n},0\n" for n in range(20_000)))[0] == 0
+        assert site.load(tags="kind,tag\n" + "".join(f"0,{n}\n" for n in range(25)))[0] == 0
+        until(lambda: node.status()["memory_usage"]["used"] >= 32 * 500_000)
+        monkeypatch.setattr(memory, "spare", lambda _: 0)
+        with pytest.raises(Failed, match="lacks the memory"):
+            node.ask("drop_from", 10, timeout=60)
+        node.ask("drop_from", 18_000, timeout=60)
+        assert node.ask("latest", 3, timeout=60).rows[0].id == 17_999
+        until(lambda: node.status()["memory_usage"]["used"] < 32 * 100_000)
+
+
+ERRANDS = """
+import asyncio, pathlib
+from bloomish import *
+text, word = variables("text word")
+
+async def errand(key: str, word: str) -> str:
+    while not pathlib.Path(word).exists():
+        await asyncio.sleep(0.02)
+    return "done"
+
+class Errands(Service):
+    wanted = table(word=str)
+    results = table(word=str, text=str)
+    want = operation(word=str, ordered=True)
+    run = task(errand, word=str)
+    wanted(word) <+ want(word)
+    run.due(word) <= wanted(word) & notin(results(word, _))
+    results(word, text) <+ run(word, text)
+
+cluster = Cluster(replica=Errands * 1)
+"""
+
+
+@pytest.mark.slow
+def test_the_result_of_a_task_is_stored_during_a_shortage(tmp_path, monkeypatch):
+    (tmp_path / "errands.py").write_text(ERRANDS)
+    with site_of(tmp_path, str(tmp_path / "errands.py"), "replica-0") as site:
+        node, signal = site.nodes["replica-0"], tmp_path / "may end"
+        node.ask("want", str(signal))
+        monkeypatch.setattr(memory, "usage", lambda _: Usage(96, 100, "its cgroup"))
+        until(lambda: node.status()["memory_refusal"])
+        with pytest.raises(NodeUnavailable, match="no call may add rows"):
+            node.ask("want", "more")
+        signal.touch()
+        until(lambda: site.rows("results") == [(str(signal), "done")])
 
 
 def test_a_node_frees_unused_values_sooner_near_its_limit_and_at_once_after_deletions():
