@@ -145,7 +145,7 @@ def with_operations(
 
 
 def with_original(tried: Coverage, was_compared: bool) -> Coverage:
-    """Add the property that a coordinated program does what its original could have done."""
+    """Add one property to `tried`: the coordinated program behaves as its original could."""
     untested = UntestedProperty(COORDINATION, "no row has come out of it")
     return Coverage(
         (*tried.properties, COORDINATION),

@@ -80,7 +80,10 @@ def _text(called: Called, row: Row) -> str:
 
 
 def _pools(shown: Sequence[Called]) -> Pools:
-    """Return the plain values to try: small ones, and those that the functions name."""
+    """Return the values to try for each plain type.
+
+    These are small values, plus the constants that the functions mention.
+    """
     codes = [called.python.__code__ for called in shown]
     named = [
         called.python.__globals__.get(n)

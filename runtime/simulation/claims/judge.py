@@ -19,13 +19,17 @@ from bloomish.runtime.simulation.claims.observing import Crashed, ObservingEvalu
 from bloomish.runtime.simulation.world.probes import with_probes
 
 State = tuple[tuple[str, Rows], ...]
-"""What the claims observe, and their own tables."""
+"""The rows of each collection that the claims observe, and of the claims' own tables."""
 REMEMBERED = 4_096
 """The size of the cache of verdicts, in states."""
 
 
 class Verdict(NamedTuple):
-    """The violated invariants and assumptions with their rows, and the claims' next tables."""
+    """The result of evaluating the claims in one state.
+
+    `violated` has the rows of each violated invariant or assumption. `tables` has the rows of the
+    claims' own tables for the next state.
+    """
 
     violated: Tables
     tables: Mapping[str, Rows]

@@ -16,9 +16,10 @@ Rows = frozenset[Row]
 
 
 class Ticked(NamedTuple):
-    """A tick of a node, by the names that the claims use.
+    """The rows of a node in one tick, under the collection names that the claims use.
 
-    A table has the rows with which it begins the next tick.  Others have the rows of this tick.
+    For a table, these are the rows with which it begins the next tick. For any other collection,
+    they are its rows in this tick.
     """
 
     node: str
@@ -80,7 +81,7 @@ class ObservingEvaluator(ReferenceEvaluator):
         return (*left, *self._state.standing.get(name, ()))
 
     def stage(self, scratches: Mapping[str, Iterable[Row]]) -> None:
-        """Give scratches the rows that an earlier tick has left for the next one."""
+        """Set the rows with which scratches begin the next tick, as a `<+` rule would."""
         staged = {name: Staged(tuple(rows)) for name, rows in scratches.items()}
         self._state = replace(self._state, staged=staged)
 

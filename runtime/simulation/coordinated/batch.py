@@ -75,7 +75,10 @@ class Batch:
 
     @cached_property
     def final(self) -> set[Place]:
-        """The collections that only waiting rules derive.  All their rows are final."""
+        """The collections that are derived only by rules that wait for a window or a round.
+
+        All their rows are final.
+        """
         waits = [
             (self.place(r, one.head), (r, one.name) in self._waiting) for r, one in self._rules
         ]
@@ -148,7 +151,9 @@ class Batch:
         return {role: self._in_one_tick(role, one) for role, one in self.before.items()}
 
     def _in_one_tick(self, role: str, program: ir.Program) -> ir.Program:
-        """Return the rules that a batch can evaluate.  Each `<+` feeds the next attempt instead.
+        """Return the program without the rules that a batch cannot evaluate.
+
+        The rows of a `<+` or `<+-` rule go to a scratch, and become input of the next attempt.
 
         An early attempt may have two rows for one key, so only lattices keep their keys.
         """
@@ -224,7 +229,7 @@ def _unkeyed(collection: ir.Collection) -> ir.Collection:
 
 
 def _reached(starts: Iterable[Place], edges: Iterable[Sequence[Place]]) -> set[Place]:
-    """Return some collections, and all to which edges lead from them."""
+    """Return `starts`, and all collections that are reachable from them along `edges`."""
     found, pairs = set(starts), [*edges]
     while new := {end for start, end in pairs if start in found} - found:
         found |= new

@@ -43,7 +43,7 @@ def message(receiver: object, wire: str, values: Sequence[object]) -> Message:
 
 
 def arrived(node: str, collection: ir.Collection, row: Row) -> Message:
-    """Return the message that a row of a channel or an input is."""
+    """Convert a row that arrived at `node`, on a channel or an input, to a `Message`."""
     return message(node, wire_of(collection), row[collection.kind == "channel" :])
 
 
@@ -81,8 +81,9 @@ class Journal:
 
     entries: list[Entry] = field(default_factory=list)
     undone: list[Entry] = field(default_factory=list)
-    """Entries that no longer count as taken or owed, although other nodes may have heard of
-    them."""
+    """The entries of ticks that a crash has undone. They no longer count as taken or as due for
+    delivery, although other nodes may have received their messages.
+    """
     _safe: int = 0
 
     def commit(self) -> None:
@@ -99,5 +100,6 @@ class Round(NamedTuple):
     commands: Sequence[Row]
     time: float
     after_suspension: bool
-    """Whether the replica had suspended a view by then.  From there on, the original cannot
-    follow."""
+    """Whether the replica had already suspended a view at this position. If so, the original
+    program cannot be compared with it from here on.
+    """

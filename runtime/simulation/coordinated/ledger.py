@@ -29,9 +29,9 @@ _COUNTS_AS = {"rejected": "taken"}
 class Ledger:
     """The messages of a run so far.
 
-    `inserted` has the rows that a test has put on channels, by wire.  `behind_seals` has what
-    sealed rules should send, or is None if that is unknown.  A run `is_calm` if it has lost no
-    message, and no node has crashed.
+    `inserted` has the rows that a test has put on channels, by wire name. `behind_seals` has the
+    messages that sealed rules should send, or is None if they are unknown. `is_calm` is true if the
+    run has lost no message, and no node has crashed.
     """
 
     def __init__(
@@ -115,7 +115,8 @@ class Ledger:
             if entry.what == "taken" and len(senders) == 1 and wire not in self._repeated:
                 channel, (sender, sent) = role.read[wire], senders[0]
                 if role.declared_after[channel.name].fifo or channel.fifo:
-                    # The user's FIFO channels share one order.  An inserted one has its own.
+                    # The user's FIFO channels are ordered together. Each inserted FIFO channel is
+                    # ordered separately.
                     order = sender.node.name, "" if channel.fifo else wire
                     streams[order].append((sent.tick, entry.tick, entry.message))
         for stream in streams.values():
@@ -187,7 +188,10 @@ class Ledger:
         return self._objection("lost:", message, f"{text}; it was taken {_times(taken)}; {why}")
 
     def _parts(self, sender: Shadow) -> dict[int, list[Message]]:
-        """Return the parts of transactions that a node has sent because of one row, by tick."""
+        """Return the messages that `sender` has sent as parts of transactions, by tick.
+
+        Only ticks in which exactly one row arrived count.
+        """
         parts: dict[int, list[Message]] = defaultdict(list)
         for entry in sender.journal.entries:
             if entry.what == "sent" and entry.alone and (found := self._read(entry.message)):

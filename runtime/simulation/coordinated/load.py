@@ -22,11 +22,11 @@ if TYPE_CHECKING:
     from bloomish.analysis.coordinate import Coordinated
 
 Verdicts = Sequence[tuple[str, str, str, bool]]
-"""Role, collection, word, and whether it is `per node`."""
+"""Each verdict as (role, collection, verdict word, whether the verdict is `per node`)."""
 
 
 def load_judged(spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1) -> SimulatedCluster:
-    """Return the nodes of a target.  If it gets coordination, they are judged by the original.
+    """Return the nodes of a target.  Any inserted coordination is tested against the original.
 
     For `nodes` and `several`, see `cluster_of_target`.
     """

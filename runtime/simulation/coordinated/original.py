@@ -84,11 +84,11 @@ class ChangedRole:
         self.externals, self.externals_after = externals, externals_after
         self.declared = {one.name: one for one in before.collections}
         self.declared_after = self.declared | {one.name: one for one in after.collections}
-        """This also has the original channels that an insertion has replaced and removed."""
+        """The collections after the insertion, plus the original channels that it has removed."""
         self.promises = {name: one for name, one in promises.items() if name in self.declared}
         self._guards = [one for one in after.guards if one not in before.guards]
         self.has_own_log = bool(log_prefixes(before) or senders(before))
-        """Whether the original embeds a log.  Only a whole node can run such a program."""
+        """Whether the original program embeds a log. A bare evaluator cannot run such a program."""
 
     # ------------------------------------------------------------------ what was inserted
 
@@ -161,9 +161,11 @@ class ChangedRole:
 
     @cached_property
     def stand_ins(self) -> Mapping[str, str]:
-        """For each channel, input and timer that a rule reads: where its rows are in a tick.
+        """Map each channel, input and timer that a rule reads to its *stand-in*.
 
-        A sealed channel has no such place.
+        The stand-in is the collection of the coordinated program that holds its rows in a tick.
+
+        A sealed channel has no stand-in.
         """
         found = {}
         for name, others in self._read_instead.items():
@@ -195,12 +197,12 @@ class ChangedRole:
 
     @cached_property
     def of_logs(self) -> Mapping[str, str]:
-        """The stand-ins that logs and local orders fill."""
+        """The entries of `stand_ins` whose rows are delivered by a log or a local order."""
         return {name: self.stand_ins[name] for name in sorted(self.through(self.logs))}
 
     @cached_property
     def read(self) -> Mapping[str, ir.Collection]:
-        """The channels and inputs that have stand-ins, by wire."""
+        """The channels and inputs that are keys of `stand_ins`, by wire name."""
         return {wire_of(self.declared[name]): self.declared[name] for name in self.stand_ins}
 
     @cached_property
@@ -247,7 +249,10 @@ class ChangedRole:
 
     @cached_property
     def behind_seals(self) -> Set[str]:
-        """The collections that depend on sealed rows.  A channel stands for what is sent on it."""
+        """The collections that depend on sealed rows.
+
+        A channel is included if the rows that this role sends on it depend on sealed rows.
+        """
         reading = (rule for rule in self.before.rules if _reads(rule) & self.sealed)
         return _downstream(self.before, {rule.head for rule in reading})
 
@@ -274,7 +279,7 @@ class ChangedRole:
 
     @cached_property
     def meeting_the_time(self) -> Set[str]:
-        """The collections whose rows are joined with the agreed time in the tick that has them."""
+        """The collections whose rows are joined with the agreed time within the same tick."""
         timed = _downstream(self.before, {old.head for old, _ in self._agreed}, "<=")
         agreed = {old.name for old, _ in self._agreed}
         meeting = (one for one in self.before.rules if one.name in agreed or _reads(one) & timed)
@@ -331,7 +336,10 @@ class ChangedRole:
 
     @cached_property
     def decoder(self) -> ir.Program:
-        """The inserted rules that turn delivered commands into rows.  All they read is an input."""
+        """A program with only the inserted rules that turn delivered commands into rows.
+
+        The collections that these rules read from the rest of the program become inputs.
+        """
         delivered = {log + DELIVER for log in self.logs}
         stand_ins = set(self.of_logs.values())
         between = _downstream(self.after, delivered, "<=") - delivered
@@ -389,7 +397,7 @@ class ChangedRole:
 
     @cached_property
     def repeating(self) -> Set[str]:
-        """The wires on which a row may be sent any number of times for one cause."""
+        """The wire names of the channels on which one cause may send the same row many times."""
         timed = _downstream(self.before, {r.head for r in self.before.rules if is_volatile(r)})
         return {
             wire_of(channel)
@@ -408,7 +416,10 @@ def _reads(rule: ir.Rule) -> set[str]:
 
 
 def _downstream(program: ir.Program, heads: Set[str], op: str = "") -> set[str]:
-    """Return these heads, and all that the node derives from them, by `op` or by any rule."""
+    """Return `heads`, and all collections that the node derives from them, directly or not.
+
+    With `op`, follow only the rules that have this operator.
+    """
     channels = {one.name for one in program.collections if one.kind == "channel"}
     readers: dict[str, set[str]] = defaultdict(set)
     for rule in program.rules:
@@ -418,7 +429,7 @@ def _downstream(program: ir.Program, heads: Set[str], op: str = "") -> set[str]:
 
 
 def _upstream(program: ir.Program, heads: Set[str]) -> set[str]:
-    """Return these heads, and all that their rules read at the node, apart from channels."""
+    """Return `heads`, and all collections that they depend on at this node, except channels."""
     channels = {one.name for one in program.collections if one.kind == "channel"}
     reads: dict[str, set[str]] = defaultdict(set)
     for rule in program.rules:

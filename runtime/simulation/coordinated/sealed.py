@@ -50,7 +50,10 @@ class SealedResults:
         )
 
     def _evaluate_all(self) -> set[Message] | None:
-        """Let all nodes take what the others have sent, until that stays the same."""
+        """Evaluate each node on the others' messages until the set of messages stops changing.
+
+        Return that set, or None if it still changes after `STEPS` passes.
+        """
         shadows = self._shadows.values()
         first = {e.message for one in shadows for e in one.journal.entries if e.what == "sent"}
         first |= {e.message for one in shadows for e in one.journal.entries if e.what == "skipped"}
@@ -87,7 +90,7 @@ class SealedResults:
 
     @staticmethod
     def _ends(shadow: Shadow) -> dict[str, list[tuple[int, Part]]]:
-        """Return the parts that the client of a node has ended, with their ticks, by input."""
+        """For each end-of-input collection, return the (tick, part) of each inserted row."""
         return {
             end.collection.name: [
                 (tick, _part(end.collection, row, [column.name for column in end.key]))

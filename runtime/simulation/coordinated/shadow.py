@@ -42,7 +42,10 @@ Rounds = dict[tuple[str, int], Round]
 
 
 class Shadow:
-    """The original of one node.  `make` returns an evaluator for a program at this node."""
+    """Runs the original program beside one coordinated node.
+
+    `make` creates an evaluator that runs a given program at this node.
+    """
 
     def __init__(
         self,
@@ -60,7 +63,9 @@ class Shadow:
         self.passed = 0
         """How many rows the rules have taken from inserted coordination."""
         self.missed: list[tuple[Event, bool]] = []
-        """Events that a snapshot has skipped, and whether they answer the node's own client."""
+        """The events that the node skipped when it installed a snapshot. Each has a flag that says
+        whether the event answers the node's own client.
+        """
         self.inputs: list[tuple[int, str, Row]] = []
         """All rows that have arrived, each with its tick.  Only a cluster with seals keeps them."""
         self.applied: dict[str, int] = {}
@@ -243,7 +248,7 @@ class Shadow:
     # ------------------------------------------------------------------ crashes
 
     def synced(self) -> None:
-        """Make the ticks so far safe, if the disk of the node has all of its writes."""
+        """If the node has synced all its writes, mark the shadow's ticks so far as durable, too."""
         if self.node.incarnation != self._incarnation or self.node.core.unsaved().unsynced:
             return
         self.journal.commit()
@@ -364,7 +369,10 @@ class Shadow:
             self._object("false plan:", names[0], None, text)
 
     def _effect(self, ticks: Sequence[Rows], now: float) -> set[tuple[str, Any]] | None:
-        """Return the rows and the events after some ticks, or None if one fails.  Undo them."""
+        """Run `ticks` on trial, and then restore the evaluator.
+
+        Return the events, the sent rows and the final rows, or None if a tick fails.
+        """
         evaluator, found = self._evaluator, set[tuple[str, Any]]()
         start = evaluator.snapshot()
         try:

@@ -43,7 +43,7 @@ class _Follower:
             for one in batch.before[role].collections
             if one.kind in ("input", "channel") and one.name in names
         }
-        """The rows that its rules should have got."""
+        """For each input and channel: the rows that the node's rules should have received."""
         self._late = {name: LATE + name.replace(".", "_") for name in self.taken}
         self._late = {name: late for name, late in self._late.items() if late in names}
         self._ends = {
@@ -53,7 +53,7 @@ class _Follower:
             if end.watermark or f"{INSERTED}rounds_input.passed" in names
         }
         self.has_other_ends = len(self._ends) < len(end_inputs(after))
-        """Whether a seal may wait for an end of its own."""
+        """Whether the node has further end-of-input collections, for which a seal may wait."""
         self._passed: dict[str, Any] = {}
         """For each watermark or end that has arrived: its greatest time."""
         self._emitted: dict[str, set[Row]] = {
@@ -198,7 +198,10 @@ class WindowJudge:
                     yield Objection("lost:", node, name, None, text)
 
     def _rows(self, node: str, collection: ir.Collection) -> tuple[set[Row], set[Row]] | None:
-        """Return the rows that count now, and all that were ever seen; None if that is unknown."""
+        """Return a collection's current rows, and all rows that it has ever shown.
+
+        Return None if they are unknown. For a collection of events, both sets have all rows so far.
+        """
         world, name = self._world, collection.name
         if collection.kind == "channel":
             taken = self._followers[node].taken.get(name)

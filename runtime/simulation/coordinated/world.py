@@ -124,7 +124,7 @@ class JudgedWorld(ServiceWorld):
         self._object(lasting)
 
     def _lasting(self) -> list[Objection]:
-        """Return the objections that stand during the whole second half of `PATIENCE`."""
+        """Run on, and return the objections that persist through the second half of `PATIENCE`."""
         start, last_tick, pause = self.now, self.ticks + MOST_TICKS, SECOND // 8
         lasting: list[Objection] = []
         while self.ticks < last_tick:
@@ -139,7 +139,7 @@ class JudgedWorld(ServiceWorld):
             if self.now - start >= PATIENCE:
                 return lasting
             self.run(self.now + pause, last_tick - self.ticks)
-            # An odd length keeps the pauses out of step with the timers.
+            # The odd maximum keeps the pauses from coinciding with the periods of timers.
             pause = min(2 * pause, 2 * SECOND + SECOND // 7)
         return []
 

@@ -94,7 +94,7 @@ def calls_alone(program: ir.Program) -> ir.Program:
 
 
 class _Listed(NamedTuple):
-    """A value that a step has read while it went through many rows of a table."""
+    """A value that a join step has read while it scanned many rows of a table."""
 
     table: str
     step: int
@@ -111,7 +111,7 @@ class _Reads:
         self._rules = {r.name: r for r in replica.program.rules if r.span.line}
         self._stopping = {rule.span for rule in self._rules.values() if rule.stop_after}
         self._listed: dict[tuple[int, int], str] = {}
-        """The columns of the calls' scratches that hold listed values, each with its table."""
+        """Maps each (scratch, column) that holds values from a table scan to the scanned table."""
 
     def warnings(self) -> Iterator[tuple[str, int, str]]:
         """Yield an operation, a line that it runs, and what makes that line slow."""
@@ -125,7 +125,10 @@ class _Reads:
                     yield name, line, text.format(line=line, table=table, when=when)
 
     def _occasions(self, rule: ir.Rule, planned: RulePlan) -> Iterator[tuple[str, str, list[Step]]]:
-        """Yield each operation that runs a rule, a text that says when, and the rule's steps."""
+        """Yield (operation, when, join steps) for each operation that runs `rule`.
+
+        `when` is a text for the warning, such as "in each call".
+        """
         service = self._service
         for path in filter(rule.head.startswith, _PATHS):
             names = (one for one in service.operations if rule.head.startswith(f"{path}{one}."))
@@ -141,7 +144,7 @@ class _Reads:
                     yield name, f"to keep {self._stored(planned.head)} up to date", delta.steps
 
     def _stored(self, relation: int) -> str:
-        """Return the table or the kept scratch that a relation holds; "" for any other."""
+        """Return the name of the table or kept scratch with this number in the plan, or ""."""
         spec = self._plan.relations[relation]
         name = spec.name.removeprefix(_VIEW)
         return name if name in self._service.collections and not spec.ephemeral else ""

@@ -31,13 +31,13 @@ from bloomish.runtime.simulation.explain.search import confirmed
 from bloomish.runtime.simulation.services.machine import Machine
 
 QUESTIONS = 3
-"""For how many questions about one operation a counterexample is sought."""
+"""For each operation, counterexamples are sought for at most this many prover questions."""
 EXAMPLE_STEPS, FIX_STEPS = 3_000_000, 5_000_000
-"""The solver's steps for all counterexamples of a service, and for all its fixes."""
+"""The budgets of solver steps for one service: for all counterexamples, and for all fixes."""
 UNFINISHED = "the search for a fix has used up its steps; `bloomish check --thorough` completes it"
 
 Share = Callable[[], AbstractContextManager[None]]
-"""A function that opens a block, which may spend a part of a budget."""
+"""Returns a context manager within which the solver may spend a part of its budget of steps."""
 
 
 def explain(service: Compiled) -> Explained:
@@ -155,7 +155,7 @@ class Explainer:
             return replace(found, advice=UNFINISHED)
 
     def _with_obstacle(self, found: Explanation, share: Share) -> Explanation:
-        """Add what keeps an operation from being free, whatever its declaration says."""
+        """Add the reason why an operation cannot be free, even if it is declared as ordered."""
         name, prover = found.operation.name, self._prover_of(found.operation.name)
         for table in stale_writes(prover.written, name):
             return replace(found, rule=prover.footprints.of(name).changes[table][0].rule)

@@ -22,9 +22,9 @@ from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 
 REPEATS = 200
-"""The greatest capacity that repeated calls try to reach."""
+"""Calls are repeated to reach a limit in the rules only if that limit is at most this large."""
 RENAMED = 20
-"""How many values of an example are made plainer."""
+"""When an example is shrunk, at most this many of its values are replaced by simpler ones."""
 STEPS, PAIRS = 25, 6
 """The invented calls that lead from state to state, and the pairs of calls tried in each."""
 
@@ -132,7 +132,7 @@ def _invented(machine: Machine, f: str, g: str) -> Iterator[Example]:
 
 
 def _like(machine: Machine, call: Call, model: Call | None, id: str) -> Invocation:
-    """Return a call with the arguments of a model, for the parameters that both have."""
+    """Return `call` with the arguments of the call `model`, for the parameters that both have."""
     columns = machine.schemas[call.operation].collection.columns
     theirs = machine.schemas[model.operation].collection.columns if model else ()
     given = dict(zip(theirs, model.args if model else (), strict=True))
@@ -196,7 +196,7 @@ def _plainer(value: object, taken: list[Any], numbers: list[int]) -> list[Any]:
 
 
 def _flat(example: Example) -> tuple[Any, ...]:
-    """Return all that is shown of an example."""
+    """Return all parts of an example that a report shows."""
     return (example.g.args, example.f.args, *example.state.values(), example.g.now, example.f.now)
 
 
@@ -209,7 +209,7 @@ def _values(whole: Any) -> list[Any]:
 
 
 def _with(whole: Any, old: object, new: object) -> Any:
-    """Return nested tuples and sets with one value in place of another."""
+    """Return `whole` with `old` replaced by `new`, also inside nested tuples and sets."""
     if isinstance(whole, (tuple, frozenset)):
         return type(whole)(_with(part, old, new) for part in whole)
     return new if type(whole) is type(old) and whole == old else whole

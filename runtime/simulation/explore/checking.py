@@ -74,7 +74,7 @@ STATES_OF_INPUT = 150
 RULES = 400
 """The most rules that are planned for one cluster, counted at each node."""
 SAMPLES = 10
-"""How many schedules of an input are followed to their end, if it has more states."""
+"""If an input exceeds the limit on states, this many of its schedules are run to their end."""
 PAIR = ("node-0", "node-1")
 
 
@@ -153,7 +153,10 @@ def _with_races(report: Report, clusters: Sequence[SimulatedCluster]) -> tuple[R
 
 
 def _with_causes(verdict: Verdict, race: Race, report: Report) -> Verdict:
-    """Add to a verdict the key races in other collections that rejected a row in its race."""
+    """Add to `verdict` the points of order that its race shows in other collections.
+
+    These are key races that have rejected a row in one of the two runs.
+    """
     new = (one for one in report.points if one.id in race.points and one not in verdict.points)
     flags = (Flag(point, (*point.entry, Hop(verdict.collection))) for point in new)
     return replace(verdict, flags=(*verdict.flags, *flags))
@@ -210,9 +213,9 @@ class Experiment:
         return taken
 
     def timeouts(self, known: Sequence[Race], ticks: int) -> list[Race]:
-        """Return races for the verdicts that have none yet, and that a timeout may decide.
+        """Search for races that depend on a timeout, for the verdicts that have no race yet.
 
-        The other search lets all timeouts pass.  Here, the longest one takes ten ticks.
+        The main search lets all timeouts expire. Here, the longest timeout takes ten ticks.
         """
         rules = [rule for member in self.cluster.members for rule in member.program.rules]
         timed = [rule for rule in rules if mentions(rule, ir.Now)]

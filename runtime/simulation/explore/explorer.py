@@ -143,7 +143,8 @@ class Explorer:
         # For some states only the moves of one node were tried.  Maps those states to that node.
         self._reduced: dict[int, int] = {}
         self._checked_version = 0
-        # The bits of all messages to each node, for the first `_masked` messages.
+        # For each node, a bit mask of the messages addressed to it. Only the first `_masked`
+        # messages are included so far.
         self._masks = [0] * len(nodes)
         self._masked = 0
         self._arrivals: dict[int, tuple[int, ...]] = {}
@@ -319,7 +320,7 @@ class Explorer:
     # -------------------------------------------------- which messages can be taken
 
     def _mask(self, node: int) -> int:
-        """Return the bits of all messages to a node."""
+        """Return a bit mask of all messages that are addressed to `node`."""
         while self._masked < len(self.messages):
             self._masks[self.messages[self._masked].receiver] |= 1 << self._masked
             self._masked += 1
@@ -467,8 +468,8 @@ class Explorer:
     def _take_trusted(self, number: int, state: GlobalState) -> bool:
         """Let a node take all its trusted messages in one tick, instead of trying all moves.
 
-        Return whether that was possible.  It is not if the node ticks anyway, or if a tick rejects
-        rows.  And the next state must be new, for the same reason as in `_expand`.
+        Return whether some node could do so. A node cannot if it ticks anyway, or if the tick
+        rejects rows. The next state must also be new, for the same reason as in `_expand`.
         """
         for node in self.space.nodes:
             local = self._local(state, node.index)

@@ -135,9 +135,9 @@ class NodeStep:
     sent: tuple[int, ...]
     violated: tuple[ReachedViolation, ...] = ()
     observed: tuple[Ticked | Crashed, ...] = ()
-    """What the claims about the cluster see of it."""
+    """The ticks and crashes in this step, as the claims about the cluster observe them."""
     batches: tuple[Batch, ...] = ()
-    """What it sends on FIFO channels.  `sent` has the other messages."""
+    """The messages that the tick sends on FIFO channels. `sent` has the other messages."""
     conflicts: tuple[Conflict, ...] = ()
 
 
@@ -408,7 +408,7 @@ class ExploredNode:
         return self._filled[state]
 
     def held(self, state: int, collection: str) -> Sequence[Row]:
-        """Return what a collection holds in a state; of events, all rows until then."""
+        """Return the rows of a collection in a state.  For events, return all rows so far."""
         observed = self.contents(state)
         if collection in (*observed, *self.at_rest, *self.events):
             return observed.get(collection, ())

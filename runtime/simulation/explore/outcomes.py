@@ -46,7 +46,7 @@ class Endings:
     outcomes: list[ExploredOutcome]
     """The different outcomes, in the order in which they were found."""
     restless: frozenset[tuple[str, str]]
-    """Collections, with their nodes, that some schedule changes for ever.  No outcome has them."""
+    """The (node, collection) pairs that change for ever in some schedule. Outcomes omit them."""
 
 
 def outcomes(space: StateSpace) -> list[ExploredOutcome]:
@@ -123,7 +123,7 @@ class ComparedReplicas:
     """What came out when the replicas in each outcome were compared."""
 
     apart: list[tuple[Disagreement, ExploredOutcome]] = field(default_factory=list)
-    """For each collection that did not converge: a difference, and where it is."""
+    """For each collection that did not converge: two differing replicas, and their outcome."""
     tested: set[str] = field(default_factory=set)
     """The collections that several nodes held at rest."""
 

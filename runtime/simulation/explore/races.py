@@ -59,13 +59,13 @@ NOISY = (
     Style("any", share=0.5, noise=0.5, hurry=0.5),
 )
 CONTRARY = (Style("oldest"), Style("newest"), Style("any"), Style("oldest", 1.0))
-"""The few styles in which the larger inputs of variations are run."""
+"""The few schedule styles that are tried on the larger inputs that `Variations` builds."""
 SILENCE = 12
 """The ticks for which a node hears nothing, to let a timeout of ten ticks pass."""
 LONGEST_DELAY = 29
-"""A slowing clock is at most 2 to this power seconds ahead, which is 17 years."""
+"""The clock of `slowing` is at most 2**LONGEST_DELAY seconds ahead, which is 17 years."""
 SIZES = (2, 4, 6, 3, 8)
-"""The numbers of rows of the inputs, in turn."""
+"""How many rows each random input has. The search cycles through these sizes."""
 INPUTS = 40
 """The most random inputs that one search tries."""
 MOVES_PER_TICK = 8
@@ -149,7 +149,7 @@ class Goal:
 
 
 def slowing(ticks: int) -> float:
-    """Let each tick come twice as late as the one before, so that short runs see timeouts."""
+    """Return the clock after `ticks` ticks. It grows exponentially, so short runs see timeouts."""
     return float(ticks + 2 ** min(ticks, LONGEST_DELAY))
 
 
@@ -168,7 +168,10 @@ def receivers(wires: Collection[str], cluster: SimulatedCluster) -> frozenset[No
 
 
 class RaceSearch:
-    """Searches in `part`, the rules on which some verdicts depend, and replays in `whole`."""
+    """Searches for races in `part`, and replays them in `whole`.
+
+    `part` is the cluster with only the rules on which the verdicts depend.
+    """
 
     def __init__(
         self,
@@ -225,7 +228,10 @@ class RaceSearch:
         return [*found, *self._races(goals, min(ticks // 3, ticks - self.ticks))]
 
     def _with_points(self, races: Sequence[Race], ticks: int) -> list[Race]:
-        """Replace each race that shows no point of order by one that does, unless too long."""
+        """Replace each race that shows no point of order by a race that shows one.
+
+        Keep the old race if the new one is more than about twice as long.
+        """
         bare = {race.collection: race.length for race in races if not race.points}
         goals = (one for one in self._of_verdicts if one.collection in bare and one.points)
         found = self._races([replace(goal, needs_a_point=True) for goal in goals], ticks)
@@ -286,7 +292,7 @@ class RaceSearch:
         return self._tried(left, trials, limit)
 
     def _varied(self, goals: Sequence[Goal], ticks: int) -> Iterator[Trial]:
-        """Let an input grow until the collections of the goals get rows.  Yield its variations."""
+        """Grow an input until the goals' collections get rows, then yield a trial per variation."""
         limit, variations = self.ticks + ticks, Variations(self.part)
         wanted = {name for goal in goals for _, name in goal.wanted}
 
@@ -415,13 +421,14 @@ class RaceSearch:
     def _shows(self, point: Point, first: Replayed, second: Replayed, is_alone: bool) -> bool:
         """Return whether two runs show the problem that a point of order warns of.
 
-        `is_alone` says that the point is the only one of the verdict whose collection differs.
+        `is_alone` is true if the verdict on the differing collection has no other point of order.
         """
         for node, head in heads_of(point, self.whole):
             wire = head.wire or head.name
             if point.kind == PointKind.KEY_RACE.value:
                 has_happened = self._conflicts(point, first, second)
-                # Behind `notin`, the first row for a key wins without any conflict.
+                # If a rule tests with `notin` that a key is new, the first row for the key wins
+                # without any conflict.
                 if not (first.has_faults or second.has_faults):
                     ends = first.end(node, head.name), second.end(node, head.name)
                     has_happened |= is_alone and ends[0] != ends[1]
@@ -444,7 +451,7 @@ class RaceSearch:
                 program = self.whole.member(node).program
                 if point.kind in REMOVING:
                     has_happened &= any(_removes(point, node, head, run) for run in (first, second))
-                if point.kind == PointKind.OVERWRITE.value:  # the old row may prevent a new one
+                if point.kind == PointKind.OVERWRITE.value:  # the old row may prevent a new row
                     reads_it = head.name in _feeding(program, point.rule)
                     has_happened |= reads_it and _compete(head, one[0] | other[0])
                 # On a cycle, the difference may last only in a table that the rule reads.
@@ -509,7 +516,10 @@ def _compete(head: ir.Collection, rows: frozenset[Key]) -> bool:
 
 
 def _removes(point: Point, node: str, head: ir.Collection, run: Replayed) -> bool:
-    """Return whether a run deletes a row of a table; for an overwrite, whether two rows compete."""
+    """Return whether a run deletes a row of `head`.
+
+    For an overwrite of a table with a key, return whether two rows have competed for one key.
+    """
     ever = run.ever(node, head.name)
     if point.kind == PointKind.DELETE_RACE.value or not any(one.key for one in head.columns):
         return ever != run.end(node, head.name)

@@ -30,7 +30,7 @@ class Replayed:
     """Each key conflict: its node, the collection with the key, and the collection of the rejected
     row."""
     futile: set[int] = field(default_factory=set)
-    """The ticks, by position, that got only timers and known rows, and have changed nothing."""
+    """The positions of the ticks that got only timers and known rows, and changed nothing."""
     rejected: dict[int, tuple[Conflict, ...]] = field(default_factory=dict)
     """The key conflicts of each tick, by position."""
     seconds: dict[int, float] = field(default_factory=dict)
@@ -39,7 +39,7 @@ class Replayed:
     """The channels that have lost a message."""
     crashed: set[str] = field(default_factory=set)
     hurried: set[int] = field(default_factory=set)
-    """The ticks, by position, in which a node got rows before it had finished with earlier ones."""
+    """The positions of the ticks in which a node got rows while it was busy with earlier rows."""
 
     @property
     def has_faults(self) -> bool:

@@ -95,7 +95,7 @@ class Walker(Explorer):
         self._at = 0
 
     def is_of_use(self, style: Style) -> bool:
-        """Return whether a style can give a schedule that the plainer styles do not."""
+        """Return whether `style` can produce a schedule that the simpler styles cannot."""
         if style.is_impatient:
             return bool(self.timers)
         has_channels = any(self.space.nodes[0].wires)
@@ -236,7 +236,10 @@ class Walker(Explorer):
         return sorted({m for m in (*standing, *self.timers) if self.messages[m].receiver == node})
 
     def _fired(self, message: int) -> int:
-        """Return the next firing of a timer whose number a rule reads, or else the same message."""
+        """If `message` is a timer whose firing number a rule reads, return its next firing.
+
+        Return any other message unchanged.
+        """
         if message not in self._numbered:
             return message
         self._firings[message] += 1

@@ -50,12 +50,12 @@ class WitnessTick:
     again: tuple[tuple[str, Row], ...]
     """Received rows that will arrive a second time."""
     sent: tuple[tuple[str, str, Row], ...]
-    """Receiver, collection, row."""
+    """The sent rows, each as (receiver, collection, row)."""
     crash: bool = False
     lost: bool = False
     """Do the rows never reach the node?"""
     is_hurried: bool = False
-    """Is it worth saying that the node has not finished with earlier rows?"""
+    """Whether the report should say that the node was still busy with earlier rows."""
     rejected: tuple[Conflict, ...] = ()
     seconds: float | None = None
     """The time since the node's start, if its rules read the time."""

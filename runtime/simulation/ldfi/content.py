@@ -15,7 +15,10 @@ Mark = TypeVar("Mark")
 
 @dataclass
 class TickContent(Generic[Mark]):
-    """What every collection holds in a tick.  Each row has a mark, which its user chooses."""
+    """The rows of every collection in one tick.
+
+    Each row has a mark of the caller's choice, such as the formula under which the row exists.
+    """
 
     time: int
     earlier: Sequence[TickContent[Mark]]
@@ -51,7 +54,7 @@ class TickContent(Generic[Mark]):
         return index
 
     def denied(self, atom: ir.Atom, values: Row) -> Collection[Row]:
-        """Return the rows that a negated atom denies, given the values of a match."""
+        """Return the rows that match a negated atom. `values` are its arguments other than `_`."""
         if len(values) == len(atom.args):
             return [values] if values in self.rows(atom.collection, atom.at) else []
         if not values:

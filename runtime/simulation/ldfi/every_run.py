@@ -149,7 +149,7 @@ class EveryRun:
         self.fired: set[str] = set()
         """The rules that derive something in some run."""
         self._next: defaultdict[Fact, list[int]] = defaultdict(list)
-        """The formulas of what was derived for the next tick."""
+        """For each row that is derived for the next tick: one formula per derivation."""
         for time in range(1, bounds.eot + 1):
             self.ticks.append(self._tick(time))
             rows = sum(map(len, self.ticks[-1].content.values()))
@@ -248,7 +248,10 @@ class EveryRun:
     def _matched(
         self, rule: CompiledRule, match: RuleMatch, tick: Tick, unless: frozenset[str] = frozenset()
     ) -> int:
-        """Return a literal that is true if the body matches.  Atoms of `unless` are ignored."""
+        """Return a literal that is true if the body matches.
+
+        Positive atoms that read a collection in `unless` in this tick are ignored.
+        """
         parts = [
             tick.marked(atom.collection, atom.at)[row]
             for atom, row in zip(rule.positive, match.rows, strict=True)
@@ -306,7 +309,10 @@ class EveryRun:
     def _derivations(
         self, stratum: Stratum, tick: Tick, heads: frozenset[str]
     ) -> dict[Fact, list[tuple[int, tuple[Fact, ...]]]]:
-        """Return for each row how it can be derived: a formula, and rows of the same stratum."""
+        """Return the derivations of each row.
+
+        A derivation is a formula, and the rows of the same stratum that it also needs.
+        """
         known = {(name, row): mark for name in heads for row, mark in tick.content[name].items()}
         for rule in stratum.rules:
             if rule.aggregates:  # aggregates read only earlier strata

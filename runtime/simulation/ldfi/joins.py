@@ -40,7 +40,7 @@ class RuleMatch(NamedTuple):
     node: object
     """The node at which the rule fired; None if the rule names none."""
     denied: tuple[Row, ...] = ()
-    """For each negated atom, the values that no row may have in the columns other than `_`."""
+    """For each negated atom: the values of its arguments other than `_`. No row may have them."""
 
 
 class Content(Protocol):

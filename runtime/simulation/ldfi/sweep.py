@@ -117,7 +117,7 @@ class SweepTick:
 
     time: int
     sent: tuple[tuple[str, str, str, Row, bool], ...]
-    """Sender, receiver, collection, row; and whether the message arrives."""
+    """Each message as (sender, receiver, collection, row, whether it arrives)."""
 
 
 @dataclass
@@ -336,7 +336,7 @@ class _Sweep:
     # ------------------------------------------------------------------ the end
 
     def final_state(self, receiver: int, local: int, arrivals: tuple[int, ...]) -> int:
-        """Run the last tick again, and return a number for what the judged collections hold.
+        """Run a node's last tick again, and return an id for the rows of its judged collections.
 
         The number of a node's state is not enough.  Views may depend on rows that exist only during
         the tick, and those are not part of the state.

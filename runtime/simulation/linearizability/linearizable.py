@@ -77,16 +77,19 @@ class DeadEnd:
     """An order that could not be completed."""
 
     state: str
-    """The state of the object after it."""
+    """The state of the object after this order."""
     order: tuple[ClientOperation, ...]
-    """Its last operations."""
+    """The last operations of the order."""
     placed: int
-    """The number of all its operations."""
+    """The number of operations in the whole order."""
 
 
 @dataclass(frozen=True)
 class Contradiction:
-    """Why there is no order: every order that explains the earlier answers fails at this one."""
+    """Why a history has no valid order.
+
+    Every order that explains the earlier answers fails at the answer of one operation.
+    """
 
     operation: ClientOperation
     concurrent: tuple[ClientOperation, ...]
@@ -198,14 +201,14 @@ def _find_contradiction(
 
 @dataclass(slots=True)
 class _Frame:
-    """One level of the search: which operations have a place, and what can come next."""
+    """One level of the search: which operations are already in the order, and which can follow."""
 
     first: int
-    """All operations of `completed` before this one have a place."""
+    """An index into `completed`. All operations before it are already in the order."""
     mask: int
-    """The bits of those after it that have a place."""
+    """A bit mask of the completed operations from `first` on that are already in the order."""
     used: int
-    """The bits of the open operations that have a place."""
+    """A bit mask of the operations of unknown outcome that are already in the order."""
     state: ObjectState
     choices: Iterator[int]
     placed: ClientOperation | None
@@ -304,7 +307,8 @@ class OrderSearch:
     def _choices(self, first: int, mask: int, used: int) -> Iterator[int]:
         """Yield the operations that can come next.
 
-        These are all without a place that were invoked before the next answer.
+        These are the operations that are not yet in the order, and that were invoked before the
+        next answer.
         """
         for number in self._concurrent[first]:
             if not mask >> (number - first) & 1:

@@ -153,13 +153,13 @@ class _Search:
         return "no"
 
     def _count(self, step: _ProcessStep, change: int) -> None:
-        """Update the counters when a step gets its place (-1) or loses it (1)."""
+        """Update the counters when `step` is added to the order (`change` is -1) or removed (1)."""
         if step.operation.outcome == "ok":
             self._needed[step.key, step.effect.needs] += change
         self._makers[step.key, step.effect.makes] += change
 
     def _leaves_too_soon(self, step: _ProcessStep, state: ObjectState) -> bool:
-        """Return whether another process still needs the state, and this step ends it for good."""
+        """Return whether another operation must still see `state`, and none can bring it back."""
         if step.key not in self._known or self._makers[step.key, state]:
             return False
         needed = self._needed[step.key, state]

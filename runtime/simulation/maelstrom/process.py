@@ -49,7 +49,7 @@ async def serve(spec: TargetSpec, evaluator: str = "auto", seed: int = 0) -> int
 
 
 class _Input:
-    """Passes on the messages in standard input, all that arrive together at once."""
+    """Reads messages from standard input. Messages that arrive together are passed on together."""
 
     def __init__(
         self, receive: Callable[[Iterable[Message]], None], ended: asyncio.Future[str]
@@ -61,7 +61,7 @@ class _Input:
         """The beginning of a line."""
 
     def start(self) -> None:
-        """Read whenever there is something."""
+        """Begin to read standard input whenever it has data."""
         try:
             self._loop.add_reader(STDIN, self._read)
         except PermissionError:  # standard input is a file, which is always readable
@@ -72,7 +72,7 @@ class _Input:
             continue
 
     def _read(self) -> bool:
-        """Pass on what is there.  Return whether more may come."""
+        """Read the available data, and pass on its messages. Return whether more may come."""
         data = os.read(STDIN, 1 << 20)
         *lines, self._rest = (self._rest + (data or b"\n")).split(b"\n")
         try:

@@ -42,7 +42,7 @@ class Clients:
 
 @dataclass(frozen=True)
 class Settings:
-    """The size and the speed of everything."""
+    """The size of a test, and the speed of its clients and its network."""
 
     nodes: int = 5
     latency: float = 0.005
@@ -152,7 +152,7 @@ class _Runner:
             self._done.problems.append("a node does not answer `topology` with `topology_ok`")
 
     async def _pass(self, name: str) -> None:
-        """Let a phase pass."""
+        """Sleep for the length of one phase, and then record that phase."""
         before = self._network.messages
         await asyncio.sleep(self._settings.seconds)
         self._done.phases.append(Phase(name, _now(), self._network.messages - before))
@@ -166,7 +166,10 @@ class _Runner:
                 self._done.problems.append(f"{node} does not answer the last request")
 
     async def _use(self, number: int) -> None:
-        """Let one client after the other ask a node, until all phases are over."""
+        """Send requests to one node until all phases are over.
+
+        After an unknown outcome, a new client takes over.
+        """
         settings, chance = self._settings, self._chance
         client, process = self._network.client(), number
         answers: list[Message] = []

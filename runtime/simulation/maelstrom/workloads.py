@@ -32,7 +32,10 @@ def _generate(chance: random.Random, number: int, answers: Sequence[Message]) ->
 
 
 def _adding(kind: str, field: str, values: Sequence[int] = ()) -> Clients:
-    """Return clients that read, and add one of these values, or a new one each time."""
+    """Return clients that either read or add a value.
+
+    The value is one of `values`. If there are none, it is a new number each time.
+    """
 
     def request(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
         if chance.random() < 0.5:
@@ -43,7 +46,7 @@ def _adding(kind: str, field: str, values: Sequence[int] = ()) -> Clients:
 
 
 def _kafka(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
-    """Send, or go on reading after what the last polls have returned."""
+    """Return a random request. A poll continues after the offsets that earlier polls returned."""
     following = dict.fromkeys("abc", 0)
     for answer in answers:
         for key, pairs in answer.get("msgs", {}).items():
@@ -60,7 +63,10 @@ def _kafka(chance: random.Random, number: int, answers: Sequence[Message]) -> Me
 
 
 def _registers(chance: random.Random, number: int, answers: Sequence[Message]) -> Message:
-    """Use a new key from time to time, because long histories take long to check."""
+    """Return a random read, write or cas.
+
+    The key changes every 100 requests, because long histories take long to check.
+    """
     key, value = number // 100, chance.randrange(5)
     match chance.randrange(3):
         case 0:

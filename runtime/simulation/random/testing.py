@@ -72,7 +72,7 @@ if TYPE_CHECKING:
     from bloomish.runtime.simulation.services.clients import SimulatedCall
 
 AFTER_JUMP = 8.0
-"""Seconds in which replicas compare their clocks anew, and fire their timers."""
+"""The last seconds of a `jump` are simulated, so that replicas compare clocks and fire timers."""
 
 
 class SimulatedRun:

@@ -42,10 +42,11 @@ lost."""
 PAUSE = SECOND // 10
 SESSIONS = 4
 RUSHES, RUSH = 2, 10
-"""How many escrow calls of a run are repeated by a crowd of clients, and how often each client
-repeats one."""
+"""RUSHES: how many escrow calls of a run are repeated by many clients at once. RUSH: how often each
+of these clients repeats the call.
+"""
 DOOMED, MOST_ATTEMPTS = 0.4, 100
-"""The share of rows that use up all their attempts, for tasks that have at most MOST_ATTEMPTS."""
+"""For a task with at most MOST_ATTEMPTS attempts, the share DOOMED of its rows fail every time."""
 
 
 @dataclass
@@ -303,7 +304,7 @@ class Clients:
         self._end(call, outcome)
 
     def _worked(self, node: str, key: str, task: str, row: tuple[Any, ...]) -> None:
-        """Return the result of a task, unless its function is to raise this time."""
+        """Simulate one attempt of a task: report either an invented result or a failure."""
         schema, declared = self._machine.schemas[task], self._machine.operations[task]
 
         def end() -> None:
@@ -402,7 +403,10 @@ class Clients:
             )
 
     def _rush(self, call: Call, node: str, left: int) -> None:
-        """Repeat a call while it succeeds, so that rights are granted, used up and recalled."""
+        """Repeat an escrow call while it succeeds, at most `left` times.
+
+        This makes the replicas grant, use up and recall rights.
+        """
 
         def ended() -> None:
             if isinstance(made.outcome, Ok) and left > 1:

@@ -13,8 +13,9 @@ from bloomish.runtime.simulation.services.machine import Call, Outcome
 
 Tables = Mapping[str, list[Row]]
 FEED = "the feed"
-"""A name beside the tables of a replica, for its stored changes.  It is absent if the replica has
-forgotten some."""
+"""The key under which `Tables` holds a replica's stored changes. The key is absent if the replica
+has forgotten some changes.
+"""
 
 
 class Finding(NamedTuple):
@@ -34,7 +35,7 @@ def same_rows(one: tuple[Row, ...], other: tuple[Row, ...]) -> bool:
 
 @dataclass(frozen=True)
 class Sight:
-    """What a replica had when it answered without the log."""
+    """The state that a replica read when it answered a call without waiting for the log."""
 
     position: int
     pending: tuple[Call, ...]
@@ -81,11 +82,13 @@ class Exchange:
     sight: Sight | None = None
     """None if the log gave the answer, or if it was remembered."""
     lost_session: bool = False
-    """Whether its session has given up calls that only an unreachable replica has."""
+    """Whether the call's session has given up earlier calls that only an unreachable replica
+    has.
+    """
     logged: float = float("inf")
     """The agreed time when the client stopped trying."""
     abandoned: bool = False
-    """Whether an attempt had no reply by then."""
+    """Whether an attempt still had no reply when the client stopped trying."""
 
     @property
     def has_failed(self) -> bool:
@@ -131,9 +134,9 @@ class ServiceHistory:
     rested: int = 0
     """The number of an event that happened before the final tables were read."""
     begun: dict[int, int] = field(default_factory=dict)
-    """For each position, an event before which no replica has run it."""
+    """For each log position: the number of an event before which no replica had run it."""
     times: dict[str, set[float]] = field(default_factory=dict)
-    """The times at which replicas have run a query, by its text."""
+    """Maps the text of a query to the times at which replicas have run it."""
 
     def note_time(self, query: Call) -> None:
         self.times.setdefault(str(query), set()).add(query.time)

@@ -28,10 +28,10 @@ SHARE_OF_ANY = 0.15
 """How often a call is chosen without testing that it succeeds, so that refusals are tested too."""
 SHARE_OF_QUERIES = 0.25
 PLENTY, SHARE_OF_PLENTY = (12, 100, 100), 0.4
-"""With escrow, some numbers are so large that each replica gets a share of them."""
+"""With escrow, a number is sometimes drawn from PLENTY, so that each replica gets some rights."""
 
 Link = tuple[str, tuple[tuple[int, int], ...]]
-"""A collection, and pairs of a parameter and the column that a rule compares it with."""
+"""A collection, and the (parameter, column) pairs that a rule compares with each other."""
 
 
 class Inventor:

@@ -61,7 +61,7 @@ class Verdict:
 
 
 class _Run(NamedTuple):
-    """A call that the log ran, and what one machine makes of it."""
+    """A call that the log ran, and its outcome when it is replayed on one machine."""
 
     position: int
     entry: Entry
@@ -106,7 +106,10 @@ def verdict_of(
 def service_model(
     machine: Machine, run: Callable[[State, Call], Outcome] | None = None
 ) -> ObjectModel:
-    """Return a service as one object.  An operation has a call, and its rows if they are known."""
+    """Return a service as a model for the linearizability checker.
+
+    The value of each operation is a pair: the call, and the rows of its answer (None if unknown).
+    """
     outcomes: dict[tuple[State, Call], Outcome] = {}
 
     def effect(operation: ClientOperation) -> Effect:
@@ -237,7 +240,7 @@ class _Replay:
                 yield from self._final(exchange, answer)
 
     def stale_rows(self) -> Iterator[Finding]:
-        """Check that no replica has answered by old rows of a stale table beyond its bound."""
+        """Check that no answer used rows of a stale table that were older than its bound allows."""
         for exchange in (one for one in self.history.exchanges if one.answer):
             if (sight := exchange.sight) is None:
                 continue
@@ -295,7 +298,7 @@ class _Replay:
     # ---------------------------------------------------------------- what clients see
 
     def _seen_by(self, exchange: Exchange) -> set[str] | None:
-        """Return the ids of the calls that an answer has seen.
+        """Return the ids of the calls whose effects were visible to the answer of `exchange`.
 
         Return None if the answer may be the remembered answer of an earlier attempt.
         """
@@ -342,7 +345,7 @@ class _Replay:
                     yield Finding("a latest query was stale", f"{query} missed {write.call}")
 
     def successes(self) -> Iterator[ClientOperation]:
-        """Yield the calls that have succeeded, or may have, with their spans of time."""
+        """Yield the calls that have succeeded, or may have, each with its begin and end time."""
         ordered = [
             (runs[0].position, self.by_id[id][0].begin)
             for id, runs in self.done.items()

@@ -99,7 +99,7 @@ class Outcome:
 
 
 Writes = dict[tuple[str, Any], tuple[Row, KeyWrites]]
-"""For each table and key: a row that names the key, and what happens to it."""
+"""Maps (table, key) to a row that has this key, and to the writes for the key."""
 
 
 class _Stratum(NamedTuple):
@@ -251,7 +251,10 @@ class Machine:
         return [name for name in self.of_kind("invariant") if reading.relation(name)]
 
     def stale_tables(self, operation: str) -> dict[str, float]:
-        """Return the stale tables that decide only the refusals of a call, with their bounds."""
+        """Return the stale tables that can affect only whether `operation` refuses a call.
+
+        Each table maps to its bound in seconds. For a query, return all stale tables that it reads.
+        """
         assert self.program.service is not None
         stale, declared = dict(self.program.service.stale), self.operations[operation]
         rules = [self.rules[name].rule for name in declared.rules]
@@ -372,7 +375,7 @@ class Machine:
         return State(tables), tuple(sorted(conflicts))
 
     def _blind_drop(self, rule: ir.Rule) -> ir.Rule | None:
-        """Return the rule that derives the keys of a blind drop; None for any other rule."""
+        """If `rule` drops rows by key alone, return a rule that derives these keys; else None."""
         if rule.op != "<-":
             return None
         size = len(self.schemas[rule.head].key_places)
@@ -386,7 +389,10 @@ class Machine:
         return None if rest else rule
 
     def _minted_columns(self) -> Iterator[tuple[str, int, str]]:
-        """Yield the minted key columns, with each text that comes before its ids."""
+        """Yield (table, column, prefix) for each key column whose new values are ids of calls.
+
+        `prefix` is a text that a rule puts before the id.
+        """
         for table in self.of_kind("table"):
             puts = [r for r in self.program.rules if self._table_of(r) == table and r.op != "<-"]
             for place in self.schemas[table].key_places:

@@ -35,7 +35,10 @@ def entries_of(
     skipped: Sequence[Any],
     results: Sequence[Any] = (),
 ) -> tuple[Entry, ...]:
-    """Return the entries of a turn, from the records of its calls and their ids with results."""
+    """Return the log entries of one round, given its bundled, executed and skipped calls.
+
+    `results` has (id, result) pairs. A call whose result says to retry it is left out.
+    """
     postponed = {id for id, result in results if result[0] == records.RETRY}
     entries = [Entry(pending_call(asked, row), agreed, bundled=True) for row in bundled]
     for row in (*ran, *skipped):
@@ -101,7 +104,7 @@ class Replicas:
         return tuple(pending_call(self.asked, row[-1]) for row in rows)
 
     def sight(self, node: str) -> Sight | None:
-        """Return what the last tick of a node has read outside the log."""
+        """Return the log position, pending calls and time that a node saw in its last tick."""
         time, moment = self._value(node, "local.now", 0.0), self.world.now / SECOND
         return Sight(self._position(node), self._pending(node), time, moment)
 
@@ -175,7 +178,10 @@ class Replicas:
                 self.world.insert(members[0], f"{SERVING}.{LOG}.{ADD}", [(node, disk)])
 
     def unsettled(self, position: int) -> str:
-        """Return what a running replica lacks to be at rest, with the log up to this position."""
+        """Return why some running replica is not at rest, or "" if all are.
+
+        Each replica must have applied the log up to `position`.
+        """
         for node in self._running(self.nodes):
             if not self.rows(node, f"{LOG}.voting"):
                 return f"{node} is no member"

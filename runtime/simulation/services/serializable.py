@@ -27,7 +27,7 @@ STATES, STATES_PER_CALL = 80_000, 20
 
 
 def serializable(machine: Machine, history: ServiceHistory) -> tuple[list[Finding], bool]:
-    """Return what no order explains, and whether the search has ended within its limit."""
+    """Return the violations, and whether the search for an order ended within its limit."""
     steps = list(_Steps(machine, history).all())
     model = ObjectModel("service", lambda _: machine.first, {"": lambda one: one.value}, str)
     search = OrderSearch(steps, model)
@@ -51,7 +51,7 @@ def _reading(fits: Callable[[State], bool]) -> Effect:
 
 
 class _Steps:
-    """What must find a place in the order."""
+    """The calls of a history as steps, for which the search must find one order."""
 
     def __init__(self, machine: Machine, history: ServiceHistory) -> None:
         self._machine, self._history = machine, history

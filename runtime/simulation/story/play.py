@@ -34,10 +34,10 @@ class Failure:
     """Something that must hold, and does not."""
 
     collection: str
-    """The collection that shows it, whatever the node and the rows are."""
+    """The collection in which the failure shows. It is the same for all nodes and rows."""
     text: str
     line: int = 0
-    """The line of the story that wants it; 0 if the program does."""
+    """The story line that states the expectation; 0 if the program itself states it."""
 
     def __str__(self) -> str:
         return self.text

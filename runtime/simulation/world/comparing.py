@@ -15,12 +15,12 @@ from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 POLL = round(PERIOD / 4 * SECOND)
 """The time between two checks for rows to sum."""
 ROUND_TRIP = SECOND // 500
-"""The time between the two questions of a meeting."""
+"""The time between the two requests that bring the members' logs to one position."""
 
 
 @dataclass
 class Comparing:
-    """The checksums of one replica, between two of its starts."""
+    """Compares the checksums of one replica, from its start until its next restart."""
 
     node: SimulatedNode
     answering: Callable[[Iterable[str]], list[SimulatedNode]]
@@ -31,7 +31,7 @@ class Comparing:
     asked: float = 0.0
 
     def look(self, now: int) -> None:
-        """Sum and compare what is due."""
+        """Compute the checksums that are due, and compare them with those of the other members."""
         core, seconds = self.node.core, now / SECOND
         if core.checksums.look(seconds):
             self.wake(self.node)

@@ -24,7 +24,7 @@ OF_TYPE: Mapping[str, tuple[type, ...]] = {
 }
 
 TURN = "turn"
-"""Asks for an int that picks one of several choices, or the length of a list."""
+"""A pseudo type name. Its value is an int that picks one of several choices, or a list's length."""
 
 PlainValues = Callable[[ir.PlainName], object]
 """Returns a value of a plain type."""
@@ -66,7 +66,10 @@ def made_up(kind: ir.Type, plain: PlainValues, carriers: Mapping[str, ir.Type]) 
 def drawn_values(
     nodes: Sequence[str], constants: Collection[object], chance: random.Random, number: int
 ) -> PlainValues:
-    """Draw from few values, so that rows often share some.  `number` is the number of the row."""
+    """Return a function that draws from a few values, so that rows often share some.
+
+    `number` is the number of the row.
+    """
 
     def draw(name: ir.PlainName) -> object:
         known = constants_of_type(name, constants)
@@ -96,7 +99,10 @@ def near_values(
     chance: random.Random,
     numbers: Sequence[int],
 ) -> PlainValues:
-    """Draw from the constants, or else from `numbers`.  Most other types get one of two values."""
+    """Return a function that draws one of the `constants`, or else a small value.
+
+    A number is drawn from `numbers`. Most other types get one of two values.
+    """
 
     def draw(name: ir.PlainName) -> object:
         known = constants_of_type(name, constants)

@@ -46,7 +46,10 @@ def with_probes(program: ir.Program) -> ir.Program:
 
 
 def judging_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
-    """Return the rules of all invariants, and of the views through which they look."""
+    """Return the rules of all invariants.
+
+    If such a rule has no `premises`, also return the rules of the scratches that it reads.
+    """
     kinds = {collection.name: collection.kind for collection in program.collections}
     found: dict[str, ir.Rule] = {}
     heads = [name for name, kind in kinds.items() if kind == "invariant"]

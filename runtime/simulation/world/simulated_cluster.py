@@ -64,7 +64,7 @@ class SimulatedCluster:
     """The Dedalus program of all nodes together."""
     declared: Roles | None = None
     judge: Judge | None = None
-    """What evaluates the claims about the cluster, if runs test any: see `with_claims`."""
+    """Evaluates the claims about the cluster; None if runs test no claims. See `with_claims`."""
     original: Original | None = None
     """The program before its coordination was inserted, if runs are compared with it."""
     batch: Batch | None = None
@@ -133,7 +133,10 @@ class SimulatedCluster:
 
     @cached_property
     def results(self) -> ResultWatcher:
-        """What the functions have returned in the present run.  All runs share their plans."""
+        """Records what the user's functions return in the current run.
+
+        There is one watcher for all runs, because the runs share their plans.
+        """
         return ResultWatcher()
 
     @cached_property

@@ -70,7 +70,7 @@ class SimulatedNode:
         self.commits_series = self.core.commits_series
         self._command_steps = command_steps(program)
         self._has_half = False
-        """Whether the disk has only the first steps of a command."""
+        """Whether the disk holds only the first ticks of a command that takes several ticks."""
         self.ever_suspended: dict[str, TickFailed] = {}
         """The views that the node has suspended at some time, each with its first failure."""
         self._fresh = self.evaluator.snapshot()

@@ -1,6 +1,7 @@
 """Notices a function of the user's that gives two results for the same arguments.
 
-Replicas call it one after the other, so they would differ.  No function is called an extra time.
+Each replica calls such a function for itself, so the replicas would differ. The check never calls a
+function an extra time.
 """
 
 from __future__ import annotations

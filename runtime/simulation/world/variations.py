@@ -89,7 +89,10 @@ class Variations:
         yield from (varied for _, varied in sorted(found, key=lambda one: one[0]))
 
     def _values(self, maker: RowMaker, column: int) -> Iterator[list[PlainValues]]:
-        """Yield the values of a column for each of its variations, the most promising first."""
+        """For each variation of a column, yield one value function per added row.
+
+        The most promising variations come first.
+        """
         constants = maker.constants[column].values
         others = [numbered_values(self._nodes, constants, 1 + n) for n in range(OTHERS)]
         yield others[:1]
@@ -112,7 +115,10 @@ class Variations:
             yield Draft(draft.maker, tuple(columns))
 
     def _extreme(self, sign: int, otherwise: PlainValues) -> PlainValues:
-        """Take a value beyond all constants of the rules, if the type has one."""
+        """Return a function that gives a value beyond all constants of the rules.
+
+        For a type that has no such value, it calls `otherwise`.
+        """
 
         def take(name: ir.PlainName) -> object:
             if name in ("int", "float", "Any"):

@@ -39,7 +39,9 @@ from bloomish.runtime.simulation.world.rising_times import ROWS, RisingTimes
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
 
 NUMBERS = ((1, 1, 2), (0, 1), (1, 1, 2), (0, 1, 2), (0, 1), (100, 101), (-1, 0, 1, 2, 3, 100))
-"""The numbers of one collection.  Some rules start to count at 0, and some wait for a limit."""
+"""Each collection draws its numbers from one of these pools. Some rules start to count at 0, and
+some wait for a limit.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +86,7 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
         moments = (chance.randrange(horizon) for _ in count())
         marks = [*_watermarks(cluster, times, 2 * rows, moments)]
     ends = end_of_input_inserts(cluster, inserts, horizon)
-    # Repeat the ends for nodes that were down, so that all results can be judged.
+    # Send the end-of-input rows again for nodes that were down, so that all results can be judged.
     if cluster.batch is not None:
         ends += [replace(one, time=2 * horizon + 1) for one in ends]
     inserts = sorted([*inserts, *marks], key=lambda one: (one.time, one.node, one.collection))
@@ -218,7 +220,7 @@ class RowMaker:
         return tuple(row)
 
     def numbered(self, number: int, all_numbers: bool) -> Iterator[tuple[Collection[object], int]]:
-        """Yield for each column its constants, and the index of the value for row `number`."""
+        """For each column, yield its constants and the index of its value in row `number`."""
         columns = self.collection.columns
         key = promised_key(self.collection)
         rest = number
@@ -237,7 +239,7 @@ class RowMaker:
 
 
 def promised_key(collection: ir.Collection) -> tuple[int, ...]:
-    """Return the columns that may not agree in two different rows; () if any two rows may come.
+    """Return the key columns, in which a client's rows must differ; () if any rows are allowed.
 
     Rows that differ only in lattices do not contradict each other, because they are merged.
     """

@@ -85,12 +85,12 @@ class Violation:
 
     @property
     def what(self) -> str:
-        """What does not hold, without the node and the time."""
+        """The violation as text, without the node and the time."""
         return self._text("")
 
     @property
     def property(self) -> tuple[str, str]:
-        """What does not hold, whatever the node, the row and the time are."""
+        """Identifies the violated property, independently of the node, the row and the time."""
         return self.kind, self.collection
 
     def __str__(self) -> str:
@@ -329,7 +329,7 @@ class World:
             self._tick(node)
 
     def _tick(self, node: SimulatedNode) -> None:
-        """Take a tick, and all that are committed together with it."""
+        """Take a tick, and all further ticks that are committed together with it."""
         for count in range(1, 2 * SERIES_TICKS + 1):
             again = self._take_tick(node)
             if not (again and node.commits_series):
