@@ -369,7 +369,7 @@ async def serve(
 
 
 def _end_process_soon(status: int) -> None:
-    """Keep Python from waiting for good for the threads and coroutines that tasks have begun."""
+    """End the process after `LINGER` seconds, even if threads or coroutines of tasks still run."""
     timer = threading.Timer(LINGER, os._exit, (status,))
     timer.daemon = True
     timer.start()

@@ -78,7 +78,10 @@ SET_META = f"INSERT OR REPLACE INTO {_META} VALUES (?, ?)"
 
 
 class Omitted(NamedTuple):
-    """Rows of the last commit that the file lacks, because a journal removes them: `moving.py`."""
+    """Rows that were never written to SQLite, because the next journal removes them anyway.
+
+    They still belong to the file's last commit.  See `moving.py`.
+    """
 
     until: int
     """The number of the commit by which the journal has removed these rows."""
@@ -103,8 +106,8 @@ def insert_rows(
 ) -> None:
     """Insert rows into the table with this quoted name, with few statements, for speed.
 
-    After a failure, the caller must undo its transaction.  A plain INSERT could undo only itself,
-    and would save each page in a temporary file for that.
+    After a failure, the caller must roll back its transaction.  A plain INSERT would undo its own
+    rows, but for that SQLite would save each page in a temporary file.
     """
     width = len(rows[0]) if rows else 1
     most, one = max(PARAMETERS // width, 1), f"({', '.join('?' * width)})"

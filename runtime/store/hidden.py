@@ -47,7 +47,10 @@ Cells = Sequence[tuple[Any, Any]]
 
 @dataclass(frozen=True)
 class _Move:
-    """Where the columns of a table come from.  Without a `target`, the whole table is hidden."""
+    """Says where each column of a table comes from when the version changes.
+
+    Without a `target`, the whole table is hidden.
+    """
 
     stored: ir.Collection | None
     part: HiddenPart | None
@@ -73,7 +76,7 @@ class _Move:
 
     @property
     def leaving(self) -> list[int]:
-        """The places of the columns that are hidden afterwards."""
+        """The positions of the columns that are hidden after the change."""
         return [place for place in range(len(self.columns)) if place not in self.places]
 
 

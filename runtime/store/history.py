@@ -46,9 +46,9 @@ def with_past_version(old: ir.Program, new: ir.Program, tables: Tables) -> dict[
 
 
 def misread_rows(writer: ir.Program | None, new: ir.Program, tables: Tables) -> Iterator[str]:
-    """Yield why the rows of a version would mean something else to a new one.
+    """Yield each reason why the program `new` might misread the rows that `writer` stored.
 
-    An export does not say which version has written it.
+    `writer` is None for an export, which does not say which version has written it.
     """
     if not (mark := rules_mark(new)):
         return

@@ -94,7 +94,10 @@ class Recovered:
 
 
 def _in_file(place: Place, content: bytes, first: int) -> tuple[Place, int]:
-    """Return where a file has a long value of a commit that begins at `first`, and its checksum."""
+    """Return the position of a long value in the file, and the value's checksum.
+
+    `place` is its position within `content`, a commit that begins at the offset `first`.
+    """
     start, end, form = place
     return Place(first + start, first + end, form), crc32(memoryview(content)[start:end])
 
@@ -139,8 +142,8 @@ class Journal:
     def early_room(self) -> int:
         """How many more bytes may be committed before the other journal's rows should be in SQLite.
 
-        The last quarter of `ROOM` is reserved for SQLite's own commit.  A little is always left, or
-        else one small commit would have to finish a move that is late.
+        The last quarter of `ROOM` is reserved for SQLite's own commit.  The result is never 0, or
+        else one small commit would have to do all the remaining work of a late move.
         """
         return max(self.room - ROOM // 4, ROOM // 64)
 

@@ -19,7 +19,7 @@ class LazyRows:
 
     steps: Callable[[], Iterable[list[Row]]]
     stored_as: str = ""
-    """The table of a store that has exactly these rows, or ""."""
+    """The name of the store's table that holds exactly these rows, or ""."""
     held: Held | None = None
 
     @staticmethod
@@ -70,7 +70,7 @@ class Rearranged:
 
 
 def rearranged(rows: Iterable[Row], places: Sequence[int | None], constants: Row) -> Rearranged:
-    """Return rows with other columns.  If they were rearranged before, that takes one step."""
+    """Return `rows` with other columns.  Two rearrangements in a row are merged into one."""
     if not isinstance(rows, Rearranged):
         return Rearranged(rows, places, constants)
     cells = [

@@ -131,10 +131,10 @@ def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
 
 def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
-    """Yield why an older backup would get other rows than the cluster has got.
+    """Yield each reason why restoring an older backup would migrate its rows differently.
 
-    A restore knows only the new source.  It takes the migrations in their order there, and drops a
-    declared table only if the source lacks it.
+    A restore knows only the new source.  It runs the migrations in the order of that source, and
+    drops a declared table only if the source lacks it.
     """
 
     def tables(migration: ir.Migration) -> set[str]:
@@ -199,7 +199,10 @@ def _names(program: ir.Program) -> set[str]:
 
 
 class _Migrating:
-    """The tables between two migrations.  Without `tables`, it follows only their shapes."""
+    """The tables while migrations are applied one by one.
+
+    Without `tables`, it tracks only their columns, and no rows.
+    """
 
     def __init__(
         self,

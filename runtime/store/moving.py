@@ -30,8 +30,8 @@ PATIENCE, BRIEF_PATIENCE = 2.0, 0.5
 costs less than hurrying a move that began late.
 """
 AHEAD = 8
-"""Steps that only prepare a move count this many times in the budget.  So they end early, and leave
-time for SQLite.
+"""A step that only prepares a move counts as this many steps when the work is paced.  So the
+preparation ends early, and leaves time for SQLite.
 """
 
 
@@ -48,7 +48,7 @@ class Moving:
         """How many steps are left."""
         self._written = self._commits = self._hurried_at = 0
         self._owed = 0
-        """The weight of the commits for which no steps have been taken yet."""
+        """The bytes of the commits for which no steps of the move have been taken yet."""
         self._share: Future[None] | None = None
         self._is_written = False
         """Whether SQLite has all changes, and the journal is not empty yet."""
@@ -80,7 +80,10 @@ class Moving:
         return self._later.find(serial)
 
     def _omit(self, changes: NetChanges, later: Journal) -> Generator[None, None, Omitted | None]:
-        """Remove the rows with long values that the later journal has removed so far."""
+        """Drop from `changes` the rows with long values that the `later` journal has removed.
+
+        Return the dropped rows, or None if there are none.
+        """
         ahead = NetChanges(self._database.tables, later.find, only_long=True)
         contents = later.contents[:]
         self._left = AHEAD * len(contents)
@@ -111,7 +114,7 @@ class Moving:
         return self._share is not None and not self._share.done()
 
     def go_on(self, written: int, room: int, in_thread: bool) -> None:
-        """Take the steps that a commit of `written` bytes owes.
+        """Do the part of the move that is due after a commit of `written` bytes.
 
         The steps are paced so that all are done when `room` more bytes have been committed.
 

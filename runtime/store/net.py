@@ -43,7 +43,7 @@ class NetInPython:
         return sum(sum(map(any, rows.values())) for rows in self._rows.values())
 
     def part(self, few: int) -> bytes:
-        """Return the changes of the next few keys of one table, or nothing at the end."""
+        """Remove and return the changes of up to `few` keys of one table; b"" at the end."""
         for name, rows in self._rows.items():
             pairs: list[list[Row | None]] = []
             while rows and len(pairs) < few:

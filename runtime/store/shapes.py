@@ -66,7 +66,7 @@ def old_name(table: ir.Collection, before: Collection[str]) -> str:
 
 
 def taken_names(before: Mapping[str, ir.Collection], new: ir.Program) -> Iterator[str]:
-    """Yield a problem for each table that is renamed from a name still in use, as in a swap."""
+    """Yield a problem for each renamed table whose old name is still in use, as in a swap."""
     after = durable_tables(new)
     for name, table in after.items():
         former = old_name(table, ())

@@ -88,8 +88,8 @@ class Store:
     `apply` keeps changes in memory, and `commit` writes them.  `start_commit` does that while the
     caller goes on.
 
-    `own` are tables of bloomish itself.  A file that was written without them gets them.
-    `number` is that of the last commit of the file that this new one replaces.
+    `own` are tables of bloomish itself.  They are added to a file that lacks them.  If this store
+    is new and replaces another one, `number` is the last commit number of that store.
     """
 
     def __init__(
@@ -115,7 +115,9 @@ class Store:
         self._moving: Moving | None = None
         """The move of the other journal's contents to SQLite, if one is under way."""
         self._unmoved = 0
-        """The weight of the last commit, until `move` has taken its share of the steps."""
+        """The journal space that the last commit used.  `move` does work in proportion to it, and
+        resets it.
+        """
         self._must_rewrite = False
         self._rewriting: Future[None] | None = None
         """The job that writes the SQLite file anew, or truncates its log.  Meanwhile, the journal
@@ -123,7 +125,7 @@ class Store:
         self._is_erasing = False
         """Whether the job `_rewriting` serves `erase`."""
         self._was_copied = False
-        """Whether a copy has kept SQLite from cutting its log."""
+        """Whether an open copy has kept SQLite from truncating its write-ahead log."""
         self._new_tables: Postponed | None = None
         """The job that writes the tables of a new program.  Until it ends, the journal takes all
         commits."""
@@ -263,7 +265,10 @@ class Store:
         return self._slow_syncs.bit_count() > 4
 
     def start_commit(self) -> int:
-        """Begin to commit.  Return a file that is readable when `finish_commit` need not wait."""
+        """Begin a commit, and sync it in another thread.
+
+        Return a file descriptor that becomes readable once `finish_commit` would not block.
+        """
         assert self._syncing is None, "one commit at a time"
         written = self._write()
         try:
@@ -350,10 +355,10 @@ class Store:
         return bool(self._unmoved)
 
     def move(self, in_thread: bool = False) -> None:
-        """Move the last commit's share of a full journal to SQLite, or raise StoreError.
+        """Move a part of the full journal to SQLite, in proportion to the size of the last commit.
 
         Call this after the answers that waited for the commit have left.  Otherwise the next commit
-        does this work. A failure `in_thread` is raised by a later call.
+        does this work.  Raise StoreError on a failure; with `in_thread`, a later call raises it.
         """
         weight, self._unmoved = self._unmoved, 0
         if weight and self._moving is not None:
@@ -486,10 +491,11 @@ class Store:
         notes: Mapping[str, str],
         later: bool = False,
     ) -> None:
-        """Go on with another program, and with the tables that `convert` makes of the present ones.
+        """Switch the store to another program.  `convert` makes the new tables from the old ones.
 
         A crash leaves the old tables or the new ones.  After a failure, only `close` may follow.
-        With `later`, `tidy` writes them, and after a crash `finish_rewrite` must do that.
+        With `later`, the tables are written by later calls of `tidy`, or by `finish_rewrite` after
+        a crash.
         """
         self.empty_journals()
         if self._pending or self._has_unsynced:
@@ -515,8 +521,8 @@ class Store:
     ) -> None:
         """Make this the store of another node, with these rows and only these notes.
 
-        A table that gets its own `lazy_rows` is not written.  The next commits come `after` the
-        last one of a store that this one will replace.
+        A table is not rewritten if `rows` has this store's own `lazy_rows` for it.  `after` is the
+        last commit number of the store that this one will replace; new commits get higher numbers.
         """
         self.empty_journals()
         commit = commit_of(address, self._last._replace(number=max(self._last.number, after)))

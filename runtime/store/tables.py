@@ -98,9 +98,11 @@ class StoredTable:
         progress: Callable[[int], None],
         error: Callable[[str], Exception],
     ) -> _engine.Pages:
-        """Return the engine's reader of this table.  `tree` also has the number of its first page.
+        """Return the engine's reader of this table.
 
-        It raises an `error` for a value that does not fit its column.
+        `tree` is a function that reads pages, and the number of the table's first page.
+
+        The reader raises `error(text)` for a value that does not fit its column.
         """
 
         def read(column: SqlColumn, value: object) -> object:
@@ -224,7 +226,7 @@ def row_key(collection: ir.Collection) -> Callable[[Row], object]:
     """Return the function that returns the key of a row."""
     keys = _keys(collection)
     if not keys:
-        return lambda row: ()  # lattices alone are one row
+        return lambda row: ()  # a table of only lattices has one row
     of_row = itemgetter(*keys)
     if all(collection.columns[place].type in _EXACT for place in keys):
         return of_row

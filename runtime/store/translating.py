@@ -25,7 +25,7 @@ class SqlChanges(NamedTuple):
     removed: list[SqlRow]
     added: list[SqlRow]
     digest: int
-    """What they add to the table's digest."""
+    """The amount that these changes add to the table's digest."""
 
 
 class Translator:

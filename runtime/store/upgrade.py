@@ -66,7 +66,7 @@ log = logging.getLogger("bloomish.store")
 OFFERED = "offered"
 """The note with the versions of the program that a replica has offered to its log."""
 TIME, BATCHES = f"{SERVING}.agreed", f"{SERVING}.batches"
-"""The tables of a service with the time of its log, and with the batches of its ids."""
+"""Two tables of a service: the agreed time of its log, and the batches of its call ids."""
 Migrate = Callable[[ir.Program, Tables], tuple[ir.Program, Tables]]
 """Takes the program and the rows of a store, and returns them after the new migrations."""
 
@@ -226,7 +226,7 @@ def _migrate(
     except sqlite3.Error as fault:
         raise store_error(path, fault) from fault
     if not old.number:
-        path.with_suffix(".mark").unlink(missing_ok=True)  # the new file has another commit 0
+        path.with_suffix(".mark").unlink(missing_ok=True)  # the new file's commit 0 differs
     replace_store(path, address, program, values, own, rows, old.number, {})
 
 
@@ -389,7 +389,10 @@ def _check_shapes(old: ir.Program, new: ir.Program, path: Path) -> None:
 
 
 def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
-    """Yield what the new program would lose: remembered keys, digits, or hidden rows."""
+    """Yield each thing that the new program would lose.
+
+    It may lose remembered idempotency keys, digits of numbers, or rows that a rollback has hidden.
+    """
     goes_back = is_rollback(old, new, tables)
     yield from hidden_conflicts(old, new, tables, goes_back)
     if goes_back:

@@ -11,7 +11,9 @@ from collections.abc import Iterator
 from bloomish import ir
 
 MODULES = ("bloomish.programs.streams:Closing", "bloomish.programs.streams:Marking")
-"""The inserted modules that are told how far a rule may emit, and what a producer may promise."""
+"""Two inserted modules: one limits the windows that a rule may emit, and one limits what a producer
+may promise.
+"""
 
 
 def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:

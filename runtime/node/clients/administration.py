@@ -32,7 +32,7 @@ from bloomish.runtime.node.step.upkeep import Upkeep
 
 
 class Administration:
-    """What one node tells about itself, and what an operator can do to it."""
+    """Answers an operator's requests to one node: status queries and commands."""
 
     def __init__(
         self,
@@ -45,7 +45,7 @@ class Administration:
         recorder: Recorder | None,
     ) -> None:
         self.running_tasks = Counter[str]()
-        """How many functions of each task of a service run."""
+        """For each task of a service: how many calls of its function are running."""
         self.checksum_seconds = 0.0
         """The processor time that the node has spent on checksums."""
         self._program, self._node, self._loop, self._clients = program, node, loop, clients
@@ -163,7 +163,7 @@ class Administration:
     def _withheld(
         self, client: ClientConnection, request: int, call: str, caller: str, error: str
     ) -> None:
-        """Log an error that the HTTP API has kept from a caller, if the log may show rows."""
+        """Log an error that the HTTP API has hidden from a caller, but only with `--log-rows`."""
         if (context := self._node.transport.context).log_rows:
             line = " ".join(f"{call} of the caller {caller!r} has ended with: {error}".split())
             context.log.warning("%s", visible(line))
@@ -205,13 +205,17 @@ class Administration:
         self._loop.wake()
 
     def _introduce(self, client: ClientConnection, request: int, replica: str, disk: str) -> None:
-        """Exchange the names of disks with another replica."""
+        """Tell another replica the name of this node's disk, and note the name of its disk."""
         if self._node.founding is None:
             raise RequestError("this node keeps no log")
         reply(client, request, self._node.founding.introduced(replica, disk))
 
     def _beginning(self, client: ClientConnection, request: int, order: str, *more: Any) -> None:
-        """Report the state of a replica's first start, or pass an order on to `waiting.py`."""
+        """Answer a request about the founding of a log.
+
+        The order "state" gets the reply "waiting", "founding" or "begun".  Any other order calls
+        the method of that name in `waiting.py`.
+        """
         if (founding := self._node.founding) is None:
             return reply(client, request, "")
         waiting = founding.waiting
@@ -230,5 +234,8 @@ class Administration:
         return self._clients.replies.reply_later(client, request, obey())
 
     def _origin(self, client: ClientConnection, request: int) -> None:
-        """Reply with the node's `Origin`.  An earlier WELCOME may not have had the identity yet."""
+        """Reply with the node's `Origin`.
+
+        The WELCOME message also has it, but may have been sent before the cluster had an identity.
+        """
         reply(client, request, self._node.transport.context.origin._asdict())

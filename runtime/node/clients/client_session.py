@@ -27,7 +27,7 @@ _REPLY, _ANSWERS = int(Kind.REPLY), int(Kind.ANSWERS)  # a member of an Enum tak
 
 
 class ClientSession:
-    """The requests of one client that have an effect, over all its connections."""
+    """One client's state-changing requests and their answers, across all its connections."""
 
     def __init__(
         self, client: ClientConnection, count_open: Callable[[ClientSession], int] = lambda _: 0
@@ -42,7 +42,7 @@ class ClientSession:
         self.taken = 0
         """Number of the last request that was taken."""
         self.forgetting: asyncio.TimerHandle | None = None
-        """Ends the session if its client does not come back."""
+        """The timer that ends the session if its client does not reconnect."""
         self._timeouts: deque[tuple[int, float]] = deque(maxlen=TIMEOUTS)
         """The client's time-outs, as pairs: the number of the first request to which a time-out
         applies, and its seconds.
@@ -72,11 +72,11 @@ class ClientSession:
         return next((time for first, time in reversed(self._timeouts) if first < request), LONGEST)
 
     def send(self, body: bytes) -> None:
-        """Send an answer with the others of this turn of the event loop."""
+        """Queue an answer.  All answers of one turn of the event loop are sent together."""
         self.send_all((body,), at_once=False)
 
     def send_all(self, bodies: Sequence[bytes], at_once: bool = True) -> None:
-        """Send answers, and keep them."""
+        """Send answers, and keep them until the client confirms them."""
         if self.client is not None and at_once:
             self.client.send_all(bodies)
         elif self.client is not None:
@@ -96,7 +96,10 @@ class ClientSession:
                 self.send_all([_reply(output, *one) for one in zip(numbers, rows, strict=True)])
 
     def _next_answers(self) -> tuple[str, list[int], list[bytes]]:
-        """Take and pack the first answers of one output: as many as one message should have."""
+        """Take from `unsent` as many answers of one output as fit into a message.
+
+        Return the output, the numbers of the requests, and the packed rows.
+        """
         unsent, numbers, rows, size = self.unsent, [], list[bytes](), 0
         output = unsent[0][0]
         while unsent and unsent[0][0] == output:
@@ -109,9 +112,12 @@ class ClientSession:
         return output, numbers, rows
 
     def keep(self, bodies: Sequence[bytes], confirmed: int = 0) -> None:
-        """Keep answers until the client confirms them.  It may have `confirmed` some already.
+        """Keep answers until the client confirms them.
 
-        A confirmation may wait behind many questions.  So old answers are forgotten without one.
+        `confirmed` is how many answers the client has confirmed so far, or 0 if that is not known.
+
+        A confirmation may be queued behind many questions.  So beyond `UNCONFIRMED` bytes, the
+        oldest answers are forgotten without a confirmation.
         """
         if self.name:
             self._unconfirmed += bodies

@@ -24,9 +24,9 @@ SAVE_EVERY = 10.0
 
 
 class Wish(NamedTuple):
-    """A follower's request to a replica.
+    """The request that `bloomish backup --follow` sends to a replica.
 
-    The slots and the moment are valid only for the named `cluster`.
+    The slot numbers and `moment` are valid only for the cluster that `cluster` names.
     """
 
     reader: str
@@ -42,13 +42,15 @@ class Wish(NamedTuple):
 
 
 class Report(NamedTuple):
-    """What a replica answers."""
+    """A replica's answer to a `Wish`."""
 
     cluster: str
     salt: str
     clock: float
     leads: bool
-    """The replica leads, and hears a majority.  So no acknowledged command is beyond `goal`."""
+    """Whether the replica leads and hears a majority.  If so, no acknowledged command is in a slot
+    beyond `goal`.
+    """
     goal: int
     slot: int
     """The slot that the replica applies next."""
@@ -96,16 +98,16 @@ def report_of(core: Core, cluster: str, wish: Wish, clock: float) -> Report | No
 class Followers:
     """The continuous backups of one node.
 
-    A file beside the `store` has the last wish.  So after a restart the replica keeps entries from
-    its first tick on, and still knows how old the backup is.
+    A file beside the `store` holds the last backup request (`Wish`).  So after a restart the
+    replica keeps log entries from its first tick on, and still knows how old the backup is.
     """
 
     def __init__(self, node: Host, store: Path | None) -> None:
         self._node, self._path = node, store and store.with_suffix(".followed")
         self._newest: Wish | None = None
-        """The wish that has named the latest moment."""
+        """The backup request with the latest `moment`."""
         self._saved = 0.0
-        """The moment in the file."""
+        """The `moment` of the request that was last saved to the file."""
 
     @property
     def verbs(self) -> dict[str, Callable[..., None]]:
@@ -124,7 +126,7 @@ class Followers:
             core.tail.read(core.evaluator, self._newest.reader, self._newest.unsaved, 0)
 
     def status(self) -> dict[str, Any] | None:
-        """Return how old the newest backup is, if a follower has ever said that."""
+        """Return the age of the newest backup, or None if no follower has reported one."""
         if self._newest is None:
             return None
         age = max(0.0, time.time() - self._newest.moment)

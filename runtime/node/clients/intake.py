@@ -1,4 +1,4 @@
-"""Bounds the questions of one client that a node has taken.
+"""Limits how many of one client's questions a node takes in.
 
 Nobody knows how large an answer is before the tick that derives it.  So a tick takes only a *quota*
 of a client's questions, and the others stay in its connection.  The quota grows while the answers
@@ -26,8 +26,9 @@ as much memory as sending them."""
 OPEN, OPEN_BYTES = 100_000, 128 << 20
 """Limits on the unanswered questions of one client: their number, and roughly their bytes."""
 LOOK, PATIENCE = 0.05, 2.0
-"""Seconds between two counts of the unanswered questions, and seconds that a client is held back if
-none of them ends."""
+"""LOOK: seconds between two counts of the unanswered questions.  PATIENCE: seconds for which the
+node stops reading from a client if none of its questions ends.
+"""
 
 
 class Quota:
@@ -51,7 +52,7 @@ class Quota:
         self._answers, self._bytes = self._answers + answers, self._bytes + size
 
     def renew(self) -> None:
-        """Begin again after the quota was used up.  Without new answers, its size stays."""
+        """Reset a used-up quota, and adapt its size to the answers since then, if any."""
         if self._answers:
             fitting = self._answers * ANSWER_BYTES // self._bytes
             self.size = max(1, min(fitting, 4 * self.size, LARGEST_QUOTA))

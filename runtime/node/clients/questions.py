@@ -26,14 +26,13 @@ from bloomish.runtime.node.status.traffic import Traffic
 
 _GIVEN_UP = "the client has given up"
 Asked = dict[str, tuple[ClientSession, int, float]]
-"""By the request id of each question: the client, the number of its request, and the time of
-arrival."""
+"""Maps the request id of each question to (client session, request number, arrival time)."""
 Answered = dict[tuple[ClientSession, float], tuple[list[int], list[Row]]]
-"""By client and time of arrival: the numbers of the requests, and the row that answers each one."""
+"""Maps (client session, arrival time) to two parallel lists: request numbers and answer rows."""
 
 
 def answered_in_python(rows: Sequence[Row], asked: Asked) -> Answered:
-    """Take the questions that these rows answer."""
+    """Remove from `asked` the questions that `rows` answer, and return them with their answers."""
     found: Answered = {}
     for row in rows:
         if question := asked.pop(str(row[0]), None):
@@ -85,7 +84,7 @@ class Questions:
         return name in self.asked
 
     def answering(self, question: str) -> list[str]:
-        """Return the outputs to which rules may pass the request id of a question's input."""
+        """Return the outputs that rules can reach with a request id from the input `question`."""
         carriers = {
             one.name
             for one in self._program.collections
@@ -182,7 +181,7 @@ class Questions:
         self._send(sessions)
 
     def send_unsent(self) -> None:
-        """Send more answers to the clients that have been behind."""
+        """Send more answers to the clients that were too slow to read them earlier."""
         self._send([*self._behind])
 
     def _send(self, sessions: Iterable[ClientSession]) -> None:

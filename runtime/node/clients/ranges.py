@@ -66,7 +66,7 @@ columns."""
 
 
 class Clients(NamedTuple):
-    """What the answers need from the code that handles all requests."""
+    """The parts of `ClientRequests` that `Ranges` needs to answer a request."""
 
     find: Callable[[str], ir.Collection]
     replies: Replies
@@ -86,7 +86,7 @@ class Range(NamedTuple):
 
     @property
     def bounds(self) -> tuple[Key, Key]:
-        """Both sides, as they are sorted."""
+        """The order keys of `start` and `end`.  An open side gets `LEAST` or `GREATEST`."""
         return (
             LEAST if self.start is None else order_key(self.start),
             GREATEST if self.end is None else order_key(self.end),
@@ -114,7 +114,7 @@ class _Line:
 
 
 class _Tick(NamedTuple):
-    """What one tick has done to an object."""
+    """The changes that one tick has made to an object."""
 
     changes: list[Change]
     size: int
@@ -186,11 +186,11 @@ class Ranges:
         """The queues of requests, by view, by object, and by whether the requests ask for the whole
         object."""
         self._due: set[_Followed] = set()
-        """Objects whose questions may have answers."""
+        """The objects whose waiting requests may be answerable now."""
         self._resting = 0.0
 
     def _asked(self, view: str, *values: object) -> Range:
-        """Return a range with values of its columns' types."""
+        """Return the requested range, with its name and bounds converted to the columns' types."""
         declared = self._clients.find(view)
         if declared.kind != "output" or len(declared.columns) < 2:
             raise RequestError(f"{view} has no ranges: it is no output with a name and a key")
@@ -222,7 +222,7 @@ class Ranges:
         limit: int | None,
         follow: bool,
     ) -> None:
-        """Send the rows of one moment in any order, without their first column.
+        """Send the rows of a range as of one moment, in any order, without their first column.
 
         With a `limit`, the rows include the `limit` smallest ones, but there may be more.  With
         `follow`, an extra last row holds the cursor and a flag.  The flag is false if the rows
@@ -294,7 +294,10 @@ class Ranges:
     def _searched(
         self, asked: Range, limit: int | None = None
     ) -> Generator[list[Row], None, tuple[float, int]]:
-        """Yield the rows that the evaluator finds.  Return its time, and the number of rows."""
+        """Yield the rows of a range by searching the evaluator's table.
+
+        Return the processor time of the search, and the number of rows.
+        """
         tests = [Comparison(0, "==", asked.name)]
         sides = ((">=", asked.start), ("<", asked.end))
         tests += (Comparison(1, op, value) for op, value in sides if value is not None)
@@ -340,7 +343,7 @@ class Ranges:
     # -- following a range
 
     def _follow(self, asked: Range) -> _Followed:
-        """Keep the changes of an object from now on, or for longer."""
+        """Start recording the changes of an object, or extend the time for which they are kept."""
         if not self._has_values(asked):
             raise RequestError(f"{asked.view} cannot be followed: it has no column after its key")
         objects = self.followed.setdefault(asked.view, {})
@@ -374,10 +377,12 @@ class Ranges:
         cursor: tuple[str, int] | None,
         wait: bool,
     ) -> None:
-        """Send the changes after a cursor, and then the next cursor; perhaps `wait` for some.
+        """Send the changes after `cursor`, and then the next cursor.
 
-        If the changes are no longer known, send no row.  Without a cursor, reply with the present
-        one.
+        With `wait`, the request waits if there are no changes yet.
+
+        If the changes are no longer known, send no row.  Without a cursor, reply with the current
+        cursor.
         """
         asked = self._asked(view, name, start, end)
         followed = self.followed.get(view, {}).get(asked.name)
@@ -432,7 +437,7 @@ class Ranges:
     def _answer(
         self, followed: _Followed, changes: list[Change] | None, questions: list[_WaitingQuestion]
     ) -> None:
-        """Answer the questions that these changes concern.  The others go on waiting."""
+        """Answer each waiting request whose range has one of the `changes`.  The others wait on."""
         now, known = time.monotonic(), changes or []
         places = sorted(range(len(known)), key=lambda place: known[place][0])
         keys = [known[place][0] for place in places]

@@ -123,7 +123,7 @@ class Reading:
             self._places.release()
 
     async def send(self, client: ClientConnection, steps: Iterator[int]) -> None:
-        """Take the steps of an answer, each of which says how many bytes it has sent."""
+        """Run the steps that send an answer.  Each step yields the number of bytes that it sent."""
         sent = 0
         async with self._place(client):
             while client.open and (size := await self._step(steps)) is not None:
@@ -131,14 +131,14 @@ class Reading:
                     raise TooBigToAnswer(f"its rows have more than {ANSWER_MAXIMUM // MIB} MiB")
 
     async def stream(self, client: ClientConnection, steps: Iterator[int]) -> None:
-        """Take the steps of an answer of any size, no faster than the client reads it."""
+        """Run the steps that send an answer of any size, no faster than the client reads it."""
         async with self._place(client):
             while client.open and await self._step(steps) is not None:
                 while client.open and client.initial_bytes:
                     await asyncio.sleep(UNREAD)
 
     async def work(self, steps: Iterator[int]) -> None:
-        """Take steps that send nothing."""
+        """Run steps that send nothing, with pauses for the node's own work."""
         while await self._step(steps) is not None:
             pass
 
@@ -151,7 +151,10 @@ class Reading:
         return size
 
     async def program(self) -> list[Row]:
-        """Return the program as JSON, in rows with one piece each.  A service is as written."""
+        """Return the program as JSON, split into rows of one piece each.
+
+        A service is returned in its source form: see `as_written`.
+        """
         text = await asyncio.to_thread(lambda: self._text)
         return [(text[start : start + MIB],) for start in range(0, len(text), MIB)]
 

@@ -62,7 +62,7 @@ UNREAD_CONTENTS = 256 << 20
 """While clients have more than this many bytes of contents left to read, further requests for
 contents wait."""
 STANDING = 10_000
-"""How many watches of outputs one connection may have, and how many `decided` requests."""
+"""One connection may have this many watches of outputs, and this many `decided` requests."""
 BEFORE_FIRST_TICK = (("introduce",), ("beginning",), ("why_not_ready",))
 """The requests that a node answers before it has begun."""
 EARLY = 1 << 20
@@ -188,7 +188,10 @@ class ClientRequests:
         return bool(self._inserts or (done.shown and (self._watchers or self.questions)))
 
     def awaited(self) -> Awaited | None:
-        """Return what clients wait for; None if Python must see the next tick for them."""
+        """Return what the clients wait for, as the native loop needs it.
+
+        Return None if some client's request needs Python to handle the next tick.
+        """
         traffic = self.traffic
         if self._inserts or self._undecided or self._throttled:
             return None
@@ -330,7 +333,7 @@ class ClientRequests:
         return size
 
     def _has_asked(self, session: ClientSession, count: int, size: int) -> None:
-        """Let a client wait if the node has taken enough of its questions."""
+        """Count new questions of a session, and stop reading from it if it has reached a limit."""
         if (client := session.client) is not None:
             session.open_questions.add(client, count, size)
             is_used_up = session.quota.use(count, self._core.tick_number)
@@ -382,7 +385,7 @@ class ClientRequests:
     def _insert(
         self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
     ) -> None:
-        """Put rows into the next tick.  `after_ticks` answers."""
+        """Put rows into the next tick.  `after_ticks` sends the reply later."""
         self._put(collection, rows)
         self.expect_insert(session, request, collection, rows)
 
@@ -442,7 +445,8 @@ class ClientRequests:
     ) -> None:
         """Reply True when the answer of a query may have changed; False if the node cannot tell.
 
-        A client repeats its requests on a new connection, and may have missed a change meanwhile.
+        `connection` names the connection on which the client first made this request.  If that is
+        not the current one, the client may have missed a change, so the reply is True at once.
         """
         if connection != self._connections[client]:
             return reply(client, request, True)
@@ -559,7 +563,7 @@ class ClientRequests:
         return declared
 
     def tell_of_gap(self) -> None:
-        """Tell each watch of events that it has begun again, so that its client notes a gap."""
+        """Tell each client that watches events that its watch has restarted, and may have a gap."""
         for name in self._watchers.keys() - self._views:
             for client, watch in tuple(self._watchers.get(name, ())):
                 reply(client, watch, False)
@@ -573,9 +577,10 @@ class ClientRequests:
                     self._end_watch(client, watch)
 
     def congestion_changed(self) -> None:
-        """Send more answers, and look at the postponed requests at the end of the loop's turn.
+        """Send more answers, and retry the postponed requests at the end of the event loop's turn.
 
-        The node may be in a tick now.  That tick would acknowledge an insert without its rows.
+        They are not retried at once, because the node may be in a tick now.  That tick would
+        acknowledge an insert without having its rows.
         """
         self.questions.send_unsent()
         if self._postponed:

@@ -36,7 +36,7 @@ Waiter = tuple[ClientConnection, int]
 
 
 class Interest(NamedTuple):
-    """The rows of a table that have a value in a column."""
+    """The rows that a client waits on: those of one table with a given value in one column."""
 
     table: str
     place: int
@@ -131,7 +131,10 @@ class WatchedQueries:
         return Written(self._compiled.source)
 
     def _known_columns_of(self, table: str) -> int | None:
-        """Return the size of the key if a free call can change a row of a table; else None."""
+        """Return how many leading columns of a pending write to `table` are reliable.
+
+        If a free call can change an existing row, only the key is.  Otherwise return None: all are.
+        """
         assert self._compiled is not None
         service = self._service()
         rules = (rule for name in self._compiled.free for rule in service.rules_of(name))
@@ -139,7 +142,11 @@ class WatchedQueries:
         return service.key_size(table) if replaces or table in service.counters else None
 
     def _routes_of(self, query: str) -> list[tuple[str, int, Route]] | None:
-        """Return which rows a query reads; None if it reads the clock, or other groups."""
+        """Return (table, column, source of its value) for each way in which a query reads rows.
+
+        Return None if a write here is not the only thing that can change the answer: the query
+        reads the clock, or the service is partitioned.
+        """
         if self._compiled is None or self._compiled.partition is not None:
             return None
         service = self._service()

@@ -65,7 +65,7 @@ def _with_absence(program: ir.Program, log: str) -> ir.Program:
 
 
 class Absences:
-    """Whom the logs of one replica await."""
+    """Decides for which absent members the logs of one replica keep their entries."""
 
     def __init__(self, program: ir.Program, evaluator: Evaluator) -> None:
         self._evaluator = evaluator

@@ -49,8 +49,9 @@ LONGEST_PAUSE = 0.5
 """After this many seconds, logs that have paused for a checksum go on without it."""
 
 AIM, STOP, PAUSED = "-aim", "-stop", "-paused"
-"""Three collections with the round before which the log should pause: an input, a table, and a view
-that has the round once it is reached."""
+"""Three collections that hold the round before which the log should pause.  AIM is the input, STOP
+is the table, and the view PAUSED has the round once the log has reached it.
+"""
 NOWHERE = -1
 
 Sums = Mapping[str, str]
@@ -105,7 +106,7 @@ def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
                 local.append(rule.head)
             for atom in atoms_of(rule):
                 readers[atom.collection].add(rule.head)
-    for name in local:  # the list grows while it is read, until it has all readers
+    for name in local:  # the loop also visits the readers that it appends
         local += readers.pop(name, ())
     return sorted(one for one in set(tables).difference(local) if not one.startswith(scopes))
 
@@ -144,7 +145,9 @@ class Checksums:
         self._asked = Counter[str]()
         """How often each member was asked for the newest checksum."""
         self.unmet = 0
-        """How many checksums of several logs were due since the last meeting."""
+        """How often a checksum was due since the members last met.  Only a node with several logs
+        holds meetings.
+        """
         self._awaits_goal = False
         """Whether the logs have paused for a meeting, and wait to be told the rounds for the
         checksum.
@@ -266,7 +269,10 @@ class Checksums:
         return max((row[-1] for row in self._evaluator.contents(table)), default=0)  # type: ignore[type-var]
 
     def _position(self) -> str:
-        """Return the rounds that are applied, and the version: an upgrade may change the rows."""
+        """Return a text with each log's applied round and its version of the program.
+
+        The version is included because an upgrade may change the rows.
+        """
         cells = (self._cell(log + name) for log in self._logs for name in (APPLIED, RUNNING))
         return " ".join(map(str, cells))
 

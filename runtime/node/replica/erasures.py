@@ -33,7 +33,8 @@ class _Removal:
     """Rows that were removed between two checks."""
 
     ends: dict[str, int]
-    """For each holder that may still have these rows: the first entry number that cannot have them.
+    """For each holder (the feed, or remembered answers) that may still have copies of these rows:
+    the number of its first entry that was made after the removal.
     """
     is_fed: bool
     """Whether all these rows are in the change feed.  If so, an erasure is useless until the feed
@@ -94,6 +95,6 @@ class Erasures:
         return json.dumps([*map(asdict, self._removals)])
 
     def load(self, text: str) -> None:
-        """Go on with what `text` has returned before a restart."""
+        """Restore the removals from a string that the method `text` returned before a restart."""
         with suppress(ValueError, TypeError):
             self._removals = [_Removal(**one) for one in json.loads(text)]

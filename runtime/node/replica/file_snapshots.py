@@ -54,7 +54,8 @@ fetched, and whether to ask for rows instead.  ARRIVES finishes the snapshot in 
 tick.  OUTDATE says that the giver has closed its file.
 """
 SETTLE, SETTLING = "-settle", 30
-"""The input that says that a file was just installed, and for how many beats that counts."""
+"""SETTLE is the input that reports a newly installed file.  The report lasts SETTLING heartbeats.
+"""
 _ENABLED, _BY_FILE, _INSTALLED = "-has_files", "-by_file", "-file_installed"
 _OF_THE_LOG = (MADE, REPAIR, SHUNNED, "best", "idle", "ended", "finished", "whole", "outdated")
 
@@ -141,23 +142,23 @@ def _emptying_rules(program: ir.Program) -> Iterable[ir.Rule]:
 
 
 class FileSnapshots:
-    """What a driver does to the evaluator of a replica for such snapshots."""
+    """The runtime's access to the rules for file snapshots in the evaluator of one replica."""
 
     def __init__(self, evaluator: Evaluator, log: str) -> None:
         self._evaluator, self.log = evaluator, log
         self.replaced = frozenset(rule.head for rule in _replacing_rules(evaluator.program, log))
-        """The tables that stay in the giver's store."""
+        """The tables whose rows come from the giver's store, and replace this replica's rows."""
         evaluator.insert(log + ENABLE, [(True,)])
 
     @staticmethod
     def of(evaluator: Evaluator) -> FileSnapshots | None:
-        """Let a replica take files from now on, if its rules can."""
+        """Enable snapshots by file for a replica.  Return None if its rules do not support them."""
         names = (one.name for one in evaluator.program.collections)
         log = next((name.removesuffix(ENABLE) for name in names if name.endswith(ENABLE)), None)
         return None if log is None else FileSnapshots(evaluator, log)
 
     def wanted(self) -> tuple[str, Reached] | None:
-        """Return the giver and the state of the file that the rules wait for."""
+        """Return the giver and the log position of the file that this replica awaits, or None."""
         count, log = self._evaluator.count, self.log
         if not count(log + _BY_FILE) or count(log + FAILS):
             return None
@@ -174,7 +175,7 @@ class FileSnapshots:
         return bool(reached.position > applied[0][0] or reached.slot > current[0][0])
 
     def give_up(self, by_rows: bool) -> None:
-        """Ask the same giver for rows, or wait for the next offer."""
+        """Give up the file.  With `by_rows`, ask the same giver for rows; else await an offer."""
         self._evaluator.insert(self.log + FAILS, [(by_rows,)])
 
     def settle(self) -> None:

@@ -81,7 +81,9 @@ class Founding:
         self._neighbours = [one for log in logs if log != replicas for one in log]
         """The replicas of the other logs."""
         self.may_adopt = replicas in logs
-        """False if only the store has a log.  Then nobody knows which other roles have logs."""
+        """Whether this replica may help to give the cluster an identity later.  False if only its
+        stored program has a log, because then nobody knows which other roles have logs.
+        """
         self._context = context
         self._others = [replica for replica in replicas if replica != context.address]
         self._store = store
@@ -91,9 +93,10 @@ class Founding:
         """The replicas that have not joined this one yet, each with its version if that differs
         from this replica's."""
         self._has_called = {other: asyncio.Event() for other in self._others}
-        """For each other founder, an event that its introduction sets.  This replica then asks
-        that founder at once, and so begins together with the others.  A replica that began later
-        would wait for ever if a founder failed in between."""
+        """For each other founder, an event that is set when that founder introduces itself.  This
+        replica then contacts it at once, and so begins together with the others.  A replica that
+        began later would wait for ever if a founder failed in between.
+        """
         notes = store.notes() if store is not None else {}
         self.disks: dict[str, str] = json.loads(notes.get(DISKS, "{}"))
         """The names of the disks by replica, this one's included."""
@@ -126,8 +129,8 @@ class Founding:
     def introduced(self, replica: str, disk: str) -> tuple[str, bool, str]:
         """Take note of another replica's disk.
 
-        Return the name of this one's disk, whether the other one may be a founder, and the version
-        of the program that this one runs.
+        Return the name of this replica's disk, whether the other replica may be a founder, and the
+        version of the program that this replica runs.
         """
         if self.begun:
             return self.disk, self.disks.get(replica) == disk, self._version
@@ -165,8 +168,8 @@ class Founding:
     ) -> str | None:
         """Ask other replicas, and return the first answer that is not None.
 
-        A replica of the first log returns None if there is none.  Replicas of other logs keep
-        asking.
+        If nobody has such an answer, a replica of the cluster's first log returns None.  Replicas
+        of other logs keep asking.
         """
         asked = [*others, *(self._neighbours if self._is_first else self._first_log)]
 
@@ -209,9 +212,9 @@ class Founding:
         return text + SAME_FILES * any(self._missing.values())
 
     async def _introduce_to(self, other: str) -> tuple[bool, str]:
-        """Exchange the names of disks with another replica, however often it takes.
+        """Exchange the names of disks with the replica `other`, retrying until that succeeds.
 
-        Return whether this one may be a founder, and the identity of the other's cluster.
+        Return whether this replica may be a founder, and the cluster identity that `other` has.
         """
         context, has_called = self._context, self._has_called[other]
         while True:

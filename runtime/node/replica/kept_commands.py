@@ -31,7 +31,7 @@ from bloomish.programs.log.interface import (
 )
 
 KEPT = "-kept"
-"""A view with the number of commands that the log has, unless there are none."""
+"""A view with the number of commands that the log still holds.  It is empty if there are none."""
 OFFERS, WAITED, AWAY = "-offers", "-waited", "-away"
 """Three collections: how many offers have come at this position, whether they are enough, and
 whether a member is down."""
@@ -42,7 +42,7 @@ INT, WILD = ir.Plain("int"), ir.Wild()
 
 
 def keeping_commands(program: ir.Program) -> ir.Program:
-    """Return the program with which a replica loses nothing of its own to a snapshot."""
+    """Change a program so that catching up by snapshot loses none of a replica's own rows."""
     logs = behind_logs(program)
     program = without_own_snapshots(program)
     names = {one.name for one in program.collections}
@@ -79,7 +79,7 @@ def _waiting_for_all(program: ir.Program, log: str) -> ir.Program:
 
 
 def _counting(program: ir.Program, log: str) -> ir.Program:
-    """Add the view `KEPT`, which unpacks all batches as the log unpacks the current one."""
+    """Add the view `KEPT`, which counts the commands in all batches of the log."""
     line = next((rule for rule in program.rules if rule.head == log + LINE), None)
     if line is None or isinstance(commands := line.args[-1], ir.Aggregate):
         return program

@@ -26,7 +26,10 @@ log = logging.getLogger("bloomish.coordination")
 
 
 def with_kept_plan(newest: Version, file: ClusterFile, name: str, data: Path | None) -> Version:
-    """Return the saved version of a node if the newest one lacks its coordination."""
+    """Return the stored version of the program if `newest` drops some of its coordination.
+
+    Otherwise return `newest`.
+    """
     if data is None or not file.spec.coordinate or file.spec.mechanism:
         return newest
     path = data / f"{name}.sqlite"

@@ -34,7 +34,7 @@ INVITE, KEEP = "-invite", "-keep_log"
 """Two inputs.  INVITE names a member to learn from.  KEEP names a replica, the first slot that it
 needs, and for how many beats."""
 INVITATION = 50
-"""For how many beats an invitation holds."""
+"""An invitation lasts for this many heartbeats."""
 FULL = 100
 """A member sends at most this many entries for one request."""
 
@@ -77,7 +77,8 @@ def _learning(new: LogRules) -> None:
     for is_wanted in (has(_INVITED), lacks(SUSPECT, member)):
         rule(has("needs", member, here, slot), "<~", beat, learner, at, *others, is_wanted)
 
-    # One request at each beat is too slow for a busy log.  So a full answer causes the next one.
+    # One request per heartbeat is too slow for a busy log.  So after an answer with FULL entries,
+    # the learner sends the next request at once.
     new.declare(_TEACHER, "table", ir.Column("one", INT, key=True), member=ADDRESS)
     new.declare(_FETCHED, "scratch", last=INT, entries=INT)
     teacher = (ir.Const(0), ir.Aggregate("max", member))

@@ -56,14 +56,14 @@ class LogRules:
         self.rules.append(ir.Rule(name, self._log + head, tuple(args), op, body))
 
     def count_down(self, row: ir.Atom, *unless: ir.Atom) -> None:
-        """Let each beat lower the last column of a table's rows, and delete them at 0."""
+        """Lower the last column of a table's rows by 1 at each heartbeat, and delete them at 0."""
         *rest, beats = row.args
         lower = ir.Atom(row.collection, (*rest, plus(beats, -1)))
         self.rule(lower, "<+", self.has(BEAT), row, compared(beats, ">", 0), *unless)
         self.rule(row, "<-", self.has(BEAT), row)
 
     def program(self, rules: Iterable[ir.Rule] | None = None) -> ir.Program:
-        """Return the program with all that was added.  `rules` replace its own ones."""
+        """Return the program with all additions.  If given, `rules` replace its original rules."""
         old = self._program
         return replace(
             old,

@@ -35,7 +35,7 @@ PIECE = 4 << 20
 
 
 class Piece(NamedTuple):
-    """Consecutive entries of a log, as joined changes that add one row each.
+    """Consecutive entries of a log.  Each entry is a packed change that adds one row.
 
     `given_up` has the position, the rank and the slot of each command that the log has left out.
     """
@@ -51,7 +51,10 @@ class Piece(NamedTuple):
 
 
 def followed_log(program: ir.Program) -> str | None:
-    """Return the log whose entries alone give every state of a program, if there is one."""
+    """Return the prefix of the log that a backup can follow, or None.
+
+    Only a service without partitions has a log whose entries alone determine its state.
+    """
     is_one_log = program.service is not None and program.service.partition is None
     return next(iter(log_prefixes(program)), None) if is_one_log else None
 

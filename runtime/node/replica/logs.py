@@ -142,8 +142,9 @@ class Logs:
         """The durable tables of the logs."""
         self.configurations = [log + CONFIGURATION for log in self.prefixes]
         self.channels = frozenset(c.wire for c in own if c.kind == "channel" and not c.durable)
-        """The channels of the logs, except for the durable channels of a program that inherits a
-        log."""
+        """The non-durable channels of the logs.  A program that inherits a log may have durable
+        channels of its own, which do not count.
+        """
         embedded = tuple(filter(None, self.prefixes))
         self.repeated = {
             c.name for c in own if c.wire in self.channels and c.name.startswith(embedded)
@@ -327,5 +328,5 @@ def demanded_version(
 
 
 def _beside(evaluator: Evaluator, switch: str, name: str) -> Sequence[Row]:
-    """Return the rows of another collection of the log that a switch belongs to."""
+    """Return the rows of the collection `name` in the log that has the output `switch`."""
     return evaluator.contents(switch.removesuffix(SWITCH) + name)

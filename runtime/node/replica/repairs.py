@@ -32,7 +32,8 @@ class Repaired:
 
     giver: str
     rounds: int
-    """How many rounds the snapshot was ahead.  Their writes are among the changes."""
+    """How many log rounds the snapshot was ahead of this replica.  `changes` includes their writes.
+    """
     changes: Mapping[str, tuple[Sequence[Row], Sequence[Row]]]
 
 
@@ -47,7 +48,7 @@ class _Before:
 def agreeing(
     own: Mapping[str, Sums], others: Mapping[str, Mapping[str, Sums]], members: int
 ) -> list[str]:
-    """Return a majority of members that agree on other checksums than `own`, or nobody."""
+    """Return a majority of members that agree on checksums different from `own`, or []."""
     for position in reversed([*own]):
         groups = defaultdict(list)
         for other, theirs in sorted(others.items()):

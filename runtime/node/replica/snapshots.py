@@ -152,7 +152,10 @@ def _table_of(source: str) -> str:
 
 @dataclass
 class _Copy:
-    """The tables of a replica at one moment.  A row comes with the input that it belongs in."""
+    """A copy of a replica's tables at one moment.
+
+    Each item of `unread` is the name of an input, and a row to insert into it.
+    """
 
     name: str
     unread: Iterator[tuple[str, Row]]
@@ -168,7 +171,7 @@ class _Copy:
 
 @dataclass
 class Progress:
-    """How far a taker is."""
+    """The progress of a replica that is receiving a snapshot."""
 
     giver: str
     done: int = 0
@@ -182,7 +185,7 @@ class Files(Protocol):
     progress: Progress | None
 
     def copies_first(self, rows: int) -> bool:
-        """Return whether a snapshot gets a file.  Then `Snapshots.copy` will be called soon."""
+        """Return whether a snapshot travels as a file.  If so, `Snapshots.copy` is called soon."""
 
     def drop_file(self) -> None:
         """Close the file, because its snapshot is outdated."""
@@ -192,7 +195,7 @@ class Files(Protocol):
 
 
 class Snapshots:
-    """The snapshots of one node.  `stream` is a name that no earlier start has had."""
+    """The snapshots of one node.  `stream` is a name that is unique to this start of the node."""
 
     def __init__(self, evaluator: Evaluator, stream: str) -> None:
         self._evaluator = evaluator
@@ -262,7 +265,7 @@ class Snapshots:
         return None
 
     def copy(self, log: str) -> None:
-        """Copy the tables, and tell the next tick."""
+        """Copy the tables for a snapshot, and tell the next tick that the copy exists."""
         evaluator, sources = self._evaluator, self._sources[log]
         tables = [*sources.values()]
         steps = evaluator.select([Selection(table) for table in tables], maxsize)

@@ -31,12 +31,15 @@ SHORTEST_TRY = 3.0
 A busy machine must not give up a quick command.
 """
 AFTER_RESTART = 30.0
-"""For how many seconds a replica that has ended in a command pauses after its next start."""
+"""If a replica's process died inside a command, it pauses this many seconds after its restart."""
 LONGEST_REASON = 1000
 
 
 def note_beside(store: Path) -> Any:
-    """Return some bytes that outlive this process.  Writing them takes no system call."""
+    """Return a small memory-mapped file beside the store, or None if it cannot be created.
+
+    Its bytes outlive this process, and writing them takes no system call.
+    """
     try:
         with open(
             os.open(store.with_suffix(".call"), os.O_RDWR | os.O_CREAT, 0o600), "r+b"
@@ -61,7 +64,7 @@ class Stalls:
         evaluator.stopwatch.why_to_end = self.watch.why_to_end
         evaluator.stopwatch.spare_memory = self.watch.spare_memory
         self._pause = 0.0
-        """The seconds of the pause after an interruption in this tick."""
+        """How many seconds to pause, because a function was interrupted in this tick."""
         self._has_stalled = False
         """Whether a log has stalled since the last call of `look`.  The log's tables show that only
         a tick later.
@@ -87,7 +90,7 @@ class Stalls:
         return self.watch.cause_of(failure.message) not in (None, Cause.ERROR)
 
     def rows(self, skip: str, faults: Mapping[int, TickFailed]) -> list[Arrival]:
-        """Return the rows that stall a log in the commands with these ranks."""
+        """Return the input rows that make a log stall.  `faults` has the failure of each rank."""
         self._has_stalled = True
         tried = {
             rank: fault
@@ -113,7 +116,10 @@ class Stalls:
             self.watch.seconds, self._pause = 2 * self._pause, 0.0
 
     def look(self, now: float) -> None:
-        """Forget a command that the logs have left behind.  Call this from time to time."""
+        """Reset the time limit once the logs have moved past a stalled command.
+
+        Call this from time to time.
+        """
         self._started = self._started or now
         before, contents = self._applied, self._evaluator.contents
         self._applied = [contents(log + APPLIED) for log in self._logs]

@@ -62,10 +62,12 @@ class TableDigests:
             self._queue.append(self._add(commits))
 
     def read(self, take: Callable[[Digests], None], scan: bool) -> None:
-        """Let a later step give `take` the digests of this moment.  Begin a scan if asked to.
+        """Queue a step that calls `take` with the digests as they are now.
 
-        The last tick must not have changed the tables: a commit has the rows of `<+` at once, and
-        a scan only after the next tick.
+        With `scan`, also begin a scan.
+
+        The last tick must not have changed the tables.  A commit includes the rows of `<+` at once,
+        but a scan sees them only after the next tick.
         """
         self.catch_up()
         is_needed = self._base is None or not self.follows_writes

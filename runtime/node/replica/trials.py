@@ -38,7 +38,7 @@ class MigrationTrial:
 
     @staticmethod
     def of(running: ir.Program, offered: Version, evaluator: Evaluator) -> MigrationTrial | None:
-        """Tell a replica of the migrations that it offers.  Return None if there are none."""
+        """Return the trial for an upgrade to `offered`, or None if the upgrade needs no trial."""
         is_needed = needs_trial(running, offered.program)
         return MigrationTrial(running, offered, evaluator) if is_needed else None
 
@@ -52,7 +52,7 @@ class MigrationTrial:
             self._evaluator.insert(f"{SERVING}.trial_result", [(attempt, self._problem(attempt))])
         self._tried |= wanted
         if self._result and not wanted and not self._evaluator.count(CLOSING):
-            self._result = None  # another group has called it off
+            self._result = None  # another group has cancelled the upgrade
         return bool(wanted)
 
     def new_problems(self) -> list[str]:
@@ -71,7 +71,8 @@ class MigrationTrial:
                 upgraded(between, new.program, rows, new.values, Path("the data"))
         except (UpgradeRefused, RowRefused, MemoryError) as fault:
             return (str(fault) or repr(fault)).encode(errors="replace").decode()[:LONGEST]
-        # The switch empties this evaluator before the new tables are written.  So keep only names.
+        # The switch to the new version empties this evaluator before the new tables are written.
+        # So for unchanged tables, keep only their names.
         names = {id(some): name for name, some in tables.items()}
         kept = {name: names[id(some)] for name, some in rows.items() if id(some) in names}
         derived = {name: some for name, some in rows.items() if name not in kept}

@@ -173,8 +173,8 @@ def open_version(
         finish_rewrite(*opening)
     store = open_store(*opening)
     try:
-        # Having offered a version earlier binds the replica to nothing, until the log demands that
-        # version.
+        # A replica that has offered a version may still be started with another one, until the log
+        # demands the offered version.
         if version is not newest:
             _check_successor(version.program, newest.program, store, lost)
         # Check only at the first offer.  At a later start, the log may have decided the switch
@@ -184,7 +184,7 @@ def open_version(
     except (UpgradeRefused, BloomishError):
         if not _is_blank(version.program, newest.program, store):
             with closing(store):
-                # Restore them, so that the old release can open the store.
+                # Restore the notes, so that the old release can open the store.
                 for name, stamp in stamps.items():
                     store.set_note(name, stamp)
             raise
@@ -208,7 +208,8 @@ def _running_version(
 ) -> tuple[Version, BloomishError | None]:
     """Return a stored program with its functions.
 
-    If only the kept code has these functions, also return the error.
+    If these functions were found only in the saved source (`kept_code.py`), also return the error
+    of the normal look-up.
     """
     try:
         return saved_version(path, program, newest), None

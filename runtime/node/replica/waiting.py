@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 LOOK = 1.0
 """Seconds between two polls of the other replicas."""
 SENT = (ENDINGS[0], ENDINGS[-1])
-"""The files of a closed store."""
+"""The suffixes of the files that make up a closed store."""
 CURE = (
     "for a new cluster, run `bloomish found` once. If the disks of a cluster are lost, run "
     "`bloomish restore BACKUP --send`"

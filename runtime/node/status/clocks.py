@@ -107,11 +107,11 @@ class TrustedClock:
         return True
 
     def confirms(self, now: float, steady: float) -> bool:
-        """Return whether the own clock is near that of a majority."""
+        """Return whether this node's clock is near that of a majority of the replicas."""
         return self._offset is not None and abs(now - steady - self._offset) <= NOTICED
 
     def read(self, now: float, steady: float) -> float:
-        """Return the time, given the own clock and the uptime."""
+        """Return the trusted time.  `now` is this node's clock, and `steady` is its uptime."""
         return now if self._offset is None or self.confirms(now, steady) else steady + self._offset
 
 
@@ -142,7 +142,7 @@ def duration(seconds: float) -> str:
 
 
 def wrong_clocks(statuses: Statuses) -> Iterator[tuple[str, str]]:
-    """Yield each node whose clock is far from that of the machine that has asked, and a text."""
+    """Yield (node, warning) for each node whose clock is far from the asking client's clock."""
     for name, status in statuses.items():
         if abs(ahead := status.get("clock", {}).get("ahead_of_client", 0.0)) > NOTICED:
             side = "ahead of" if ahead > 0 else "behind"

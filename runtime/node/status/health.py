@@ -126,7 +126,7 @@ def health(statuses: Statuses) -> Health:
 
 
 def _with_word(name: str, statuses: Statuses) -> Status | str:
-    """Return the status of a node.  If it is unknown, add what the other members say of it."""
+    """Return the status of a node.  If it did not answer, add which members still hear it."""
     status = statuses[name]
     if not (isinstance(status, NoAnswer) and status.cure):
         return status
@@ -337,7 +337,7 @@ def _of_migrations(up: Mapping[str, Status]) -> Iterator[Finding]:
 
 
 def _of_hidden(up: Mapping[str, Status]) -> Iterator[Finding]:
-    """Yield what a rollback has hidden, with the rows of all groups."""
+    """Yield a warning for the data that a rollback has hidden.  Rows are summed over all groups."""
     found: dict[tuple[str, str], dict[str, int]] = defaultdict(dict)
     for name, status in up.items():
         for one in (status.get("service") or {}).get("hidden", ()):

@@ -101,9 +101,9 @@ def _cgroup_limits() -> Iterator[int]:
 
 
 def thrift(share: float) -> int:
-    """Return how many times to halve the memory that unused values may take.
+    """Return how often to halve the allowance for unused values, given the used memory `share`.
 
-    With 0, they may take as much memory as the values in use.
+    With 0 halvings, unused values may take as much memory as the values in use.
     """
     return 5 if share >= WARNING else 3 if share >= WARNING / 2 else 0
 

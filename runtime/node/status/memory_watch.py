@@ -57,7 +57,7 @@ class MemoryWatch:
         """The bytes of the indexes that are not built yet.  The first deletion may build them, and
         it must find room even if the node has taken rows up to its limit."""
         self.usage: memory.Usage | None = None
-        """What the last look has found."""
+        """The memory usage at the last check."""
         self.refusal = ""
         """Why the replica turns away calls that add rows, if it does."""
         if service and core.stalls:
@@ -70,7 +70,7 @@ class MemoryWatch:
         return {"short_of_memory": self._hear}
 
     async def run(self) -> None:
-        """Look at the memory for ever."""
+        """Check the memory usage periodically, for ever."""
         try:
             while True:
                 await asyncio.sleep(LOOK if self._look() > 0.5 or self.refusal else RELAXED_LOOK)

@@ -53,7 +53,7 @@ class Observer:
         self.outputs = frozenset((*self._switches, *self._invariants, EDITED))
         """The collections that the observer reads, whether or not a client watches them."""
         self._suspended: set[str] = set()
-        """The views that the log has called suspended."""
+        """The suspended views that were already reported in the node's log."""
 
     def explained(self, failure: TickFailed) -> str:
         """Return why a tick has failed, for the log."""

@@ -17,7 +17,7 @@ from bloomish.runtime.node.status.health import HELP, SURVIVES, Status, unlisted
 
 
 class Rollout:
-    """The answer of one node.  `path` is its cluster file."""
+    """Decides for one node whether a rolling restart may go on.  `path` is its cluster file."""
 
     def __init__(self, path: Path | None, log: logging.Logger) -> None:
         self._path, self._log = path, log

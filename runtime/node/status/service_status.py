@@ -22,7 +22,7 @@ from bloomish.ir.text import row_text, value_text
 from bloomish.runtime.evaluate.evaluator import Evaluator, TickFailed
 
 SHOWN = 5
-"""How many keys of each holder and counter are named."""
+"""The status lists at most this many keys for each counter and each replica that holds rights."""
 LONGEST_ROW = 200
 """How many characters of a row are shown."""
 
@@ -32,10 +32,11 @@ def service_status(
 ) -> dict[str, Any]:
     """Return how many free calls are not in the log yet, and which timers and tasks are stuck.
 
-    `still_due` has, by operation, the number of rows that stay due, and the most calls for one.
-    `lost` has the ids of the free calls that were answered, and then lost because the disk was an
-    older copy. `failing` says, by operation, why a `due` rule fails.  `running` counts the
-    functions of tasks.
+    In the result, `still_due` maps an operation to a pair: how many rows stay due, and the most
+    calls made for one row.  `lost` has the ids of the free calls that were answered, and then lost
+    because the disk was an older copy.  `failing` says, by operation, why a `due` rule fails.
+
+    The argument `running` says how many functions of each task are running.
     """
     still_due: dict[str, tuple[int, int]] = {}
     unchecked = {*serving_rows(evaluator, "unchecked_row")}

@@ -60,7 +60,10 @@ class Traffic:
         self._rows = Counter[str]()
 
     def report(self) -> dict[str, Any]:
-        """Return the counts so far, and go on counting.  Counts with another `id` began anew."""
+        """Return the counts so far, and keep counting for `LEASE` more seconds.
+
+        If `id` differs from that of an earlier report, the counts have restarted from zero.
+        """
         service = self._service
         self.counts_calls, self.counts_rows = service is not None, service is None
         if self._end is not None:

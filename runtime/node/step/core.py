@@ -90,13 +90,13 @@ _NO, _SOON, _NOW = Sync  # a member of an Enum takes long to look up
 
 @dataclass(slots=True)
 class Ready:
-    """What a series of ticks has done, and what the driver must do next."""
+    """The result of a series of ticks, and what the driver must do next."""
 
     done: Series
     sync: Sync = Sync.NO
     again: bool = False
     recovery: Recovery | None = None
-    """What the first tick left out, if it failed."""
+    """The rows and commands that were left out, if the first tick failed."""
     refused: Sequence[tuple[str, Sequence[Refusal]]] = ()
     """Rows of durable channels that do not fit this program, by sender."""
     rows_early: int = 0
@@ -232,12 +232,12 @@ class Core:
         self._held: Frames = []
         """Frames of the current series that wait for its end."""
         self._early: Frames = []
-        """Frames that depend on nothing unsynced.  They leave as soon as a sync would delay
-        them."""
+        """Frames that depend on nothing unsynced.  If a sync is needed, they are sent before it."""
         self._of_one_channel = tuple(
             frame_of_rows(evaluator.node, pack({wire: None})[:-1]) for wire in self.logs.channels
         )
-        """The first bytes of the frames that have rows of only one channel of a log."""
+        """For each channel of a log: the first bytes of a frame that has rows of only that channel.
+        """
         self._rows_early = 0
         self._looked = 0.0
 
@@ -325,7 +325,7 @@ class Core:
             self.checksums.look(now)  # before the log reaches a pause that is planned already
 
     def last_tick(self, now: float, insert: Callable[[], None]) -> Writes:
-        """Take one tick of a node that has stopped, with only the rows that a function inserts.
+        """Take one tick on a stopped node, with only the rows that the function `insert` inserts.
 
         Return all its writes.  Nothing leaves the node.  Raise TickFailed.
         """
@@ -423,7 +423,7 @@ class Core:
     # -- series of ticks
 
     def _series(self, now: float) -> Series:
-        """Take a tick and the ticks that it wants.
+        """Take a tick, and the further ticks that it asks for.
 
         If the rows of the first ticks need no sync, they leave before the sync that later ticks
         need.
@@ -435,7 +435,8 @@ class Core:
             return first
         if not self.must_sync:
             self._early = self.evaluator.frames()
-            if self._votes and not first.packed:  # a leader asks for votes, and casts its own next
+            # A leader sends its request for votes before it casts its own.
+            if self._votes and not first.packed:
                 self._leave_early(first)
         try:
             more = self.evaluator.series(now, self._limit - first.count, seconds)
@@ -447,7 +448,7 @@ class Core:
         return followed(first, more)
 
     def _recover(self, failure: TickFailed, now: float) -> Recovery:
-        if self._skips and not self.stalls:  # only to learn whether this machine is to blame
+        if self._skips and not self.stalls:  # the watch only finds out whether the fault is local
             self.stalls.watch.let_run()
             WATCH.set(self.stalls.watch)
         recovery = recover(

@@ -128,7 +128,7 @@ def fifo_channels(program: ir.Program) -> frozenset[str]:
 
 
 def _keys(frame: bytes, channels: Mapping[str, int | None]) -> frozenset[object]:
-    """Return what identifies the rows of a frame in a tick."""
+    """Return the (wire name, key) of each row in a frame."""
     return frozenset(
         (wire, row[: channels.get(wire)])
         for wire, rows in rows_in_frame(frame).items()
@@ -337,7 +337,7 @@ class DurableDelivery:
         return bool(self._fifo) and not self._fifo.isdisjoint(channels_in_frame(message.frame))
 
     def _admit(self, sender: str, stream: str, number: int) -> None:
-        """Let an early message wait for a tick, if it has arrived."""
+        """If message `number` has arrived out of order earlier, move it to `waiting`."""
         known, early = self._early.get(sender, (None, {}))
         if known == stream and number in early:
             self.waiting[sender, stream, number] = early.pop(number)

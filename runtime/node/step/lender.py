@@ -25,7 +25,7 @@ from bloomish.runtime.node.step.core import Core
 Question = tuple[int, int, float]
 """The socket of the client, the number of the request, and when it came."""
 KEPT = (-1, 0, 0.0)
-"""Stands for a question whose connection is not lent."""
+"""A placeholder for a question whose connection Python has not lent to the native loop."""
 
 
 class Terms(NamedTuple):
@@ -94,7 +94,7 @@ class Lender:
         return Terms(tls, None, session.prefix, connection.reads_batches, quota=session.quota_now)
 
     def socket_to(self, peer: str) -> int | None:
-        """Return the socket to a peer, unless frames wait for it."""
+        """Return the socket to a peer, or None if it is not free, as when frames are queued."""
         outbound = self._transport.outbound.get(peer)
         connection = None if outbound is None else outbound.free_connection
         return None if connection is None else connection.socket

@@ -223,7 +223,7 @@ class Loop:
         self._event_loop.call_soon(self._tick)
 
     def give_tick(self) -> bool:
-        """Return whether a tick is wanted, and clear that wish.  The caller must take the tick."""
+        """Return whether a tick is wanted, and clear that flag.  The caller must take the tick."""
         is_wanted, self.tick_wanted, self._has_new_rows = self.tick_wanted, False, False
         return is_wanted
 
@@ -251,7 +251,10 @@ class Loop:
         return None
 
     def step(self, ticked: Series | TickFailed | None = None, now: float = 0.0) -> None:
-        """Tick, write and sync, answer and send.  The native loop may have `ticked` at `now`."""
+        """Tick, write and sync, answer and send.
+
+        If the native loop has already ticked, `ticked` is its result, and `now` is the tick's time.
+        """
         core, audience, observer = self._core, self.audience, self._observer
         began, now = time.monotonic(), self.time_of_tick() if ticked is None else now
         ready = core.tick(now, audience.concerned_by, ticked)
@@ -299,7 +302,10 @@ class Loop:
             self._last_progress = ended
 
     def stepped_natively(self, has_news: bool, sent: Frames, unsent: Frames, stand: bool) -> None:
-        """Finish the steps of the native loop.  `stand` says whether it has standing sends."""
+        """Do what is left after the native loop's steps, such as sending the `unsent` frames.
+
+        `stand` says whether the node has standing sends.
+        """
         if unsent:
             self._sender.send(unsent)
         if frames := sent + unsent:

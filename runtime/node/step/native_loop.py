@@ -44,8 +44,9 @@ WORK = 0.03
 """A run ends when its ticks have taken this many seconds, so that Python gets its share of the work
 in small parts."""
 COMMIT_DELAY = 0.1
-"""The last changes of a run are committed this many seconds after it.  Any timer ends the next
-run."""
+"""The last changes of a run are committed this many seconds after the run.  A timer that fires ends
+the next run.
+"""
 LONGEST_REST = 255
 """After runs that finish no step, the event loop skips the native loop, at most this many times."""
 

@@ -57,10 +57,9 @@ failure."""
 PREPARE, UNTRIED = "prepare", "untried"
 """The request for a vote on a transaction, and the tickets whose votes have failed."""
 NEEDS = " needs "
-"""The separator in the name of a rule that fails on purpose.  It stands between the name of another
-rule and a suspended view."""
+"""A rule that fails on purpose is named `RULE needs VIEW`, where VIEW is a suspended view."""
 ALL = 1 << 32
-"""More commands than a log delivers in one tick."""
+"""A number larger than the count of commands that a log can deliver in one tick."""
 KEEP = 10_000
 """Rejected rows that a node keeps.  It forgets the oldest ones first."""
 
@@ -185,7 +184,10 @@ def recover(
 
 
 def _stand_ins(evaluator: Evaluator, rejected: Sequence[Arrival]) -> list[Arrival]:
-    """Return a `prepare` without parts for each rejected one, if the program votes no on it."""
+    """Return a replacement without parts for each rejected `prepare`, so that the node votes no.
+
+    Programs of earlier releases get no replacement.
+    """
 
     def is_understood(name: str) -> bool:
         wires = {one.name: one.wire for one in evaluator.program.collections}
@@ -250,7 +252,7 @@ class _Remedies:
         self._suspend, self._stalls = suspend, stalls
         self._suspending: list[Arrival] = []
         self._faulty_view: TickFailed | None = None
-        """The fault of this machine that has suspended a view which commands may need."""
+        """The local fault, such as lack of memory, that has suspended a view needed by commands."""
         self._has_met_fault = False
         self.skipped: TickFailed | None = None
         self.stalled: TickFailed | None = None
@@ -332,7 +334,7 @@ class _Remedies:
     def _stalling_rows(
         self, ranges: Ranges, name: str, blamed: list[tuple[int, int]]
     ) -> list[Arrival]:
-        """Return the rows that stall a log in those blamed commands that may fail only here."""
+        """Return the rows that make a log stall in the `blamed` commands with a local fault."""
         assert self._stalls is not None
         faults = {}
         for place, (rank, end) in enumerate(blamed[:LIMIT]):
@@ -398,7 +400,9 @@ def _to_blame(succeeds: Callable[[list[tuple[int, int]]], bool]) -> list[tuple[i
 def _shortest_failing_prefix(
     probe: Probe, arrivals: Sequence[Arrival], failure: TickFailed
 ) -> tuple[int, TickFailed]:
-    """Return the length of a prefix that fails although one row less succeeds, and its failure.
+    """Return the length of a failing prefix of `arrivals`, and its failure.
+
+    Without its last row, that prefix succeeds.
 
     Such a prefix exists, because the tick fails with all arrivals (with `failure`), and succeeds
     with none.

@@ -51,7 +51,7 @@ class Repeats:
         """The frames of standing sends that the timer is about to repeat, and their rows."""
 
     def begin(self) -> None:
-        """Send the messages that the disk still had."""
+        """Send the unacknowledged messages that were loaded from the disk."""
         if self._core.delivery.unacknowledged():
             self._sender.send(self._core.delivery.due())
             self._durable.sent_something()
@@ -82,7 +82,7 @@ class Repeats:
         return max(self._transport.context.limits.resend_first, long)
 
     def _find_standing(self) -> int | None:
-        """Find the standing sends that are not new.  `Resend` explains the result."""
+        """Find the standing sends that are due to be repeated.  This is the `look` of `Resend`."""
         rows, standing = self._core.evaluator.resend_stood()
         frames = self._core.evaluator.frames() if rows else []
         self._found = frames, rows
@@ -114,5 +114,5 @@ class Repeats:
     def _repeat_unacknowledged(self) -> None:
         self._core.delivery.repeat(self._stuck)
         self._sender.send(self._core.delivery.due(), resend=True)
-        # A receiver that has fallen behind may be down by now.
+        # A slow receiver may be down by now, and then clients need no longer wait for it.
         self._transport.context.clients.congestion_changed()

@@ -110,7 +110,7 @@ class _Suspension:
     views: set[str] = field(default_factory=set)
     stopped: dict[str, ir.Rule] = field(default_factory=dict)
     refusing: dict[str, ir.Rule] = field(default_factory=dict)
-    """Rules that make the tick fail if a row or a command comes for them."""
+    """The rules that must fail the tick if an arriving row or a command triggers them."""
 
 
 def suspendable(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
@@ -157,7 +157,7 @@ def suspendable(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
 
 
 class _Graph:
-    """Which rules read and derive each collection, and what may become of them."""
+    """Which rules read and derive each collection, and how each view can be suspended."""
 
     def __init__(self, program: ir.Program) -> None:
         self.declared = {collection.name: collection for collection in program.collections}
@@ -219,7 +219,7 @@ class _Graph:
         return found
 
     def with_refusals(self, view: str, own: Iterable[ir.Rule]) -> _Suspension | None:
-        """Return how to suspend any other view, if that is possible."""
+        """Return how to suspend a view that a protocol or a replica's state needs, or None."""
         if self._protocol_of(view) is not None:
             return None
         found, work = _Suspension(), list(own)
@@ -298,7 +298,10 @@ class _Graph:
         return names
 
     def _following(self, commands: Iterable[str], kinds: Set[str]) -> set[str]:
-        """Return the collections that are empty in a tick without these commands and arrivals."""
+        """Return the collections that are empty unless a tick has certain events.
+
+        These events are rows of the collections `commands`, or of any collection of the `kinds`.
+        """
         names = {*commands, *(name for name, one in self.declared.items() if one.kind in kinds)}
         work = list(names)
         while work:

@@ -15,8 +15,9 @@ from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 
 ERASE_DELAY = 300.0
-"""A service begins to erase this many seconds after it first could: half of the promised ten
-minutes."""
+"""A service starts an erasure this many seconds after it becomes possible.  That is half of the ten
+minutes within which deleted rows are promised to be gone.
+"""
 LOOKS = 10
 """How often the node looks for rows to erase during ERASE_DELAY."""
 TIDY_DELAY, TIDY_PAUSE = 5.0, 0.02
