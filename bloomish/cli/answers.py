@@ -38,7 +38,9 @@ _APOSTROPHES = (
     "  help: `bloomish query --exact` changes no value"
 )
 _NEEDS_QUOTES = re.compile(r'[",;\t\r\n\0]|\A[\s\ufeff]|\s\Z|\A(\\[N.])?\Z')
-"""Separators, spaces that a reader would remove, and texts that would stand for None or the end."""
+"""Matches a CSV cell that needs quotes: it has a separator or a quote, has outer spaces, or would
+be read as None or as the end of the data.
+"""
 _NULL = object()
 
 
@@ -114,7 +116,7 @@ class Table:
 
 
 def json_text(data: Any) -> str:
-    """Return cells, or data that has some, as JSON."""
+    """Return data as JSON text.  It may contain cells of an answer, such as Decimals."""
     return json.dumps(data, ensure_ascii=False, default=_text)
 
 

@@ -121,7 +121,10 @@ def _signature(columns: Sequence[ir.Column]) -> str:
 def _split(
     words: Sequence[str], columns: Sequence[ir.Column]
 ) -> tuple[list[str], list[tuple[str, str]]]:
-    """Return the values without and with a name.  Only a parameter's name counts as one."""
+    """Split the words of a command into positional values and (name, value) pairs.
+
+    The first `name=value` must name a parameter.
+    """
     names = {one.name for one in columns}
     positional: list[str] = []
     named: list[tuple[str, str]] = []

@@ -67,7 +67,7 @@ async def _run(file: ClusterFile, wanted: Sequence[str]) -> None:
 
 
 async def _drop(file: ClusterFile, name: str, table: str) -> None:
-    """Let the log of a replica drop one block after the other."""
+    """Ask a replica's log to drop the hidden rows of `table`, block by block, until done."""
     async with as_operator(name, cluster=file.path) as node:
         while any(one["table"] == table for one in (await node.status())["service"]["hidden"]):
             await node.insert(REQUEST, [(table,)])

@@ -178,7 +178,7 @@ def _replay() -> str:
 
 
 def _has_sequencer(cluster: SimulatedCluster) -> bool:
-    """Return whether one node keeps a log in place of several."""
+    """Return whether a log with several nodes is run by a single one of them, a sequencer."""
     keepers = Counter(
         (member.program.name, guard.scope)
         for member in cluster.members

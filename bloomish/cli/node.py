@@ -33,7 +33,7 @@ class HostPortType(click.ParamType[HostPort]):
     name = "host:port"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        """Return both."""
+        """Return the host and the port."""
         try:
             return parse_host_port(value)
         except ValueError as fault:

@@ -14,7 +14,7 @@ from bloomish.targets.spec import TargetSpec
 
 
 class Number(click.ParamType[int]):
-    """A whole number that is not too small."""
+    """An option that takes a whole number with a given minimum."""
 
     name = "n"
 
@@ -30,7 +30,7 @@ class Number(click.ParamType[int]):
 
 
 class Seconds(click.ParamType[float]):
-    """A duration that is not too short."""
+    """An option that takes a duration in seconds, with a lower limit."""
 
     name = "seconds"
 

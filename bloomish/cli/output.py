@@ -33,7 +33,7 @@ COUNTERS = {
 
 
 def _counted(number: int, plural: str) -> str:
-    """Return a number with words such as `rows lost`, whose noun loses its `s` after 1."""
+    """Return a text such as `3 rows lost`, or `1 row lost` if the number is 1."""
     return f"{number:,} {plural}" if number != 1 else "1 " + re.sub(r"s\b", "", plural, count=1)
 
 

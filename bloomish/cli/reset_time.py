@@ -80,7 +80,10 @@ async def _services(file: ClusterFile) -> list[Clocks]:
 
 
 async def _reset(file: ClusterFile, clocks: Clocks) -> None:
-    """Set the time of all groups back by the same amount, because commits carry times across."""
+    """Set the agreed time of all groups back by the same amount.
+
+    The amount must be the same, because commits carry times from one group to another.
+    """
     ahead = {name: (one["agreed"] or 0.0) - one["time"] for name, one in clocks.items()}
     total = max(
         one["set_back"] + (ahead[name] if ahead[name] > NOTICED else 0.0)

@@ -48,7 +48,10 @@ WATCHABLE = ("output", "invariant")
 
 class _Command(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Let `--api` take the next word only if that ends with a port, and not the TARGET."""
+        """Give `--api` its default address unless the next word is `[HOST:]PORT`.
+
+        Otherwise `--api` would take the TARGET as its value.
+        """
         words = [
             f"--api={API}" if word == "--api" and not re.fullmatch(r"(.*:)?\d+", after) else word
             for word, after in zip(args, [*args[1:], ""], strict=False)

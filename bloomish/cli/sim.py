@@ -194,7 +194,7 @@ def _story_files(name: str | None) -> Sequence[Path]:
 def _not_as_told(
     settings: SimulationSettings, stories: Mapping[str, Story], seeds: int
 ) -> Iterator[str]:
-    """Play each story with at most this many of its seeds, and yield what does not go as told."""
+    """Play each story with at most `seeds` seeds, and yield a line for each failure."""
     for file, story in stories.items():
         shorter = replace(story, seeds=min(story.seeds, seeds))
         played = play(shorter, settings.cluster, settings.evaluator, strict=settings.strict)

@@ -42,7 +42,7 @@ PROGRAM = click.option(
 
 @dataclass(frozen=True)
 class Place:
-    """Where rows are, as the options say it."""
+    """The command line options that name the node or the store to read."""
 
     cluster_file: str | None = None
     node: str = ""
@@ -82,7 +82,10 @@ class Place:
 
     @asynccontextmanager
     async def open(self, any_group: bool = False) -> AsyncIterator[Source]:
-        """Connect to the node, or read the store.  Without `any_group`, a group must be named."""
+        """Connect to the node, or read the store.
+
+        For a partitioned service, `--node` must name a group, unless `any_group` is set.
+        """
         if self.store is None:
             if not self.given:
                 raise BloomishError(

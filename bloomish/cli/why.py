@@ -82,7 +82,11 @@ def explain(
     limit: int,
     form: str,
 ) -> int:
-    """Print why a row is there or missing.  Return 1 if that is not what was `wanted`."""
+    """Print why a row is there or missing, and return the exit status.
+
+    `wanted` is true for `why`, and false for `why-not`.  The status is 1 if the row's presence
+    differs from it.
+    """
     is_run = trace is not None or sim is not None
     is_node = bool(place.cluster_file or place.store) if is_run else place.given
     if is_node + (trace is not None) + (sim is not None) != 1:
@@ -99,7 +103,7 @@ def explain(
             found = answer(question(row, state.rules), [state], Explainer())
             _print(found, limit, form)
     else:
-        # A node is asked faster without the simulator.
+        # Imported late, so that a question to a node need not load the simulator.
         from bloomish.runtime.simulation import recorded
 
         if trace is not None:

@@ -70,7 +70,7 @@ RETRY = 0.2
 LEAVE = f"{SERVING}.leave"
 """The question that drains a replica of a service."""
 WATCH_LIMIT = 1_000_000
-"""Rows that may wait in a watch, besides those that were there when it began."""
+"""How many unread rows a watch may queue, in addition to its initial rows."""
 
 
 class RemoteNode(SharedState):
@@ -205,7 +205,7 @@ class RemoteNode(SharedState):
         return answer_of(self.collections, output, answer)
 
     def _prepare_plain_questions(self) -> None:
-        """Let the engine ask this connection's plain questions (see `plain.py`).
+        """Enable the engine's fast path for this connection's questions (see `plain.py`).
 
         This applies only if the node runs a program.  The calls of a service take another path.
         """
@@ -410,7 +410,7 @@ class RemoteNode(SharedState):
         return status
 
     async def traffic(self) -> dict[str, Any]:
-        """Return the counts that the console shows.  The node counts for 30 seconds after this."""
+        """Return the traffic counts for the console.  The node keeps counting for 30 seconds."""
         return dict(await self._session.request("traffic"))
 
     async def why_not_ready(self) -> str:

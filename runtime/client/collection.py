@@ -67,7 +67,7 @@ class CollectionInfo:
         """The function that converts a complete record to the type of the first column."""
         type_ = self.columns[0].type
         if not _holds(type_, *_SETS) and (cls := named_tuple_of(type_)):
-            return partial(tuple.__new__, cls)  # this runs no Python for a row
+            return partial(tuple.__new__, cls)  # this needs no Python code per row
         return self.forms[0] if self.forms else cast(Conform, tuple)
 
     def sendable(self, rows: Sequence[Sequence[object]]) -> Sequence[Sequence[object]]:

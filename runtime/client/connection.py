@@ -24,10 +24,10 @@ class Receiver(Protocol):
     """Handles what a node sends."""
 
     def without_successes(self, body: bytes) -> bytes:
-        """Handle the successes of plain calls in a message.  Return the rest of it, if any."""
+        """Complete the fast-path calls whose success a message reports.  Return the rest of it."""
 
     def read_done(self) -> None:
-        """Handle that all messages of one read have been passed on."""
+        """Finish one read from the socket, after all its messages have been passed on."""
 
     def replied(self, number: int, error: str | None, result: Any) -> None:
         """Handle the answer to a request."""

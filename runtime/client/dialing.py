@@ -30,7 +30,7 @@ They ask for checksums, and to be admitted even if the node has reached its limi
 
 
 class Dialer:
-    """Opens one connection after the other.  The arguments are those of `connect`.
+    """Opens a client's connections, also after a loss.  It takes the arguments of `connect`.
 
     A `brief` connection does not learn the collections of the node, so it costs much less.
     """
@@ -77,7 +77,7 @@ class Dialer:
             return await self._open(directory, self._address, receiver, self.timeout)
         self._last = await self._open_any(directory, names, receiver)
         if self.has_groups and GROUPS not in self._last.welcome.result()["collections"]:
-            self._last.close()  # the roles only look like groups
+            self._last.close()  # the role names look like groups, but are none
             self.hopeless = True
             raise NodeUnavailable(_several(sorted({*map(role_name, names)})))
         self._last.has_others = len(names) > 1

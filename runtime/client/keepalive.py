@@ -39,8 +39,8 @@ async def keep_watch(
     while True:
         connection.heard = False
         glances = GLANCES if is_waiting() else 1
-        # Count the checks, not the seconds: a time in which this process was blocked is no silence
-        # of the node.
+        # Count checks instead of seconds, so that a time in which this process was blocked does not
+        # count as silence of the node.
         for _ in range(glances):
             await asyncio.sleep(CHECK / glances)
             if not connection.open:

@@ -349,7 +349,10 @@ class _Types:
         return self._classes[key]
 
     def options(self, usual: str, parameters: Sequence[str]) -> str:
-        """Return a class with the usual options, except where a parameter has the same name."""
+        """Return the name of a generated class with the call options of the class `usual`.
+
+        An option is left out if one of the `parameters` has its name.  Only `cursor` is renamed.
+        """
         renamed = {"cursor": cursor_option(parameters)}
         options = {renamed.get(name, name): type_ for name, type_ in _OPTIONS[usual].items()}
         options = {name: type_ for name, type_ in options.items() if name not in parameters}
@@ -360,7 +363,7 @@ class _Types:
         return self._classes[key]
 
     def row(self, name: str, columns: Sequence[ir.Column], row: str) -> str:
-        """Return the expression that makes an instance of a class of a received row."""
+        """Return the expression that builds an instance of the class `name` from `row`."""
         cells = [f"{row}[{place}]" for place in range(len(columns))]
         own = [self._own(column.type, cell) for column, cell in zip(columns, cells, strict=True)]
         return f"{name}(*{row})" if own == cells else f"{name}({', '.join(own)})"

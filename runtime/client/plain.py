@@ -103,7 +103,7 @@ class PlainQuestions(PlainRequests):
         return self
 
     def teach(self, collections: Mapping[str, CollectionInfo]) -> None:
-        """Let the engine ask the inputs of a program, and read its outputs."""
+        """Tell the engine which inputs and outputs of a program it can handle without Python."""
         self.forget()
         self._collections |= collections
         for name, one in collections.items():

@@ -15,8 +15,9 @@ from bloomish.runtime.network.framing import EFFECTS, Kind, pack
 USUAL = 10.0
 """The default time-out of a question, in seconds."""
 BATCH, BATCH_OF_READS = 512, 32
-"""The most questions in a batch, and the most reads.  Reads leave earlier, so that client and node
-work at the same time."""
+"""A batch is sent when it has BATCH questions, or BATCH_OF_READS read-only ones.  Reads are sent
+earlier, so that client and node work at the same time.
+"""
 QUESTION_MAXIMUM = MIB
 """How many bytes a question may have.  Much longer ones would hold up a log for all others."""
 _REQUEST = int(Kind.REQUEST)

@@ -55,8 +55,9 @@ CONFIRM, CONFIRM_BYTES = 64, 4 * MIB
 """A client confirms its answers after this many answers, or this many bytes.  The node then forgets
 them."""
 WHY = 0.1
-"""The share of its time-out that an unanswered question spends waiting to learn why it has no
-answer."""
+"""An unanswered question waits this share of its time-out for the node to say why there is no
+answer.
+"""
 LATE = 0.005
 """A time-out may fire this many seconds late, so that one pass over all requests serves many
 time-outs."""
@@ -71,7 +72,7 @@ Dial = Callable[[Receiver], Awaitable[NodeConnection]]
 
 
 class _Process:
-    """Knows its id without a system call for each question."""
+    """Caches the process id, so that checking for a fork costs no system call per question."""
 
     id = os.getpid()
     sessions: WeakSet[Session] = WeakSet()
@@ -87,7 +88,7 @@ os.register_at_fork(after_in_child=_Process.has_forked)
 
 
 class Session:
-    """What a client wants from a node, over one connection after the other."""
+    """A client's requests and watches, which it carries over to each new connection."""
 
     def __init__(
         self, dial: Dial, patience: float, welcomed: Callable[[dict[str, Any]], None]
@@ -225,7 +226,7 @@ class Session:
         return is_foreign
 
     def _greet(self, connection: NodeConnection) -> asyncio.Future[Any]:
-        """Name this session to the node.  The reply is the number of the last request it took."""
+        """Send the name of this session.  The node replies with the last request that it took."""
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         node = connection.welcome.result()["node"]
         if node in self._nodes[:-1]:  # that node lacks what other replicas have answered since
@@ -386,7 +387,11 @@ class Session:
         repeatable: bool,
         read_only: bool,
     ) -> Request:
-        """Ask a question.  Unless its `answer` comes, the caller must await its `outcome`."""
+        """Send a question, and return its request.
+
+        The caller must await `outcome(request, ...)`, unless the future `request.answer` has
+        succeeded.
+        """
         if self._process != _Process.id:
             self._after_fork()
         loop = self._loop or asyncio.get_running_loop()
@@ -572,7 +577,7 @@ class Session:
         return body
 
     def read_done(self) -> None:
-        """Handle that all messages of one read have been passed on."""
+        """Finish one read from the socket, after all its messages have been passed on."""
         if self.plain is not None:
             has_read_more, self._has_read_more = self._has_read_more, False
             self.plain.wake(at_once=not has_read_more)
@@ -623,7 +628,7 @@ class Session:
             request.answer.exception()  # otherwise asyncio complains if nobody awaits the answer
 
     def answered(self, output: str, numbers: Sequence[int], rows: Sequence[Row]) -> None:
-        """Handle the answers to several questions.  For `confirm`, they count as one."""
+        """Handle a message with several answers.  It counts as one answer for `confirm`."""
         self._take_over(numbers)
         take, pairs = self._requests.pop, zip(numbers, rows, strict=True)
         set_results([(one.answer, (output, row)) for n, row in pairs if (one := take(n, None))])

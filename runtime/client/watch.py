@@ -70,8 +70,8 @@ class Watch(Generic[Item]):
         self._again: set[Row] | None = None
         """The rows of the view that have come since the connection came back."""
         self._queued: set[Row] | None = None
-        """Set only while too many items of a view are waiting: the rows that the reader will know
-        once it has taken all those items.
+        """None, unless too many items of a view are queued.  Then it holds the rows that the reader
+        will have once it has taken all queued items.
         """
         self._tick = 0
 

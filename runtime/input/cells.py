@@ -145,7 +145,7 @@ class Numbers:
 
 
 def _readings(cell: str) -> dict[str, Decimal]:
-    """Return the number that a cell is with each decimal mark."""
+    """Return the value of a cell for each decimal mark with which it is a valid number."""
     if len(cell) > 400 or not all(c.isdecimal() or not c.isdigit() for c in cell):  # not 10²
         return {}
     text, sign = unicodedata.normalize("NFKC", cell).replace("\u2212", "-").strip(), ""

@@ -81,14 +81,14 @@ def beyond(time: Any) -> Any:
 
 @dataclass
 class EndOfInput:
-    """Records what is inserted into the nodes, and returns the rows that end it."""
+    """Records what is inserted into the nodes, and returns the rows that mark its end."""
 
     programs: dict[str, ir.Program]
     """The program of each node."""
     parts: dict[tuple[ir.Type, ...], dict[Any, Row]] = field(default_factory=dict)
     """The parts that have occurred, by the types of their key."""
     ended: set[tuple[str, str]] = field(default_factory=set)
-    """Nodes and end inputs that somebody has filled already."""
+    """The (node, end input) pairs that have already received a row."""
     latest: dict[ir.Type, Any] = field(default_factory=dict)
     """The greatest time that has occurred in an input with a watermark, by its type."""
 

@@ -62,8 +62,8 @@ def json_value(
 ) -> Any:
     """Return a value as JSON.  With its type, records and maps with text keys are objects.
 
-    Unless it is `strict`, an infinite float stays one.  If it is `tagged`, a value says what it is
-    where the type does not: `{"$date": "2030-01-31"}`.
+    With `strict`, an infinite float becomes a text such as "Infinity".  With `tagged`, a value
+    whose column type does not describe it gets a tag: `{"$date": "2030-01-31"}`.
     """
     value = bare(value)
     kind, parts = shape(type_)

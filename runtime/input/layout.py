@@ -38,8 +38,8 @@ def folded(name: str) -> str:
 class Names:
     """The names of a collection's columns, as a header or a JSON object may spell them.
 
-    The `optional` columns may be missing.  They may not if an unknown name looks like a misspelling
-    of one of them.
+    The `optional` columns may be missing, but only if all given names are known.  An unknown name
+    might be a misspelling of the missing one.
     """
 
     def __init__(self, names: Sequence[str], optional: Container[str] = ()) -> None:
@@ -50,7 +50,10 @@ class Names:
         `a` and `x` are also common values."""
 
     def places(self, cells: Sequence[str]) -> dict[str, list[int]]:
-        """Return the cells that name each column.  A cell with the exact name goes first."""
+        """Return for each column the positions of the header cells that name it.
+
+        An exact name wins over one that differs in case, spaces, hyphens or underscores.
+        """
         exact: dict[str, list[int]] = {name: [] for name in self.names}
         similar: dict[str, list[int]] = {}
         for place, cell in enumerate(cells):
@@ -66,7 +69,10 @@ class Names:
         return all(found or name in self._optional for name, found in self.places(cells).items())
 
     def order(self, cells: Sequence[str]) -> tuple[list[int], list[str]]:
-        """Return the place of each column, and the cells that name none.  Or raise ValueError."""
+        """Return the position of each column in a header, and the header cells that name none.
+
+        Raise ValueError if a required column is missing, or if a column is named twice.
+        """
         places = self.places(cells)
         used = {place for found in places.values() for place in found}
         extra = [cell for place, cell in enumerate(cells) if place not in used]

@@ -1,6 +1,7 @@
 """Splits the lines of a table into cells, and JSON text into values.
 
-Python's `csv` does not say which cells were quoted.  Only the others lose their spaces.
+Python's `csv` module is not used, because it does not say which cells were quoted.  Only unquoted
+cells are stripped of spaces.
 """
 
 from __future__ import annotations
@@ -146,12 +147,15 @@ def _as_grid(records: list[Record]) -> Grid | list[Record]:
 
 
 def _literal(cell: str) -> str:
-    """Return a cell of TSV.  Quotes are text there, unless a spreadsheet has doubled them."""
+    """Return the text of a TSV cell.  Quotes stay, unless a spreadsheet has quoted the cell."""
     return cell[1:-1].replace('""', '"') if _BY_SPREADSHEET.fullmatch(cell) else cell
 
 
 def json_records(lines: Iterable[Line]) -> Iterator[Record]:
-    """Yield one JSON value per line; or, if the first one goes on in the next line, all values."""
+    """Yield one JSON value per line.
+
+    If the first value continues past its line, read the whole text as one JSON document instead.
+    """
     rest, first = iter(lines), True
     for number, line in rest:
         if not line.strip():

@@ -58,7 +58,7 @@ SUFFIXES: dict[str, Format] = {
 HEAD_LINES, HEAD_CHARACTERS = 200, 2**20
 """How much of a table is searched for its separator, its header and its decimal mark."""
 BATCH = 1000
-"""Rows `for_table` are read in batches of this size, column by column.
+"""With `for_table`, rows are read in batches of this size, column by column.
 
 Other rows are read one by one, so that none waits for later lines.
 """
@@ -92,7 +92,7 @@ class Batch(NamedTuple):
 class RowReader:
     """Reads the lines of one source as rows of one collection.
 
-    The source `for_table` may have only a header, and may leave out columns that have a default.
+    With `for_table`, the source may have only a header, and may leave out columns with a default.
     """
 
     def __init__(
@@ -128,8 +128,8 @@ class RowReader:
     ) -> Iterator[Row]:
         """Yield the rows of all lines.  Raise BadRow for an invalid line, and if there is no row.
 
-        With `report`, call it with the error of a line instead, and skip the line.  An empty text
-        among the lines says that the next one may take long to arrive.
+        With `report`, pass the error of a line to that function instead, and skip the line.  An
+        empty string in `lines` is a signal that the next line may take long to arrive.
         """
         for batch in self.batches(lines, form, report):
             for self.line, row in zip(*batch, strict=True):
@@ -171,7 +171,7 @@ class RowReader:
         return BadRow("\n".join(filter(None, lines)))
 
     def note(self, line: int, what: str) -> None:
-        """Tell of something that is left out or changed, once."""
+        """Warn that something was left out or changed.  Each warning is given only once."""
         if what not in self._noted and len(self._noted) < 10:
             self._noted.add(what)
             logging.getLogger("bloomish.text").warning("NOTE: %s:%s: %s", self._source, line, what)
@@ -454,7 +454,10 @@ def _default(column: ir.Column, cell: str) -> object:
 
 
 def _head(lines: Iterator[str]) -> tuple[list[Line], Iterator[str]]:
-    """Return the first lines that have arrived, from the first that is not blank; and the rest."""
+    """Return the first lines of a table with their numbers, and an iterator over the rest.
+
+    Leading blank lines are skipped.  It stops early if the next line has not arrived yet.
+    """
     head: list[Line] = []
     number = size = 0
     for line in lines:

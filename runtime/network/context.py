@@ -85,7 +85,7 @@ class LoopCallbacks(Protocol):
         """
 
     def batch_arrived(self) -> None:
-        """Handle the end of a batch: all frames of one read have been passed on."""
+        """Finish one read from the socket, after all its frames have been passed on."""
 
     def repeat_to(self, peer: str) -> None:
         """Send again what a peer may have lost, because its last connection broke."""
@@ -110,7 +110,7 @@ class ClientCallbacks(Protocol):
         """Forget a client."""
 
     def congestion_changed(self) -> None:
-        """Handle that a queue went over its limit, or came back below it."""
+        """React to a queue that has gone over its limit, or has come back below it."""
 
 
 @dataclass

@@ -212,10 +212,10 @@ def count_rows(body: bytes) -> int:
 
 
 def keep_freed_memory() -> None:
-    """Let glibc keep the memory of long frames for the next ones.
+    """Make glibc keep the memory of long frames for reuse, by allocating one large block.
 
-    It gives memory back to the system until it has once freed a larger block.  Taking that memory
-    again costs more than filling it.  This block is never touched, so it costs nothing.
+    glibc returns freed blocks to the system until it has once freed a larger block.  Getting that
+    memory back costs more than filling it.  The block here is never touched, so it costs nothing.
     """
     bytes(FRAME_MAXIMUM // 2)
 
@@ -271,14 +271,14 @@ class FramedConnection(asyncio.BufferedProtocol):
         raise NotImplementedError
 
     def frame_announced(self, size: int) -> None:
-        """Handle that a part of a frame has arrived.  This may happen many times for a frame."""
+        """React to a frame that has arrived only in part.  This may happen many times per frame."""
 
     def take_frames(self, buffer: bytearray, span: tuple[int, int]) -> int:
         """Handle the first frames together, if possible.  Return how many bytes they have."""
         raise NotImplementedError
 
     def batch_done(self) -> None:
-        """Handle the end of a batch: all frames of one read have been passed on."""
+        """Finish one read from the socket, after all its frames have been passed on."""
 
     def protocol_error(self, reason: str) -> None:
         """Close the connection because the other side sent something invalid."""
@@ -340,7 +340,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         return b"".join((LENGTH.pack(len(body) + CHECKSUM.size), body, checksum))
 
     def works(self) -> bool:
-        """Return whether writing is of use.  asyncio reports a failed connection only later."""
+        """Return whether the connection can still send. asyncio itself reports failures late."""
         return self.open and not (
             self.transport.is_closing() or self._socket_transport.is_closing()
         )

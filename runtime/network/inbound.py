@@ -36,19 +36,20 @@ from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import wrong_name
 
 UNIDENTIFIED = 1024
-"""Connections without a HELLO message that may be open.  Then the oldest one is closed."""
+"""How many connections may be open without having sent HELLO.  Beyond that, the oldest is closed.
+"""
 LONG = 1 << 20
-"""Size of a long frame, in bytes ..."""
+"""From this many bytes on, a frame counts as long."""
 LONG_FRAMES = 8
-"""... and how many of them clients may send at the same time.  Others wait."""
+"""How many long frames clients may send at the same time.  Other clients wait."""
 OPERATORS = 16
 """How many operators and replicas a node admits as clients beyond its limit of clients."""
 UNREAD = 1 << 20
 """While this many bytes wait for a client, the node handles none of its requests."""
 ACK_FRAMES = 64
-"""Acknowledge after this many frames of rows ..."""
+"""An ACK is sent after this many frames of rows, or after `ACK_BYTES`."""
 ACK_BYTES = 1 << 18
-"""... or after this many bytes of them."""
+"""An ACK is sent after this many bytes of rows, or after `ACK_FRAMES`."""
 
 
 def most_unidentified() -> int:

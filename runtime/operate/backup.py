@@ -86,7 +86,10 @@ class Replicas:
 
     @staticmethod
     def of(file: ClusterFile) -> Replicas:
-        """Find them.  Raise BloomishError unless one role, or one partitioned service, has logs."""
+        """Return the replicas of a cluster file.
+
+        Raise BloomishError unless exactly one role, or one partitioned service, has logs.
+        """
         declared = roles(load_target(file.spec), tuple(file.nodes))
         keeping = [role for role in declared.roles if log_prefixes(role.program)]
         service = keeping[0].program.service if keeping else None
@@ -109,7 +112,10 @@ class Replicas:
 
 
 class Position(NamedTuple):
-    """How far a backup goes.  It has the rounds before the round `rank` of the `slot`."""
+    """The position of a backup in the log.
+
+    The backup includes all rounds before round number `rank` of `slot`.
+    """
 
     agreed: float
     version: str
@@ -241,7 +247,7 @@ def _check(
 
 
 def position_of(program: ir.Program, groups: Sequence[Mapping[str, Iterable[Any]]]) -> Position:
-    """Return how far the tables of all groups go."""
+    """Return the log position of a backup, given the tables of each of its groups."""
 
     def row(tables: Mapping[str, Iterable[Any]], name: str) -> Any:
         return max(tables.get(name, ()), default=(0.0,))
@@ -296,7 +302,10 @@ async def _source(
 
 @asynccontextmanager
 async def _paused(nodes: Mapping[str, RemoteNode], pause: str) -> AsyncIterator[None]:
-    """Make all groups turn away new calls.  The block begins once `nodes` show one moment."""
+    """Make all groups turn away new calls during the block.
+
+    The block begins once the states of `nodes` form a consistent cut.
+    """
 
     async def close_for(seconds: float) -> None:
         closing = (node.insert(cuts.PAUSE, [(pause, pause, seconds)]) for node in nodes.values())

@@ -23,14 +23,14 @@ class _Watermark:
     end: EndInput
     nodes: Sequence[str]
     places: dict[int, int]
-    """For each feed that goes on, by its number: the column with the time."""
+    """Maps the number of each unfinished feed to the position of its time column."""
     latest: dict[int, Any] = field(default_factory=dict)
     """The greatest time that each feed has had."""
     sent: Any = None
 
 
 class FeedMarks:
-    """The watermark of some feeds is the greatest time of the slowest one, less the `lateness`."""
+    """Computes watermarks: the latest time of the slowest feed, minus the `lateness`."""
 
     def __init__(self, declared: Roles, feeds: Sequence[Feed], lateness: float | None) -> None:
         """Raise BadOption if there is a lateness, and no watermark to make with it."""
@@ -43,7 +43,10 @@ class FeedMarks:
             )
 
     def after(self, feed: int, rows: Sequence[Row]) -> list[tuple[str, str, Row]]:
-        """Return node, input and row of each watermark that rises.  No rows mean the end."""
+        """Note new rows of a feed, and return (node, input, row) for each watermark that rises.
+
+        Empty `rows` mean that the feed has ended.
+        """
         risen = []
         for one in (one for one in self._marks if feed in one.places):
             times: list[Any] = [row[one.places[feed]] for row in rows]

@@ -38,7 +38,7 @@ NEWS = 3.0
 """Seconds between two reports of what a change waits for."""
 
 CLOSE = 1.0
-"""A new replica has caught up if it reaches a slot at most this many seconds after a member."""
+"""A new replica has caught up if it lags at most this many seconds behind a member."""
 
 Disks = Mapping[str, str]
 """The members of a log, with the names of their disks."""
@@ -78,7 +78,7 @@ class RunningLog:
         await self.wait(waits_for)
 
     async def wait(self, waits_for: Callable[[], Awaitable[str]]) -> None:
-        """Wait until there is nothing to wait for, and say from time to time what it is."""
+        """Poll `waits_for` until it returns "".  Report its text from time to time."""
         told = time.monotonic()
         while what := await waits_for():
             if time.monotonic() - told > NEWS:

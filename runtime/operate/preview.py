@@ -305,7 +305,10 @@ def _try(found: Preview, old: ir.Program, new: Version, tables: Mapping[str, lis
 
 
 def _violations(old: ir.Program, new: Version, tables: Mapping[str, list[Row]]) -> dict[str, int]:
-    """Count the rows of each invariant that follows a migration, or means something new."""
+    """Count the violations of each invariant that the upgrade may affect.
+
+    After a migration, these are all invariants.  Otherwise they are those whose definition changed.
+    """
     if (services := services_of(old, new.program)) is None:
         return {}
     before, after = services

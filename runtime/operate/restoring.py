@@ -41,7 +41,7 @@ LEAP = 10**12
 
 
 def raised(number: int, now: float) -> int:
-    """Return a number above all that the lost cluster can have reached from this one.
+    """Return a number that the lost cluster cannot have reached by counting on from `number`.
 
     That is the time in microseconds, because no cluster counts faster.  A fixed jump would give the
     same numbers again when a backup is restored twice.

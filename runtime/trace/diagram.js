@@ -27,7 +27,7 @@ const ticksByMoment = grouped(run.ticks, tick => [tick[1]]);
 const arrowsByMoment = grouped(run.arrows, arrow => [arrow[1], arrow[3]]);
 const ticksAt = moment => ticksByMoment.get(moment) || [];
 const arrowsAt = moment => arrowsByMoment.get(moment) || [];
-/** The moments that a step stops at: something changes, is inserted or shown, or goes wrong. */
+/** Stepping through the run stops wherever something changes, is inserted or shown, or goes wrong. */
 const everyStop = inTime([
   0, ...run.changes.map(change => change[0]), ...run.marks.map(mark => mark[1]),
   ...run.ticks.filter(tick => tick[3]).map(tick => tick[1]),
@@ -35,7 +35,7 @@ const everyStop = inTime([
   ...run.findings.map(finding => finding[0]),
 ]);
 let stops = everyStop;
-/** With a text, steps follow it: they stop where it is sent, arrives, is inserted, or changes a table. */
+/** Return the stops for a search text: where it is sent, arrives, is inserted, or changes a table. */
 function stopsWith(text) {
   const has = run.rows.map(row => row.toLowerCase().includes(text));
   return inTime([
@@ -48,7 +48,7 @@ function stopsWith(text) {
 const changing = new Set(run.changes.map(([moment, node]) => moment + "/" + node));
 
 // ------------------------------------------------------------------- filters
-let chunks = new Map();  // arrows by stretches of moments, so that a view looks at few of them
+let chunks = new Map();  // arrows grouped by ranges of moments, so that drawing visits only a few
 function filter() {
   const collection = document.getElementById("collection").value;
   const text = document.getElementById("text").value.toLowerCase();
@@ -408,7 +408,7 @@ if (wanted.has("at")) {
   choose(Math.max(0, run.moments.findLastIndex(moment => moment <= time)));
 } else if (run.findings.length) nextFinding();
 else {
-  view.left = axis.place(run.opening[0]) - 60;  // what follows from it fills the page
+  view.left = axis.place(run.opening[0]) - 60;  // the opening moment is at the left edge
   bound();
   choose(...run.opening);
 }

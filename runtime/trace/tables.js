@@ -1,6 +1,6 @@
 // What the tables of all nodes hold at a moment, side by side.
 const panel = document.getElementById("tables");
-const ROWS = 30;  // of a table; a click shows the others
+const ROWS = 30;  // rows shown for each table; a click shows the others
 const opened = new Set();  // tables that show all their rows
 const inOrder = new Intl.Collator("en", { numeric: true }).compare;
 

@@ -112,7 +112,7 @@ def _contents() -> Iterator[str]:
 def _tell(
     system: System, target: str, player: Player, page: Path | None, which: slice = slice(None)
 ) -> bool:
-    """Play the stories of a system, print what happens, and return whether all goes as told."""
+    """Play the stories of a system, and print what happens.  Return whether all passed."""
     cluster = cluster_of(target)
     runs = [(story, player(story, cluster)) for story in system.stories(cluster)[which]]
     for story, run in runs:

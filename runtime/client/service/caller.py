@@ -66,7 +66,7 @@ class Caller:
         """The number of the session's connection from which the signatures were read."""
         self._signatures: dict[str, Signature] = {}
         self.token = NEW
-        """What this connection has done and seen."""
+        """The session token, which records what this connection has written and read."""
 
     def _signature(self, name: str) -> Signature:
         if self._welcomes != self._session.welcomes:
@@ -267,7 +267,11 @@ class Caller:
         noting.add_done_callback(lambda done: done.cancelled() or done.exception())
 
     async def edit(self, edit: Edit, timeout: float) -> str:
-        """Send an edit of an operator, and return its id.  A trial that passes raises nothing."""
+        """Send an operator's edit, and return its id.
+
+        The service refuses a successful dry run with the reason `PASSED`.  That raises no error
+        here.
+        """
         signature, id_ = Signature(EDIT, self._collections()), new_ids(1)[0]
         try:
             await self.retry(Attempts(signature, (edit,), self.token, id_), timeout)

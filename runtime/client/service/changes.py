@@ -153,7 +153,7 @@ class _Group:
                 return _Place(span.cluster, span.origin, span.start)
 
     async def after(self, place: _Place) -> list[Any]:
-        """Return some stored changes from a place on.  Or raise CursorExpired."""
+        """Return the next stored changes from `place` on, or raise CursorExpired."""
         while True:
             with suppress(_Moved):
                 return await self._after(place)

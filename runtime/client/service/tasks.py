@@ -30,13 +30,14 @@ from bloomish.runtime.client.session import Dial
 AT_ONCE = 16
 """How many attempts of one task run at the same time, unless it states its concurrency."""
 MOST_FUNCTIONS = 256
-"""How many functions of a task without a stated concurrency may run, including functions past their
-time limit."""
+"""For a task that declares no concurrency: how many of its functions may run at once.  Functions
+that have exceeded their time limit count, too.
+"""
 WORK, WORKED, TASK_ERROR, FAILED_ATTEMPT = (
     f"{SERVING}.{name}" for name in ("work", "worked", "task_error", "failed_attempt")
 )
 SHOWN = 200
-"""How many characters of an error `status` and the service get."""
+"""An error is cut to this many characters before the service and `status` get it."""
 
 
 class _AttemptFailed(Exception):
@@ -93,7 +94,10 @@ class _Task:
         """
 
     async def attempt(self, is_due: Callable[[], bool], *arguments: object) -> _Outcome | None:
-        """Wait for a place, and call the function.  Return None if the row is due no more."""
+        """Wait until the concurrency limit allows a call, and then call the function.
+
+        Return None if the row is no longer due by then.
+        """
         name, seconds = self.declared.name, self.declared.seconds
         if (function := self._functions.get(part(name, RUN))) is None:
             raise NodeUnavailable("the version that this replica waits for lacks its function")

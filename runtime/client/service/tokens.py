@@ -25,7 +25,9 @@ class Token(str):
     position: int
     """The session has seen the log before this position."""
     needs: Mapping[str, int]
-    """For each replica and disk, its last free call that the session has seen outside the log."""
+    """Maps a replica (with its disk) to the number of its last free call that the session has seen,
+    and that may not be in the log yet.
+    """
     parts: tuple[str, int, tuple[tuple[str, int], ...]]
     """The token as rules read it."""
 

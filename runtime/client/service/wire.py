@@ -102,7 +102,9 @@ class Signature:
         self._conform = Values().conform(ir.TupleOf(types)) if is_widened else None
         self.can_recall = EARLIER in collections
         self.earlier: list[Change] | None = None
-        """The changes of its parameters, the latest first, once the node has told them."""
+        """How upgrades have changed the parameters, the latest first.  None until the node has
+        reported that.
+        """
 
     @property
     def returns(self) -> dict[str, ir.Type]:
@@ -154,7 +156,7 @@ class Signature:
         return [one.default[0] if value is ... and one.default else value for one, value in pairs]
 
     def whole(self, row: Sequence[Any]) -> tuple[Any, ...]:
-        """Return the arguments of a call, given the row that its rules see."""
+        """Return the arguments of a call, given its input row, which may end with the caller."""
         return self.arguments(row[:-1], {}, row[-1]) if self.has_caller else self.arguments(row, {})
 
     def id_of(self, key: str, arguments: Sequence[Any], caller: str = "") -> str:
@@ -172,7 +174,7 @@ class Signature:
             raise BadCall(f"{self.name}: {fault}") from None
 
     def earlier_ids(self, key: str, arguments: Sequence[Any], caller: str) -> Iterator[str]:
-        """Yield the ids that a call had with the `earlier` parameters."""
+        """Yield the ids that this call would have had with the operation's earlier parameters."""
         newer = Parameters(self.parameters, self.has_caller)
         calls = [Spelling(tuple(arguments[: len(self._names)]), caller)]
         for change in self.earlier or ():
@@ -243,9 +245,9 @@ def _takes_caller(input_: CollectionInfo) -> bool:
 
 
 def _plain(value: Any, levels: int = limits.ARGUMENT) -> Any:
-    """Return a value with tuples for its lists, sets and maps, and these in their order.
+    """Return `value` with its sets and maps as sorted tuples, and its lists as tuples.
 
-    Raise Misfit if it has more levels.
+    Raise Misfit if it is nested deeper than `levels`.
     """
     if type(value) not in _COMPOUND:
         value = bare(value)
@@ -293,7 +295,7 @@ class Attempts:
         self.unanswered = False
         """Whether an earlier attempt may have taken effect, or may still do so."""
         self.problem = ""
-        """Why the last reply was no answer."""
+        """Why the last reply did not answer the call."""
         self.caller = ""
         """The user for whom the client acts, even if no rule reads it."""
         self._key: _Key | None = None
@@ -305,7 +307,7 @@ class Attempts:
         self._is_checked = False
         """Whether `_recalls` includes the ids under the operation's earlier signatures."""
         self.goes_on = False
-        """Whether the last reply has told how to go on, so that the next attempt need not wait."""
+        """Whether the last reply says what to try next, so that no pause is needed before that."""
 
     def use_key(self, key: str, in_order: Sequence[object] | None = None) -> None:
         """Derive the call's id from an idempotency key.  `in_order` is the option `SORTED`."""

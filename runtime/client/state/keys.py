@@ -45,7 +45,7 @@ class Keys(NamedTuple):
 
 
 def _next(key: Any) -> Any:
-    """Return an exclusive lower bound: above `key`, and at most the next greater key."""
+    """Return the `start` of a range that has all keys greater than `key`, and no others."""
     match key:
         case int():
             return key + 1 if key < GREATEST_INT else ""

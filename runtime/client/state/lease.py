@@ -37,7 +37,7 @@ Thing = TypeVar("Thing")
 
 
 class Leased:
-    """Something that a block holds."""
+    """A resource that a `with` block holds under a lease, such as a lock or a job."""
 
     _clock: Callable[[], float] = float
     _until = inf
@@ -60,12 +60,12 @@ async def leased(
     timeout: float | None = None,
     ask_once: Callable[[float], Awaitable[Thing | None]] | None = None,
 ) -> AsyncIterator[Thing]:
-    """Wait for a thing, and renew its lease until the end of the block.
+    """Wait for a resource, such as a lock or a job, and renew its lease during the block.
 
-    `ask` asks for the thing or renews the lease; it gets the seconds that this may take.  If the
+    `ask` requests the resource or renews the lease.  Its argument is a time-out in seconds.  If the
     lease is lost, the block is cancelled, and `LeaseLost` is raised.
 
-    With a `timeout`, `ask_once` is called first.  It takes the thing only if nobody holds it.
+    With a `timeout`, `ask_once` is called first.  It takes the resource only if nobody holds it.
     """
     if not (isinstance(ttl, (int, float)) and ttl >= SHORTEST):
         raise RequestFailed(
@@ -79,7 +79,7 @@ async def leased(
     async def attempt(
         how: Callable[[float], Awaitable[Thing | None]], seconds: float
     ) -> tuple[Thing | None, float] | None:
-        """Return the thing, and the time until which it is ours; None if there is no answer."""
+        """Return the resource, and the time at which its lease ends; None without an answer."""
         nonlocal said, silence
         began = loop.time()
         try:
@@ -146,7 +146,10 @@ async def leased(
 
 
 def _is_same(one: object, other: object) -> bool:
-    """Return whether two things have the same token or number.  A block may change the rest."""
+    """Return whether two answers name the same lock token or job number.
+
+    Only their first items are compared, because the user's block may change the others.
+    """
     if isinstance(one, tuple) and isinstance(other, tuple):
         return one[:1] == other[:1]
     return one == other

@@ -53,7 +53,7 @@ class View:
     """A function that waits until the node has all writes that any replica has acknowledged."""
 
     async def rows(self, limit: int | None = None) -> AsyncGenerator[list[Row], None]:
-        """Yield the first rows of one moment, in the order of their keys, some at a time."""
+        """Yield up to `limit` rows as of one moment, sorted by key, in chunks."""
         try:
             rows = await self._read(limit, follow=False, latest=True)
         except _EarlierRelease:
@@ -95,7 +95,9 @@ class View:
         return self.node._request("range_changes", self.view, self.name, *self.keys, None, False)
 
     async def changes(self, begun: Awaitable[Any] | None = None) -> Changes:
-        """Yield the current rows, unless the watch has `begun`, and then all changes.
+        """Yield the current rows, and then all changes.
+
+        If `begun` is given (the result of `begin`), yield only the changes since that call.
 
         Changes that arrive together are yielded as one list.
         """

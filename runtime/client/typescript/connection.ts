@@ -20,7 +20,7 @@ export interface ClientOptions {
   session?: string;
   /** For how many seconds a call is repeated; by default 30. */
   timeout?: number;
-  /** Learns when the watches lose their service, and when all of them have it again. */
+  /** Called with false when the watches lose their connection, and with true when all are back. */
   onConnection?: (isUp: boolean) => void;
   /** With "include", a page sends its cookies to an API of another origin. */
   credentials?: "include" | "omit" | "same-origin";
@@ -30,7 +30,7 @@ type HeaderTexts = Record<string, string>;
 
 interface CallOptions {
   timeout?: number;
-  /** Ends the waiting. An operation may still take effect. */
+  /** Stops waiting for the answer. An operation may still take effect. */
   signal?: AbortSignal;
 }
 export interface OperationOptions extends CallOptions {
@@ -57,7 +57,7 @@ export interface PageAnswer<Row> extends Answer<Row> {
 }
 
 export interface WatchOptions<Result> {
-  /** Gets the whole answer, and again after each change. */
+  /** Called with the whole answer at first, and again after each change. */
   onAnswer: (answer: Result) => void;
   /** Gets the error that has ended the watch. An outage does not end it. */
   onError?: (error: ServiceError) => void;
@@ -388,7 +388,7 @@ export class ServiceConnection {
     return send(`${url.replace(/\/$/, "")}/${path}`, { method: "POST", body, headers, signal, credentials });
   }
 
-  /** Add the token of a response to the session. That of a lost session replaces it. */
+  /** Merge a response's token into the session. After `session_lost`, replace the session. */
   note(token: string | null, error: string): void {
     if (token) this.session = error === "session_lost" ? token : mergedTokens(this.session, token);
   }

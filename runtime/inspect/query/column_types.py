@@ -88,7 +88,7 @@ def storing(type_: ir.Type) -> Callable[[Any], Any] | None:
 
 
 def shown(type_: ir.Type, cell: Any) -> Any:
-    """Return a computed bool or JSON text as a column of that type would be shown."""
+    """Convert a computed 0 or 1 to a bool, or JSON text to its value, if `type_` says so."""
     if sql_type(type_) == "bool" and type(cell) is int and cell in (0, 1):
         return bool(cell)
     return _from_json(cell.encode()) if not sql_type(type_) and isinstance(cell, str) else cell

@@ -178,7 +178,7 @@ class _Exact(Walker[Kind]):
     def _call(self, name: str, node: exp.Expr, kind: Kind, *arguments: exp.Expr) -> exp.Expr:
         """Replace `node` by a call of a function of `decimals.py`.
 
-        The default argument is `node`.
+        Without `arguments`, the call gets `node` as its only argument.
         """
         call = exp.Anonymous(this=f"decimal_{name}")
         node.replace(call)
@@ -186,7 +186,7 @@ class _Exact(Walker[Kind]):
         return self._note(call, kind)
 
     def _convert(self, node: exp.Expr, kind: Kind) -> exp.Expr:
-        """Let an expression give a Decimal or a float."""
+        """Rewrite an expression so that its result has this `kind`: a Decimal or a float."""
         old = self._of(node)
         if isinstance(node, exp.Alias) and old != kind:
             self._convert(node.this, kind)
@@ -209,7 +209,10 @@ class _Exact(Walker[Kind]):
         return kind
 
     def _give(self, part: exp.Expr, node: exp.Expr) -> None:
-        """Convert a Decimal `part` for an expression `node` that does no arithmetic with it."""
+        """Convert `part`, a Decimal argument of `node`, to the form that `node` needs.
+
+        That is a truth value, a text or a float.  Refuse an expression that is not known here.
+        """
         name = node.name.lower() if isinstance(node, exp.Anonymous) else node.key
         if self._of(part) != Kind.DECIMAL or name in _SORTING:
             return

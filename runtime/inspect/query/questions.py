@@ -41,9 +41,9 @@ _SECOND_FILTER = re.compile(r"(?:\s(?:and|or)\s|[&,])\s*(\w+)\s*[=!<>]", re.IGNO
 
 @dataclass(frozen=True)
 class QueryResult:
-    """Rows whose cells are data for JSON, or a Decimal.  With `more`, a limit has cut them.
+    """The rows of an answer.  Each cell is a JSON value or a Decimal.
 
-    An answer of SQL has no `declared` columns.
+    `more` says that a limit has cut off further rows.  An answer of SQL has no `declared` columns.
     """
 
     columns: Sequence[str]
@@ -68,7 +68,7 @@ def _cell(value: Any, type_: ir.Type | None = None, tagged: bool = False) -> Any
 
 
 class PreparedQuery:
-    """A text that can be asked again and again.  Raise BloomishError if it is wrong."""
+    """A parsed query that can be run many times.  An invalid text raises BloomishError."""
 
     def __init__(
         self,

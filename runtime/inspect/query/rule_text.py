@@ -147,7 +147,7 @@ def _plain(program: ir.Program, rule: ir.Rule) -> ir.Rule:
 
 
 def _typed(program: ir.Program, names: list[str], rule: ir.Rule) -> tuple[ir.Collection, ir.Rule]:
-    """Return the head of a rule with the types of its columns, and the rule for this head."""
+    """Infer the column types of a rule's head.  Return that collection, and the adapted rule."""
     rule = _plain(program, rule)
     order_body(rule)
     checker, taken = RuleChecker(Schema(program)), set[str]()
@@ -166,7 +166,7 @@ def _typed(program: ir.Program, names: list[str], rule: ir.Rule) -> tuple[ir.Col
 
 
 def _members(type_: ir.Type) -> Iterator[tuple[tuple[str, str], object]]:
-    """Yield the names of class and member, and the value, for each Enum inside a type."""
+    """Yield ((class name, member name), value) for each Enum member inside a type."""
     if isinstance(type_, ir.Plain):
         for name, value in zip(type_.members, type_.choices, strict=False):
             yield (type_.python, name), value

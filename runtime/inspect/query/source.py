@@ -31,7 +31,9 @@ from bloomish.targets.load import Target
 Read = Callable[[Sequence[Selection]], Awaitable[list[list[Row]]]]
 """Returns the rows of several selections at one moment, each in value order."""
 SPARE = 1_000
-"""How many pending writes a selection with a limit allows for, before it asks again."""
+"""A selection with a limit fetches this many extra rows, because pending writes may delete some.
+If there are more pending writes, it asks again.
+"""
 
 
 @dataclass(frozen=True)
@@ -221,7 +223,7 @@ class Source:
         if service is None or name in service.tables:
             return name
         if self.collections[name].kind == "input":
-            return ""  # a call is there only while it runs
+            return ""  # an input has rows only while a call runs
         is_base = service.tables_below(name).isdisjoint(self._pending)
         return name if is_base else f"{SERVING}.view.{name}"
 

@@ -56,7 +56,10 @@ _READING = (
 
 
 class Select:
-    """A statement.  `needed` are the rows that it reads, and `tables` their collections."""
+    """A parsed SELECT statement.
+
+    `needed` has the selections of rows that it reads, and `tables` has their collections.
+    """
 
     def __init__(self, text: str, collections: Mapping[str, ir.Collection], values: Values) -> None:
         self._text, self._values = text, values
@@ -95,7 +98,7 @@ class Select:
         return None
 
     def _selection(self, table: exp.Table, collection: ir.Collection) -> Selection:
-        """Return the rows of a table that can matter where it stands."""
+        """Return the rows to fetch for one use of a table, narrowed by its WHERE and LIMIT."""
         select, (conjuncts, names) = _select_of(table), _tests_of(table)
         if select is None:
             return Selection(collection.name)
@@ -222,7 +225,7 @@ def _parsed(text: str) -> exp.Query:
 
 
 def _select_of(table: exp.Table) -> exp.Select | None:
-    """Return the SELECT that reads a table under the names of its columns."""
+    """Return the SELECT whose FROM or JOIN has `table`; None if its columns are renamed there."""
     select = table.parent.parent if isinstance(table.parent, (exp.From, exp.Join)) else None
     return select if isinstance(select, exp.Select) and not table.alias_column_names else None
 

@@ -35,9 +35,10 @@ FEW = 8
 
 
 class Views:
-    """What must be read and computed for some selections.
+    """The plan for answering the `wanted` selections: which rows to read, and what to compute.
 
-    `is_held` says whether the rows of a collection can be read.  `needed` are those to read.
+    `is_held` says whether a collection is stored, so that it can be read.  `needed` has the
+    selections to read.
     """
 
     def __init__(
@@ -86,7 +87,10 @@ class Views:
     def _reads(
         self, rule: ir.Rule, tests: set[Comparison]
     ) -> Iterator[tuple[str, set[Comparison]]]:
-        """Yield what a rule must read to derive all rows that pass the tests."""
+        """Yield each collection that `rule` reads, with the filters that can be pushed down to it.
+
+        The filters keep all rows that are needed to derive the head rows that pass `tests`.
+        """
         columns = self._collections[rule.head].columns
         merges = any(isinstance(one.type, ir.Lattice) for one in columns)
         known = [*_compared(rule.body)]

@@ -52,11 +52,11 @@ class Attempt:
     whole: bool = False
     """Whether all matches were tried."""
     agreement: int = -1
-    """In how many columns the best of the derived rows is right."""
+    """In how many columns the closest derived row agrees with the wanted row."""
 
     @property
     def progress(self) -> tuple[int, int]:
-        """Greater for an attempt that gets further."""
+        """A sort key: it is greater for an attempt that comes closer to the wanted row."""
         return self.agreement, len(self.stops[0].held) if self.stops else -1
 
     def stopped(self, stop: Stop) -> None:

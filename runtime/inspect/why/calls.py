@@ -51,7 +51,7 @@ class Call(State):
         self.operation = self.rules.operations[name]
         self.own = [self.rules.named[rule] for rule in self.operation.rules]
         self.caller = "the call"
-        """Where the call comes from."""
+        """A text that says where the call comes from, for the explanation."""
         heads = (one.head for one in self.own if one.rule.op == "<=")
         self._keyed = {head.name for head in heads if head.plain_places} - {part(name, ANSWER)}
         """The call's own scratches in which two rows could have one key."""
@@ -263,7 +263,10 @@ class After(State):
         return self._touched[name]
 
     def _heads(self, matcher: Matcher) -> Iterator[Pattern]:
-        """Yield the head of each match that uses a changed row, or that such a row excludes."""
+        """Yield a pattern for each head row of a rule that the call may add or remove.
+
+        These are the heads of matches that read a changed row, also through a negation.
+        """
         rule = matcher.rule
         head = [arg if place in matcher.group else ir.Wild() for place, arg in enumerate(rule.args)]
         for atom in atoms_of(rule):

@@ -26,7 +26,7 @@ _NOBODY = {"channel": "it has not arrived", "periodic": "the timer has not fired
 
 
 class Explainer:
-    """Makes steps.  The same row gets the same step, so that it is explained only once."""
+    """Builds the steps of explanations.  Each row has one step, so it is explained only once."""
 
     def __init__(self) -> None:
         self._ways = Ways()
@@ -50,7 +50,7 @@ class Explainer:
         return self._steps[fact.key]
 
     def rows(self, state: State, name: str, rows: Iterator[Row]) -> Iterator[Step]:
-        """Yield why the first of some rows are there."""
+        """Yield an explanation for each of the first `ROWS` rows."""
         yield from (self.row(state, name, row) for row in islice(rows, ROWS))
         if next(rows, None) is not None:
             yield Step("...", "more rows")
@@ -90,7 +90,7 @@ class Explainer:
     def _literals(
         self, state: State, matcher: Matcher, places: Sequence[int], match: Match, deep: bool = True
     ) -> Iterator[Step]:
-        """Yield literals that hold.  Unless `deep`, they are only named."""
+        """Yield a step for each literal at `places`.  With `deep`, the steps explain their rows."""
         for place in sorted(places):
             literal = matcher.rule.body[place]
             if not isinstance(literal, ir.Atom):

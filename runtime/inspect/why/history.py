@@ -55,7 +55,7 @@ class Timeline:
         self.history, self.node, self.rules = history, node, rules
         self.ticks: list[Tick] = []
         self.sent: list[tuple[Tick, str, str, Rows]] = []
-        """The last tick before each frame left, its id, its receiver and its rows."""
+        """Each sent frame as (the last tick before it left, its id, its receiver, its rows)."""
         self.unrecorded: dict[str, int] = {}
         """The first tick at which a table was too large for the trace."""
         collections = rules.program.collections
@@ -107,7 +107,7 @@ class Timeline:
 
     @cached_property
     def taken(self) -> frozenset[str]:
-        """The durable channels.  The trace says which tick took each of their rows."""
+        """The durable channels from which some tick in the trace has taken rows."""
         return frozenset(name for tick in self.ticks for name in tick.record.taken)
 
     @cached_property
@@ -126,7 +126,7 @@ class _Table:
     def __init__(self, timeline: Timeline, name: str) -> None:
         self._ticks, self._versions = [-1], [Indexed()]
         self.spans: dict[Hashable, tuple[Row, list[int]]] = {}
-        """Each row, with the ticks at which it came, went, came again, and so on."""
+        """Each row, with the ticks at which it was added, removed, added again, and so on."""
         durable = timeline.rules.schemas[name].collection.durable
         held: dict[Hashable, Row] = {}
         for tick in timeline.ticks:
@@ -150,7 +150,7 @@ class _Table:
         return self._versions[bisect_right(self._ticks, index) - 1]
 
     def last_change(self, row: Row, index: int) -> tuple[int, bool] | None:
-        """Return the last tick up to this one at which a row came or went, and whether it came."""
+        """Return the last tick up to `index` that changed `row`, and whether it added the row."""
         _, changes = self.spans.get(key_of(row), (row, []))
         count = bisect_right(changes, index)
         return (changes[count - 1], count % 2 == 1) if count else None

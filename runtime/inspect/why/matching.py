@@ -43,8 +43,9 @@ PICKING = ("min", "max", "argmin", "argmax", "choose")
 """The aggregates whose value comes from a single match."""
 
 Match = list[Any]
-"""A list of: the first failure or None, the value of each variable, and the values of the body's
-rows."""
+"""A flat list: first the earliest failure or None, then the value of each variable, then the values
+of the rows that the body has matched.
+"""
 
 
 class Reader(Protocol):
@@ -71,10 +72,10 @@ class Derived(NamedTuple):
 
 
 class Stop(NamedTuple):
-    """A part of a match that gets no further.
+    """A partial match that has failed.
 
-    The literals at the places `held` hold, and that at `place` does not.  Without a place, the
-    match has a value that cannot be computed.
+    `held` has the positions of the literals that hold, and `place` is the position of the literal
+    that fails.  If `place` is None, some value could not be computed.
     """
 
     held: Sequence[int]
@@ -189,7 +190,7 @@ class Matcher:
 
     @cached_property
     def _spans(self) -> dict[int, slice]:
-        """Where a match has the row of each atom, and the element of each `each`."""
+        """For each atom and each `each` in the body: the slice of a `Match` with its values."""
         spans, start = {}, len(self.slots) + 1
         for place, literal in enumerate(self.rule.body):
             if ranges(literal):
@@ -206,13 +207,13 @@ class Matcher:
 
     @cached_property
     def group(self) -> list[int]:
-        """The columns of the head whose values one match decides alone."""
+        """The head columns that a single match determines: no aggregates and no lattices."""
         types = self.head.types
         return [p for p in group_of(self.rule.args) if not isinstance(types[p], ir.Lattice)]
 
     @cached_property
     def names_its_group(self) -> bool:
-        """Whether a head row fixes its group, so that `start` allows no match of another group."""
+        """Whether a head row determines its group of matches, so `start` excludes all others."""
         return all(
             isinstance(arg, ir.Aggregate)
             or (place in self.group and isinstance(arg, ir.Const))

@@ -44,7 +44,7 @@ def fits(row: Row, pattern: Pattern) -> bool:
 
 
 def only(pattern: Pattern, places: Container[int]) -> Pattern:
-    """Return a pattern in which all other columns are open."""
+    """Return a copy of `pattern` in which all columns outside `places` are `OPEN`."""
     return tuple(value if place in places else OPEN for place, value in enumerate(pattern))
 
 
@@ -85,7 +85,7 @@ class Budget:
 
     @contextmanager
     def at_most(self, work: int) -> Iterator[None]:
-        """Leave the block silently if it needs more work than this."""
+        """Limit the block to `work` units.  If it needs more, it is abandoned without an error."""
         kept = max(0, self.left - work)
         self.left -= kept
         try:

@@ -29,7 +29,11 @@ class UnknownCollection(BloomishError):
 
 
 class WhyQuestion(NamedTuple):
-    """Rows of a collection, which may be the answer of a call.  Without a name, the call itself."""
+    """Asks about the rows of the collection `name` that match `pattern`.
+
+    With `call`, the collection is evaluated within that call.  If `name` is empty, the question is
+    about the call itself.
+    """
 
     name: str
     pattern: Pattern
@@ -103,7 +107,10 @@ def _usage(name: str, rules: Rules) -> str:
 
 
 def _pattern(name: str, node: ast.expr, rules: Rules) -> Pattern:
-    """Return the values of a row.  If columns are named, or none is given, the others are open."""
+    """Return the pattern that a text such as `sold("gig", _)` stands for.
+
+    Missing columns match anything, but only if the text uses keywords or has no arguments.
+    """
     columns = rules.schemas[name].collection.columns
     args, keywords = (node.args, node.keywords) if isinstance(node, ast.Call) else ([], [])
     given = dict(zip((column.name for column in columns), args, strict=False))

@@ -21,7 +21,7 @@ from bloomish.runtime.inspect.why.state import Loss, State, Writer
 _ADMITTED = part(SERVING, "admitted_call")
 _EDITING = part(SERVING, "running_change")
 _MARKS = (part(SERVING, "agreed"), part(SERVING, "answers"))
-"""A turn of the log changes one of these tables, or a table of the service."""
+"""Each round of the log changes one of these tables, or a table of the service."""
 
 
 class Replica:

@@ -30,7 +30,7 @@ Writer = tuple["State", Matcher]
 
 
 class Loss(NamedTuple):
-    """A row that was there or under way, what became of it, and the rules that may be to blame."""
+    """A row that was deleted or never arrived, what happened to it, and the suspect rules."""
 
     row: Row
     what: str
@@ -80,7 +80,10 @@ class State:
         return self.read_by(atom).rows(atom.collection, pattern)
 
     def stated(self, name: str) -> Iterator[tuple[Row, ir.Span]]:
-        """Yield the facts of a collection, each with its place.  A table gets them only once."""
+        """Yield each fact of a collection with its source position.
+
+        A table gets its facts only in its first state.
+        """
         for facts in self.rules.program.facts if self.before(name) is None else ():
             if facts.collection == name and facts.at in (None, self.tick):
                 yield from ((self.rules.schemas[name].row(row), facts.span) for row in facts.rows)
@@ -164,7 +167,7 @@ class State:
 
 
 class _Recursion:
-    """Derives the rows for a pattern, and for all that it leads to, until nothing changes."""
+    """Evaluates recursive rules for a pattern, and for its subgoals, until nothing changes."""
 
     def __init__(self, state: State) -> None:
         self._state = state

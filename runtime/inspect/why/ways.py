@@ -36,7 +36,10 @@ class Fact(NamedTuple):
 
 
 class Way(NamedTuple):
-    """A rule that derives a row in a state.  Unless it is `whole`, there are more matches."""
+    """One derivation of a row: a rule, its matches, and the state in which it ran.
+
+    If `whole` is false, there are more matches than those listed.
+    """
 
     state: State
     matcher: Matcher
@@ -46,12 +49,12 @@ class Way(NamedTuple):
 
 
 def fact_of(state: State, name: str, row: Row) -> Fact:
-    """Return a row in the state in which it came about."""
+    """Return a row as a `Fact` of the state in which the row first appeared."""
     return Fact(state.since(name, row), name, row)
 
 
 def earlier(fact: Fact) -> Fact | None:
-    """Return the earlier row with the same key, from which a merge or an add made this fact."""
+    """Return the old row that a lattice merge or a counter's add turned into `fact`, if any."""
     state, name, row = fact
     before = state.before(name)
     if before is None or not (state.rules.schemas[name].merged or name in state.rules.counters):
@@ -97,7 +100,7 @@ class Ways:
         waiting: dict[Hashable, list[tuple[Fact, Way, set[Hashable]]]] = {}
 
         def offer(fact: Fact, ways: list[Way], stored: bool = False) -> None:
-            """Note ways whose premises are explained, and pass on what follows from that."""
+            """Accept derivations whose premises are explained, then any that waited for them."""
             work = deque([(fact, ways)])
             while work:
                 fact, ways = work.popleft()
@@ -138,7 +141,7 @@ class Ways:
 
 
 def _premises(fact: Fact, way: Way) -> Iterator[Fact]:
-    """Yield the premises of a way that may in turn rest on the fact."""
+    """Yield the premises of a derivation that are in the same recursion as `fact`."""
     cycle = fact.state.rules.cycles[fact.name]
     for place, literal in enumerate(way.matcher.rule.body):
         if way.state is fact.state and is_positive(literal) and literal.collection in cycle:

@@ -136,7 +136,7 @@ class LogTail:
         self._keep(*self._latest)
 
     def _keep(self, entries: bytes | None, given_up: bytes | None) -> None:
-        """Store new entries.  A new entry for a slot replaces one that a new epoch has voided."""
+        """Store new entries.  If a new epoch has refilled a slot, its entry replaces the old."""
         for slot, entry in added_rows(entries) if entries else ():
             self._drop(slot)
             if slot >= self.first:

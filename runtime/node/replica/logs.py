@@ -241,7 +241,7 @@ class Logs:
     # -- senders
 
     def _lowest(self) -> Iterator[tuple[str, float]]:
-        """Yield each sender with its lowest undecided number: infinite if there is none."""
+        """Yield each sender with the number of its first undecided command, or else inf."""
         for sender in self._senders:
             # If `oldest` has a row and `lowest` has none, the number is unknown until the next
             # tick.

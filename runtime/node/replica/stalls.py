@@ -77,7 +77,7 @@ class Stalls:
         return bool(self._logs)
 
     def can_stall(self, skip: str) -> bool:
-        """Return whether the log with this input `SKIP` can stall.  That needs snapshots."""
+        """Return whether the log with the input named `skip` can stall.  That needs snapshots."""
         return skip in self._inputs
 
     def is_fault(self, failure: TickFailed) -> bool:

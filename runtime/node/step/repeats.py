@@ -99,7 +99,7 @@ class Repeats:
             self._recorder.repeated()
 
     def _find_unacknowledged(self) -> int | None:
-        """Find the durable rows that are not new.  `Resend` explains the result."""
+        """Find the durable messages that are due again.  This is the `look` of `Resend`."""
         before, self._oldest = self._oldest, self._core.delivery.unacknowledged()
         now, self._stuck = asyncio.get_running_loop().time(), {}
         for receiver, number in self._oldest.items():

@@ -62,7 +62,7 @@ BACKOFF_FIRST, BACKOFF_LAST = 0.1, 30.0
 STABLE = 60.0
 """A node that has run for this many seconds is restarted at once when it dies."""
 ASK_AGAIN = 0.5
-"""Seconds between two requests to take in a replica that has moved."""
+"""Seconds between two requests to make a replica a member again after it has moved."""
 
 
 @dataclass(frozen=True)

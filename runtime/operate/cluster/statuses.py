@@ -36,7 +36,7 @@ ASK_AGAIN = "ask again. If that does not help, look at the node's log"
 
 
 class as_operator(connect):
-    """A connection with checksums, for which a node has room even if it is full of clients."""
+    """Connects as an operator: with checksums, and even if the node is at its client limit."""
 
     async def _open(self) -> RemoteNode:
         self._dialer.hello_options |= OPERATOR

@@ -42,7 +42,7 @@ def version_in(batch: Any) -> str | None:
 
 
 def events_in(piece: Piece, segment: Segment, epoch: int, setback: float) -> Iterator[Event]:
-    """Yield the events of the piece that continues a segment.
+    """Yield the edits, upgrades and other events in `piece`, the next entries of `segment`.
 
     No epoch begins after the slot `epoch`, so most entries need not be unpacked.
     """

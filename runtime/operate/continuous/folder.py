@@ -85,13 +85,13 @@ class Segment:
 
     @property
     def time(self) -> float:
-        """A time before the leader applied the slot `end`."""
+        """A time at which the leader had not yet applied the slot `end`."""
         return max(self.since, self.until)
 
 
 @dataclass
 class Event:
-    """Something that an operator has done in the round `rank` of its `slot`, or a gap there."""
+    """An operator's action, or a gap in the backup, at round number `rank` of `slot`."""
 
     kind: Literal["edit", "upgrade", "reset-time", "gap"]
     slot: int
@@ -107,7 +107,7 @@ class Event:
 
 @dataclass
 class Index:
-    """What a folder has, each list in the order of its making."""
+    """The contents of a backup folder.  Each list is in the order of creation."""
 
     reader: str = field(default_factory=lambda: token_hex(8))
     """The name under which replicas keep entries for this folder."""
@@ -115,7 +115,7 @@ class Index:
     """The cluster's salt, which a restore keeps."""
     files: int = 0
     numbered: int = 0
-    """How many files, and how many events, there have ever been."""
+    """`files` and `numbered` count all files and all events that were ever added."""
     copies: list[Copy] = field(default_factory=list)
     segments: list[Segment] = field(default_factory=list)
     events: list[Event] = field(default_factory=list)

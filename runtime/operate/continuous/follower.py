@@ -27,9 +27,10 @@ LATE = 60.0
 
 
 class Follower:
-    """Writes to a folder.
+    """Writes a continuous backup to a folder.
 
-    `every` is the number of seconds between full copies, and `keep` the number of copies to keep.
+    `every` is the number of seconds between full copies.  Moments stay restorable for `keep`
+    seconds.
     """
 
     def __init__(
@@ -46,7 +47,7 @@ class Follower:
         time."""
         self._lacking_since: float | None = None
         self._moment = 0.0
-        """The newest moment that the disk has."""
+        """The latest time that can be restored from the synced files."""
         self._unsaved = 0
         """The first slot that the disk lacks."""
         self._is_damaged = False
@@ -195,5 +196,5 @@ class Follower:
             self._moment = self._index.reach(self._index.copies[-1])
 
     def prune(self, now: float) -> None:
-        """Remove what is too old."""
+        """Remove the files that are needed only for moments more than `keep` seconds ago."""
         self.folder.prune(now - self._keep)

@@ -90,7 +90,7 @@ class Moment:
 
     @property
     def text(self) -> str:
-        """What the restored cluster has."""
+        """A description of the restored state, for the user."""
         if self.before is not None:
             return f"all that the log had before the {self.before.kind} {self.before.number}"
         if not self.copy.slot:

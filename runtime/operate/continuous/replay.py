@@ -128,7 +128,11 @@ def _with_functions(path: Path, program: ir.Program, name: str, newest: Version)
 
 
 def _replaying(program: ir.Program, log: str) -> ir.Program:
-    """Let a log delete its entries without a beat, and take given-up commands from outside."""
+    """Add the rules that a log needs for a replay.
+
+    They delete applied entries without waiting for a heartbeat, and add the input `LEAVE_OUT` for
+    commands that the replicas had given up.
+    """
     new = LogRules(program, log, "replay")
     slot, batch, first, position, rank = map(ir.Var, "slot batch first position rank".split())
     entry = new.has(ENTRIES, slot, batch)

@@ -14,9 +14,9 @@ Pattern = Mapping[int, Any]
 
 
 def suspects(service: Written, name: str, row: Sequence[Any]) -> Iterator[tuple[str, Pattern]]:
-    """Yield the tables and patterns of the rows that a refusal may be about.
+    """Yield a (table, pattern) pair for the rows that may have caused a refusal.
 
-    `row` is that of the invariant `name`, or the key of a conflict in the table `name`.
+    `row` is a row of the invariant `name`, or the conflicting key in the table `name`.
     """
     return _below(service, name, dict(enumerate(row)), ())
 

@@ -115,7 +115,8 @@ class Editor:
                 "  help: update bloomish on all machines first"
             )
         ((version,),) = await node.contents(VERSION)
-        # The program must not be older than the version, or its rows would pass for newer ones.
+        # Read the program again, after the version.  Otherwise an upgrade in between would label
+        # rows of the old program with the new version.
         source = await Source.of_node(node, source.given)
         return Editor(node, source, Written(source.program), str(version), patience)
 

@@ -74,7 +74,7 @@ class _Piece(NamedTuple):
     numbers: Sequence[int]
     size: int
     joins: bool = False
-    """Whether it belongs into the step of the piece before it."""
+    """Whether this piece must be loaded in the same step as the piece before it."""
 
     @property
     def change(self) -> PackedChange:
@@ -193,7 +193,10 @@ class Load:
         return new
 
     async def _step(self, editor: Editor, left: list[_Piece]) -> int:
-        """Load the first pieces, and return how many.  Or regroup all pieces, and return 0."""
+        """Load the first pieces of `left` as one step, and return how many they were.
+
+        If an invariant requires another grouping of the rows, regroup `left` instead, and return 0.
+        """
         end, size = 1, left[0].size
         while end < len(left) and ((size := size + left[end].size) <= STEP or left[end].joins):
             end += 1
@@ -219,7 +222,7 @@ class Load:
 
 
 def _regrouped(left: Sequence[_Piece], columns: Mapping[str, Sequence[int]]) -> list[_Piece]:
-    """Return the same rows, cut so that all with equal values in these columns share a step."""
+    """Split the rows into new pieces, so that rows which agree in `columns` share a step."""
     groups: dict[object, list[tuple[File, int]]] = {}
     for file, numbers, *_ in (one for one in left if one.file.table in columns):
         for number in numbers:

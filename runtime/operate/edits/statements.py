@@ -126,7 +126,10 @@ async def _change(draft: Draft, tree: exp.Expr) -> None:
 async def _answer(
     draft: Draft, tree: exp.Expr, query: exp.Expr, columns: Sequence[ir.Column], numbered: str = ""
 ) -> tuple[list[Sequence[Any]], list[Row]]:
-    """Return the rows of a query, and the rows of the table `numbered`, each with its number."""
+    """Return the rows of `query`, and the rows that it has read from the table `numbered`.
+
+    That table gets an extra column for the query: the index of the row in the second list.
+    """
     for column, value in zip(columns, query.expressions, strict=False):
         if sql_type(column.type) == "Decimal" and value.is_number:  # SQLite would round it
             value.replace(exp.Literal.string(value.sql()))
@@ -146,7 +149,7 @@ async def _answer(
         raise BloomishError("SET has an aggregate\n  help: put it into a subquery: `(SELECT ...)`")
     found = await draft.rows(select.needed) if select.needed else []
     if untyped := [at for at, one in enumerate(columns) if sql_type(one.type) == "Any"]:
-        # In an UPDATE, the settings decide the values.  In an INSERT, any part of the query may.
+        # In an UPDATE, only SET decides the values.  In an INSERT, any part of the query may.
         parts = [query.expressions[at] for at in untyped] if numbered else [query]
         _check_copies(
             [*parts, *filter(None, [common, *query.args.get("joins", ())])], select, found

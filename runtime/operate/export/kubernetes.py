@@ -42,7 +42,9 @@ PORT = 7000
 ROLE = re.compile(
     r"(?!(kustomization|bloomish-(api|console|backup|restore))$)[a-z]([a-z0-9-]{,50}[a-z0-9])?"
 )
-"""The name of a Service.  A StatefulSet adds 11 characters to it in a label, which may have 63."""
+"""A valid role name, which is also the name of a Kubernetes Service.  A label may have 63
+characters, and a StatefulSet adds 11 to the name.
+"""
 FILE = re.compile(r"(?!\.\.)[-._a-zA-Z0-9]{1,253}")
 """A key of a ConfigMap."""
 IMAGE = re.compile(

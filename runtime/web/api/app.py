@@ -140,7 +140,7 @@ class Api(Application):
 
     @asynccontextmanager
     async def _discreetly(self, name: str, caller: str | None) -> AsyncIterator[None]:
-        """Turn the error of a block into what the caller may learn of it."""
+        """Turn an error in the block into a `Problem` with only what the caller may see."""
         try:
             yield
         except BloomishError as fault:

@@ -26,7 +26,10 @@ ADDRESS = re.compile(r"(?:(.*):)?([0-9]{1,5})")
 
 
 class WebServer:
-    """Listens where an `option` of a command says.  Mistakes are refused before any node starts."""
+    """A web server at the address that the command line option `option` gives.
+
+    Invalid options are refused before any node starts.
+    """
 
     def __init__(
         self,

@@ -117,7 +117,10 @@ def traffic_in(status: Status | str) -> Status:
 
 
 def quantile(buckets: Counter[int], share: float) -> float | None:
-    """Estimate the seconds within which a share of the calls has ended.  None without calls."""
+    """Estimate a latency quantile in seconds, such as the median for `share` 0.5.
+
+    Return None if there were no calls.
+    """
     left = share * buckets.total()
     for place, count in sorted(buckets.items()):
         if left <= count:

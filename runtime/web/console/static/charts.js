@@ -2,7 +2,7 @@
 import { card, el, nothing } from "./dom.js";
 import { root } from "./server.js";
 
-const GAP = 1; // seconds without a look that interrupt a line
+const GAP = 1; // a line is broken if more than this many seconds have no data
 const LEAST = 60; // seconds that a chart shows at least
 let loading;
 

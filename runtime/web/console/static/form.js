@@ -4,7 +4,7 @@ import { url } from "./server.js";
 
 const sessions = new Map(); // the token for each API, so that a query sees the earlier calls
 
-// JSON goes on as it was typed, because JavaScript would round long numbers.
+// JSON is sent exactly as it was typed, because JavaScript would round long numbers.
 function jsonOf(text, parameter) {
   if (parameter.is_text) return JSON.stringify(text);
   try {

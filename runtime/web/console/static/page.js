@@ -12,7 +12,7 @@ import { get } from "./server.js";
 import { tables } from "./tables.js";
 import { tasks } from "./tasks.js";
 
-const PAUSE = 2000; // milliseconds between two looks
+const PAUSE = 2000; // milliseconds between two polls
 const KEPT = 600; // seconds that the charts show
 const VIEWS = { overview, operations, tasks, tables, program };
 const part = (id) => document.getElementById(id);

@@ -5,7 +5,7 @@ export const isSilent = (node) => node.state === "down" || node.state === "unkno
 
 export const root = document.body.dataset.root;
 
-// With the origin, a URL does not inherit a password from the address of the page. fetch refuses that.
+// A relative URL would inherit a password from the page's address, and fetch refuses such URLs.
 export const url = (path) => location.origin + path;
 
 /** Return the JSON of a route, or throw an Error that may have `help`. */
