@@ -166,7 +166,10 @@ class System(Graph):
 
     @cached_property
     def remembering(self) -> frozenset[int]:
-        """Components with a cycle through a later tick (`<+`, `<~`, `<+-`, `<-`)."""
+        """The indices of the components that have a cycle through a later tick.
+
+        Such a cycle uses `<+`, `<~`, `<+-` or `<-`.
+        """
         numbers = set()
         for unit in self.judged:
             if unit.temporal:

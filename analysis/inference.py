@@ -116,7 +116,10 @@ def _union(system: System, id: str, before: Mode, new: Mode) -> Mode:
 
 
 def _fills_a_log(unit: Unit, logs: frozenset[str]) -> bool:
-    """Return whether a rule inserts into a decided log, which the log's protocol answers for."""
+    """Return whether a rule inserts into a decided log.
+
+    The log's protocol guarantees its order.
+    """
     return unit.head in logs and unit.op not in ("<-", "<+-")
 
 

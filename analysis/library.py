@@ -1,4 +1,4 @@
-"""Tells the programs that come with bloomish from those of its users."""
+"""Distinguishes the programs that come with bloomish from the programs of its users."""
 
 from __future__ import annotations
 

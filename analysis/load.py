@@ -72,7 +72,7 @@ def runnable(
 
 
 def planned(found: Coordinated, spec: TargetSpec) -> tuple[CompiledCluster, tuple[str, ...]]:
-    """Return a coordinated deployment, and what `coordinate` would warn of."""
+    """Return a coordinated deployment, and the warnings that `coordinate` would print."""
     plan = found.plan
     warnings = [
         f"WARNING: {one.role} has one log, not {spec.shards}: {one.why_whole}"

@@ -11,7 +11,7 @@ _SHOW: ContextVar[Callable[[str], None]] = ContextVar("show", default=lambda tex
 
 @contextmanager
 def shown_by(show: Callable[[str], None]) -> Iterator[None]:
-    """Hand the progress of the checks in a block to a function."""
+    """Within the `with` block, pass each progress message to `show`."""
     before = _SHOW.set(show)
     try:
         yield
@@ -20,7 +20,7 @@ def shown_by(show: Callable[[str], None]) -> Iterator[None]:
 
 
 def counted(doing: str, names: Sequence[str]) -> Iterator[str]:
-    """Yield each name, and say that work on it begins."""
+    """Yield each name, and report as progress that work on it begins."""
     for number, name in enumerate(names, 1):
         _SHOW.get()(f"{doing} {name} ({number:,} of {len(names):,})")
         yield name

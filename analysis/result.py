@@ -68,9 +68,11 @@ class Fix:
     """Whether nodes must first detect that no message is under way any more."""
     edits: tuple[Edit, ...] = ()
     changes: bool = False
-    """Whether the fixed program may have an outcome that no schedule has now; `text` says which."""
+    """Whether the fixed program may have an outcome that the present one cannot have.  `text` says
+    which outcome."""
     promises: bool = False
-    """Whether the fix relies on something about the data that `text` names, such as unique ids."""
+    """Whether the fix is right only under an assumption about the data, such as unique ids.  `text`
+    names the assumption."""
     confirmed: bool = False
     """Whether the program has been checked with the edits, and the point of order was gone."""
 
@@ -122,7 +124,7 @@ class Point:
 
     @property
     def reason(self) -> str:
-        """What goes wrong, if runs have shown it; otherwise, what is not proved."""
+        """The explanation: what goes wrong if a run has shown it, or else what is not proved."""
         is_open = self.missing and self.counterexample is None and not self.guards
         return f"not proved that {self.missing}" if is_open else self.why
 

@@ -18,8 +18,8 @@ SPEC = TargetSpec("bloomish.programs.state", coordinate=True)
 FILE = PROGRAMS / "state" / "plan.gz"
 _HERE = '"file": ' + json.dumps(f"{Path(__file__).parents[1]}/", ensure_ascii=False)[:-1]
 _ANYWHERE = '"file": "bloomish/'
-"""The beginning of a source file's name: `_HERE` in this installation, and `_ANYWHERE` in
-`FILE`."""
+"""The JSON text that begins the path of a source file.  `FILE` stores it as `_ANYWHERE`, which is
+replaced by `_HERE`, the path of this installation, on loading."""
 
 
 def shipped_plan() -> Planned | None:
@@ -30,5 +30,5 @@ def shipped_plan() -> Planned | None:
 
 
 def shipped_text(planned: Planned) -> bytes:
-    """Return what `FILE` holds of a plan, before it is compressed."""
+    """Return the uncompressed contents of `FILE` for a plan."""
     return planned_text(planned).replace(_HERE, _ANYWHERE).encode()

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping, MutableMapping
 from bloomish.analysis.modes import Mode
 
 Read = Mapping[str, Mode | None]
-"""Modes that were read; None stands for one that was not there."""
+"""Maps each collection whose mode was read to that mode, or to None if it had none."""
 
 
 class Watched(MutableMapping[str, Mode]):
@@ -40,10 +40,10 @@ class Watched(MutableMapping[str, Mode]):
         return len(self._modes)
 
     def take_read(self) -> Read:
-        """Return what was read since the last call."""
+        """Return the modes that were read since the last call."""
         read, self._read = self._read, {}
         return read
 
     def still(self, read: Read) -> bool:
-        """Return whether what was read is still the same."""
+        """Return whether each mode in `read` is unchanged."""
         return all(self._modes.get(id) is mode for id, mode in read.items())

@@ -216,7 +216,7 @@ class Graph:
 
 
 def reach(starts: Iterable[Vertex], step: Callable[[Vertex], Iterable[Vertex]]) -> list[Vertex]:
-    """Return the starts and all that steps lead to, the nearest first."""
+    """Return `starts` and all vertices that `step` reaches from them, in breadth-first order."""
     found = [*dict.fromkeys(starts)]
     seen = set(found)
     for one in found:

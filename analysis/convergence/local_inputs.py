@@ -16,7 +16,7 @@ from bloomish.analysis.streams.splice import is_inserted
 
 
 def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
-    """Yield a warning for each role with several nodes whose inputs change only one node."""
+    """Yield a warning for each replicated role whose inputs change only the node that got them."""
     for role in system.roles:
         if replicas.get(role, 1) < 2:
             continue

@@ -68,7 +68,7 @@ class Rest:
         return any(self.is_once(use.node) for use in unit.positives)
 
     def is_once(self, node: str) -> bool:
-        """Return whether a collection only has rows in a tick if something came from outside."""
+        """Return whether a collection has rows only in ticks in which a row came from outside."""
         if node not in self._once:
             self._once[node] = False  # a cycle of messages can go on without any input
             self._once[node] = self._is_once(node)

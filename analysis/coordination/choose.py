@@ -140,12 +140,12 @@ def _is_final_view(inference: Inference, point: Point) -> bool:
 
 
 def _is_batch(point: Point) -> bool:
-    """Return whether a point totals the rows of one tick, where all rows may be meant."""
+    """Return whether a point aggregates one tick's rows, although it may be meant to cover all."""
     return point.kind == PointKind.PARTIAL_TOTAL.value
 
 
 def _replaces(inference: Inference, point: Point) -> bool:
-    """Return whether the total of a later tick replaces this one."""
+    """Return whether a point's total feeds a `<-` or `<+-`, so that a later total replaces it."""
     system = inference.system
     queue = [unit.head for unit in system.stated(point.role, point.rule)]
     for node in queue:

@@ -33,7 +33,7 @@ SOURCE, SINK = "source", "sink"
 UNSETTLED = 1_000.0
 """The factor on the cost of cutting a channel whose rows depend on a clock or on chance."""
 TIMER = 1_000_000.0
-"""The cost of a timer, which fires even if nothing happens."""
+"""The cost of a cut at a timer.  It is high, because a timer fires even if nothing happens."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +66,7 @@ def placement(inference: Inference, role: str, goals: Iterable[Unit]) -> Cut:
 def still_open(
     inference: Inference, roles: Iterable[str], unguarded: Sequence[Point]
 ) -> dict[tuple[str, str], str]:
-    """Return what has to be cut as well, after a first insertion: (role, collection) -> why.
+    """Map each `(role, collection)` that must also go through the new log to the reason.
 
     A rule may read ordered and unordered rows together.  Then the unordered ones need the log too.
     """
@@ -183,7 +183,7 @@ def is_private(system: System, role: str, node: str) -> bool:
 
 
 def by_a_timer(timer: str, wanted: str) -> str:
-    """Return why nothing can be inserted before a rule that only a timer leads to."""
+    """Return the message that nothing can be inserted, because only a timer triggers the rule."""
     return (
         f"it depends on when the timer {timer} fires at each node: send a message when it fires, "
         f"so that the message can be {wanted}"
@@ -196,7 +196,10 @@ def _uncuttable(graph: nx.DiGraph) -> nx.DiGraph:
 
 
 class Rates:
-    """The rows of each collection per operation; an operation is one row of every input."""
+    """Estimates the rows of each collection per operation.
+
+    An operation is one row of every input.
+    """
 
     def __init__(self, system: System) -> None:
         self.system = system

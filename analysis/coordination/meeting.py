@@ -56,9 +56,10 @@ def never_together(system: System, unit: Unit) -> tuple[str, ...]:
 
 
 def _may_need_two(system: System, unit: Unit) -> bool:
-    """Return whether a rule tests rows that a join or a count of passing rows has made.
+    """Return whether a rule may need two one-tick rows at once.
 
-    A lattice in which passing rows are merged counts them, too.
+    That is so if it joins such rows, or tests the result of a join or a count of them.  Merging
+    such rows in a lattice is a way of counting them, too.
     """
     queue = [unit]
     for rule in queue:
@@ -99,7 +100,7 @@ def _is_stored(system: System, source: str, view: str) -> bool:
 
 
 def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> Prompts | None:
-    """Return the sources of which one row is enough to give all `nodes` a row.
+    """Return the messages and timers of which a single row can give each of `nodes` a row.
 
     Return None if they may all have rows without any arrival.
     """
@@ -112,7 +113,7 @@ def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> Pro
 
 
 def _prompts(system: System, node: str, above: tuple[str, ...]) -> Prompts | None:
-    """Return the sources of which one row is enough to give a collection a row.
+    """Return the messages and timers of which a single row can give `node` a row.
 
     Return None if it may have rows without any arrival.
 

@@ -67,20 +67,22 @@ class Insertion:
     apart: tuple[str, ...] = ()
     """The entries whose rows change only some nodes of the role."""
     whole: bool = False
-    """Shards were asked for, and the rules do not allow any."""
+    """Whether the log stays unsharded although shards were asked for, because the rules allow
+    none."""
     reasons: tuple[str, ...] = ()
     """For each entry of a log: why its rows go through the log."""
     why_whole: str = ""
-    """The rule that prevents shards, with the reason."""
+    """If `whole` is set: the rule that keeps the log from being sharded, and the reason."""
     agreed: tuple[str, ...] = ()
     """The rules in which `now()` and `random()` get agreed values."""
     waits: bool = False
     """Whether a log delivers a command only after a tick in which nothing changed."""
     layout: str = ""
-    """For an order: the role is "one node", "shards", "replicas" or "replicas and shards"."""
+    """For a log or a queue, what the role's nodes are: "one node", "shards", "replicas" or
+    "replicas and shards"."""
     why_layout: str = ""
     only_sender: str = ""
-    """The role of one node that sends all writes, if FIFO channels could replace this log."""
+    """If FIFO channels could replace this log: the single-node role that sends all writes."""
     reclaimed: tuple[str, ...] = ()
     """The tables that lose the rows of closed windows."""
     growing: tuple[str, ...] = ()
@@ -126,7 +128,8 @@ class Plan:
     refusals: tuple[Refusal, ...] = ()
     proposals: tuple[Proposal, ...] = ()
     not_proved: tuple[Unproved, ...] = ()
-    """What `check` flags in the result, only because a proof is missing."""
+    """The collections that `check` still flags after the insertions, only because a proof is
+    missing."""
     needless: bool = False
     """Always False: nothing is inserted into a target that `check` proves."""
 

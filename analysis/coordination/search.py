@@ -59,11 +59,12 @@ class Request:
     log: LogKind = "paxos"
     shards: int = 1
     proved: bool = True
-    """Whether a missing proof counts, also if no race is known."""
+    """Whether to coordinate every rule that lacks a proof.  If False, only known races count."""
     agreed: bool = False
     """Whether `now()` and `random()` behind a log get agreed values."""
     refused: Mapping[tuple[str, str], str] = field(default_factory=dict)
-    """(role, rule) -> why nothing may be inserted for it; "" if it feeds a waiting rule."""
+    """Maps `(role, rule)` to the reason why nothing may be inserted for that rule.  The reason is
+    "" if the rule feeds a rule that waits for a window or a round."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +99,7 @@ class Analysed:
 
 
 def analysed(deployed: CompiledCluster, proved: bool = True) -> Analysed:
-    """Analyse a deployment.  Unless it must be `proved`, only the known races count."""
+    """Analyse a deployment.  If `proved` is False, only the known races count as flagged."""
     system = System(deployed.deployment)
     judge = Judge(infer(system), Evidence(system, system.sizes))
     report = judge.report()
@@ -107,7 +108,7 @@ def analysed(deployed: CompiledCluster, proved: bool = True) -> Analysed:
 
 @dataclass(slots=True)
 class Attempt:
-    """What one strategy has inserted so far, and the deployment that came of it."""
+    """The insertions that one strategy has made so far, and the resulting deployment."""
 
     result: Analysed
     insertions: list[Insertion] = field(default_factory=list)

@@ -75,7 +75,7 @@ def embed(
 def instance(
     path: str, source: str, roles: Mapping[str, str], columns: Columns, origin: str
 ) -> Compiled:
-    """Return a module with its names under `path`, and the roles and columns of its user."""
+    """Return a module with its names moved under `path`, and its roles and columns filled in."""
     compiled = module(source)
     used = ir.Module(path, source, tuple(roles.items()), tuple(columns.items()))
     inner = embedded(compiled.program, used)
@@ -107,7 +107,7 @@ def add(
 def replace_rules(
     deployed: CompiledCluster, role: str, changed: Mapping[str, Iterable[ir.Rule]]
 ) -> CompiledCluster:
-    """Replace rules of a role, by name, with others; with none, remove them."""
+    """Replace each named rule of a role by a list of rules.  An empty list removes the rule."""
     program = role_of(deployed, role).program
     rules: list[ir.Rule] = []
     for rule in program.rules:

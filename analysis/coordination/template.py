@@ -100,7 +100,11 @@ def filled(
 
 
 def columns_of(entry: ir.Collection) -> Columns:
-    """Return what `to` and `row` stand for: a channel's address, if it is one, and the rest."""
+    """Return the columns of `entry` that replace `to` and `row` in a template.
+
+    `to` is the address of a channel, and is empty for any other collection.  `row` has the other
+    columns.
+    """
     split = 1 if entry.kind == "channel" else 0
     return {"to": entry.columns[:split], "row": entry.columns[split:]}
 

@@ -56,7 +56,10 @@ class _Widening:
     widened: dict[str, None] = field(default_factory=dict)
 
     def widen(self, id: str) -> bool:
-        """Add a collection and the collections that feed it; return whether this works."""
+        """Mark a collection to get the missing columns, along with the collections that feed it.
+
+        Return whether they can all be filled.
+        """
         node = self.system.nodes[id]
         if id in self.widened:
             return True
@@ -66,7 +69,7 @@ class _Widening:
         return all(self._can_name(unit) for unit in self.system.producers[id])
 
     def _can_name(self, unit: Unit) -> bool:
-        """Return whether the rule has the missing values, or can get them."""
+        """Return whether a rule can fill the missing columns, perhaps from widened inputs."""
         if any(use.node == self.sending.head for use in unit.positives):
             return True
         return any(self.widen(use.node) for use in unit.positives)

@@ -39,7 +39,7 @@ def candidates(system: System, point: Point) -> Iterator[Fix]:
 
 
 def can_drop_key(system: System, id: str) -> bool:
-    """Return whether a key only rejects rows: no rule replaces a row by it, or merges one."""
+    """Return whether a collection's key only serves to reject rows, and not to replace or merge."""
     node = system.nodes[id]
     replaces = any(unit.op == "<+-" for unit in system.producers[id])
     return bool(node.keys) and not node.lattices and not replaces
@@ -109,7 +109,10 @@ def _rising(arg: ir.HeadArg) -> str:
 
 
 def _bound_at(unit: Unit, variable: ir.HeadArg) -> Iterator[Place]:
-    """Yield the columns that a variable of a body stands for; other arguments have none."""
+    """Yield `(collection, column index)` for each place where the body binds `variable`.
+
+    Yield nothing if the argument is not a variable.
+    """
     if not isinstance(variable, ir.Var):
         return
     for use in unit.positives:

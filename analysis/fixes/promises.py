@@ -69,7 +69,10 @@ def state_value(system: System, unit: Unit) -> Iterator[Fix]:
 
 
 def _origin(system: System, id: str, place: int) -> tuple[str, int]:
-    """Return the column from which rules copy the values of this one; stop at messages."""
+    """Follow a column's values back to the column that they are copied from, and return it.
+
+    The search stops at an input or a channel.
+    """
     passed: set[str] = set()
     while system.nodes[id].kind not in ("input", "channel"):
         passed.add(id)
@@ -121,14 +124,14 @@ def _names(args: Iterable[ir.HeadArg]) -> frozenset[str]:
 
 
 def _places(args: Iterable[ir.HeadArg], names: frozenset[str]) -> set[int]:
-    """Return the indices of these variables."""
+    """Return the indices of the arguments in `args` that are among the variables `names`."""
     return {n for n, arg in enumerate(args) if isinstance(arg, ir.Var) and arg.name in names}
 
 
 def _sources(
     system: System, id: str, keys: set[int], copies: frozenset[str] = frozenset()
 ) -> Iterator[tuple[str, frozenset[int]]]:
-    """Yield collections where these columns could be the key, with the places of the columns.
+    """Yield `(collection, column indices)` for each collection where the key could be declared.
 
     The collection where the rows originate comes first, because its user knows whether they are
     unique.  The collections in `copies` get their rows from this one, so they are not its sources.

@@ -19,7 +19,7 @@ from bloomish.notation.guidance import Called
 
 
 class Call(NamedTuple):
-    """The result of a call, and the formula that the call has returned."""
+    """A call of a function: its result, and the formula that it returns without an error."""
 
     result: Value
     returned: Term

@@ -37,9 +37,9 @@ from bloomish.ir.order import order_key
 from bloomish.lattices.values import Values as Lattices
 
 Keys = Sequence[Sequence[Term]]
-"""The plain columns of some rows."""
+"""Some rows, each as the terms of its plain columns."""
 STRANGER = "stranger"
-"""What an address is called that belongs to no role."""
+"""The name for an address that belongs to no role."""
 SMALL_INT = 9
 DROP_STEPS = 400_000
 """The step limit for one try to make a model smaller."""
@@ -81,11 +81,11 @@ class Search:
         expanded = [self._expansion.commands(one) for one in dict.fromkeys(formulas)]
         self._commands = [command for commands, _ in expanded for command in commands]
         self.size = sum(size for _, size in expanded)
-        """How large the formulas are without quantifiers."""
+        """The size of the formulas once their quantifiers are expanded."""
 
     @cached_property
     def solver(self) -> ModelSearch:
-        """The solver, which takes long to make."""
+        """The solver.  It is created on first use, because that is slow."""
         return ModelSearch("\n".join((self.transition.theory.script(()), *self._commands)))
 
     def add(self, formula: Term, steps: int = DROP_STEPS) -> bool:
@@ -121,7 +121,10 @@ class Search:
                 self.add(compare("<=", ranks[-1], number(max(SMALL_INT, len(ranks)), "Int")))
 
     def _fewer(self, relation: SymbolicRows, keys: Keys) -> Keys | None:
-        """Narrow the model to some of these rows, and return them; None if all are needed."""
+        """Look for a model in which `relation` has only some of the rows `keys`.
+
+        Return the rows that remain, or None if all are needed.
+        """
         lacks_one = not_(and_(*(relation.has(*key) for key in keys)))
         if not keys or not self.add(and_(self._only(relation, keys), lacks_one)):
             return None
@@ -165,7 +168,7 @@ class _Reader:
         self._solver = solver
         self._rosters: dict[str, list[str]] = {role: [] for role in transition.system.roles}
         self._values: dict[str, Any] = {"true": True, "false": False}
-        """The value of each element of each sort, unless it is taken as a whole."""
+        """Maps the solver's name for each element of a sort to a Python value."""
         for sort in self._theory.sorts.all():
             names = (one.text for one in self._theory.elements(sort))
             self._values |= zip(names, self._named(sort), strict=True)

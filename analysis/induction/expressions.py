@@ -57,14 +57,16 @@ class Expressions:
         self._sizes = sizes
         self._calls = calls
         self.returned: list[Term] = []
-        """The calls with contracts in the expressions so far, unless a condition may skip them."""
+        """For each call with a contract that was translated so far, the formula that it has
+        returned.  Calls that a condition may skip are left out."""
         self._source = source
         self._rule = rule
         self._here = here
         self._is_python = False
         """Whether the expressions are the body of a function."""
         self._divisors: dict[Term, int] = {}
-        """The quotients to which nothing has been added yet, each with its divisor."""
+        """Maps each term `x / c` to its divisor `c`.  Sums that contain such a term are not
+        listed."""
 
     def maybe(self) -> Expressions:
         """Return a translator for expressions that the evaluator may never compute."""
@@ -209,7 +211,10 @@ class Expressions:
         return bool(abs(other.value) * self._divisors[quotient] >= EXACT)
 
     def _arithmetic(self, op: str, left: Value, right: Value) -> Value:
-        """Return linear arithmetic on ints.  A small constant may also be added to a quotient."""
+        """Translate `left op right` if it is linear arithmetic on ints.
+
+        A small constant may also be added to a quotient.  Raise Untranslatable for anything else.
+        """
         first, second = self._values.number(left), self._values.number(right)
         quotients = [one for one in (first, second) if one.sort == "Real"]
         if op in ("+", "-") and len(quotients) == 1:

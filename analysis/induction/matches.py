@@ -33,7 +33,10 @@ from bloomish.notation.elaborate import Compiled
 
 
 def any_rows(relations: Relations, layout: Layout, gap: Gap) -> Rows:
-    """Return rows of which nothing is known.  Their lattice columns may even hold a bottom."""
+    """Return arbitrary rows, for a rule without a translation.
+
+    Their lattice columns may even hold the bottom value.
+    """
     relation = any_relation(relations, layout)
     relations.theory.gaps[relation.has().text] = gap
     return relations.rows(relation)
@@ -65,9 +68,9 @@ def _pattern(expr: ir.Expr | None, variable: ir.Expr) -> Hashable:
 
 
 def _rows_first(body: Sequence[ir.Literal], place: int, bound: Names) -> bool:
-    """Rank an equality last if a row also binds its variable.
+    """Rank the literals of a body, so that `x == 1` comes after an atom that also binds `x`.
 
-    The row may hold 1.0 where the equality has 1.
+    The atom must bind `x`, because its row may hold 1.0 where the equality has 1.
     """
     assignment = assigned(body[place], bound)
     return assignment is None or not any(assignment[0] in ranged(one) for one in body)
@@ -204,7 +207,7 @@ class Matches:
                 self._tolerate(missing)
 
     def _argument(self, arg: ir.Expr, shape: Shape) -> Value | None:
-        """Return the value of an argument, if it is known and can stand in a predicate."""
+        """Return the value of an argument as terms of `shape`, or None if that is not possible."""
         try:
             return self._values.fit(self._expressions.maybe().value(arg, self._bound), shape)
         except (Untranslatable, KeyError):  # KeyError: a variable is not bound yet
@@ -267,7 +270,10 @@ class Matches:
     # ------------------------------------------------------------------ the head
 
     def _box(self, computed: Term, sort: Sort) -> Term:
-        """Return the value of a sort that is equal to a computed int, for each match."""
+        """Return a term of the uninterpreted `sort` that stands for the int `computed`.
+
+        The term is a function of the variables in `computed`, so each match has its own value.
+        """
         used = [one for one in self._variables if (one.text, True) in uses_in(computed.text)]
         box = self._theory.over(used, sort)(*used)
         self._boxes.append((box, equal(self._theory.rank(sort)(box), computed)))

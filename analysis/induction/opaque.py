@@ -43,9 +43,10 @@ class Opaque:
         self._theory = theory
         self._sorts = theory.sorts
         self._places: dict[Term, int] = {}
-        """The terms that are items of an `Any`, with their places."""
+        """Maps each term that is an item of an `Any` tuple to its index in that tuple."""
         self._node_places: dict[int | None, None] = {}
-        """The places at which rules read an address.  None stands for the whole value."""
+        """The indices of the tuple items that rules read as an address.  None means that a rule
+        reads the whole value as an address."""
 
     def _symbol(self, key: Hashable, sorts: Sequence[Sort], result: Sort) -> Function:
         return self._theory.function(sorts, result, key=("opaque", key))
@@ -53,9 +54,9 @@ class Opaque:
     def _constructed(
         self, key: Hashable, terms: Sequence[Term], parts: Sequence[Function], sort: Sort
     ) -> Term:
-        """Return the value that is built from `terms`.
+        """Return the opaque value that consists of `terms`, such as a record or a tuple.
 
-        The functions `parts` give the terms back.
+        `parts` are its accessor functions, one for each term.
         """
         theory, sorts = self._theory, [one.sort for one in terms]
         make = self._symbol(key, sorts, sort)
@@ -91,7 +92,7 @@ class Opaque:
         return item
 
     def tuple_(self, items: Sequence[Term]) -> Term:
-        """Return the `Any` that is the tuple of these."""
+        """Return the tuple of `items` as a value of type `Any`."""
         parts = [self._item_symbol(place) for place in range(len(items))]
         return self._constructed(len(items), items, parts, self._sorts.any)
 

@@ -145,7 +145,10 @@ class PartialValues:
         return None if rank is None or (text := self._element(rank(term))) == OPEN else int(text)
 
     def _name(self, type_: str, term: Term) -> str:
-        """Return a type with a number.  Values that were compared come first, in their order."""
+        """Return a name such as `str#2` for a value.
+
+        Values that the model has ordered get the first numbers, in ascending order.
+        """
         numbered = self._numbered[type_]
         if term.text not in numbered and (rank := self._theory.ranks.get(term.sort)):
             ranks = self._points.get(rank().text, {})

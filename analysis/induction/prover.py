@@ -33,11 +33,11 @@ class Attempt(NamedTuple):
 
 
 class Stage(NamedTuple):
-    """What is tried on each open goal: first proofs, and then counterexamples."""
+    """One round of effort for each open goal: first attempts at a proof, then counterexamples."""
 
     attempts: Sequence[Attempt]
     sizes: Sequence[Size]
-    """The new bounds of this stage."""
+    """The bounds that this stage adds to the search for counterexamples."""
     largest: int
     """The largest formula that this stage searches.  Bounds with larger formulas wait for a later
     stage."""

@@ -10,7 +10,8 @@ from typing import TypeAlias, cast
 from bloomish.analysis.logic.formulas import FALSE, TRUE, Sort, Term, and_, exists, forall, let, or_
 
 Use = tuple[str, bool]
-"""A symbol, and whether a formula may need it to be true (otherwise, to be false)."""
+"""A pair `(symbol, polarity)`.  The polarity is True if a formula may need the symbol to be true,
+and False if it may need the symbol to be false."""
 Tree: TypeAlias = "str | list[Tree]"
 """A parsed term."""
 
@@ -66,7 +67,7 @@ def some(variables: Sequence[Term], body: Term) -> Term:
 
 @lru_cache(1 << 14)
 def uses_in(text: str) -> frozenset[Use]:
-    """Return how a formula uses its symbols and variables."""
+    """Return the symbols and variables of a formula, each with its polarity: see `Use`."""
     return frozenset(_uses(parsed(text), (True,)))
 
 
@@ -165,7 +166,7 @@ class Expansion:
         return [part for part, _ in parts], 1 + sum(size for _, size in parts)
 
     def _free(self, tree: Tree) -> Iterator[str]:
-        """Yield the variables that a term without quantifiers does not bind."""
+        """Yield the free variables of a term that has no quantifiers."""
         match tree:
             case str():
                 yield from [tree] if tree in self._sorts else []

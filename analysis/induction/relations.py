@@ -61,7 +61,7 @@ class SymbolicRows:
 
 @dataclass(frozen=True, eq=False)
 class Rows:
-    """Rows as a rule derives them: these values, for all variables that pass a test."""
+    """The rows of a rule: one row `values` for each choice of `variables` that satisfies `test`."""
 
     variables: Sequence[Term]
     test: Term
@@ -181,7 +181,7 @@ class Relations:
         given: Sequence[tuple[Case, Value]],
         remote: bool,
     ) -> Cell:
-        """Return the merge of a chain: it is one of the given values, and none of them is better.
+        """Return the merged value of a totally ordered lattice: the best of the given values.
 
         If the column has no directions in `rising`, the result is any one of the values.
         """
@@ -199,7 +199,7 @@ class Relations:
         return cell
 
     def _is_below(self, value: Sequence[Term], top: Sequence[Term], column: Column) -> Term:
-        """Return the formula that a value of a chain is no better than another one."""
+        """Return the formula `value <= top` in the order of a totally ordered lattice."""
         pairs: list[tuple[Value, Value]] = [
             (mine, theirs) if up else (theirs, mine)
             for mine, theirs, up in zip(value, top, column.rising, strict=True)
@@ -214,7 +214,7 @@ class Relations:
         given: Sequence[tuple[Case, Value]],
         remote: bool,
     ) -> Cell:
-        """Return the merge of containers: it has exactly their keys, each with its best value."""
+        """Return the merge of some maps or sets: all their keys, each with its best value."""
         theory, opaque, key = self.theory, self.values.opaque, self.key_of(layout)
         (sort,) = sorts_in(column.shape)
         merge, laws, sources = theory.over(key, sort), [], []
@@ -245,7 +245,10 @@ class Relations:
     def _entries(
         self, rows: Case, container: Value
     ) -> Iterator[tuple[Case, list[Term], list[Term]]]:
-        """Yield the keys of a container, each with its value, and the rows that have them."""
+        """Yield `(case, key, value)` for the entries of a map or set.
+
+        `case` says for which of `rows` the entry exists.
+        """
         if isinstance(container, ListedMap):
             yield from ((rows, terms_in(key), terms_in(value)) for key, value in container.items)
             return
@@ -255,7 +258,7 @@ class Relations:
         yield Case([*rows.variables, *key], test, rows.terms), key, opaque.entry(whole, key)
 
     def _elements(self, shape: Shape, key: Case, set_: Value) -> Iterator[Case]:
-        """Yield the elements of a set as rows, each with the key before it."""
+        """Yield the rows `(*key, element)` for the elements of a set."""
         if isinstance(set_, Listed):
             yield from (_extended(key, item) for item in set_.items)
         else:

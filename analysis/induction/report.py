@@ -42,7 +42,7 @@ SKETCH = (
 
 
 def scene_of(claims: CompiledClaims, invariant: str, candidate: Candidate, replay: Replay) -> Scene:
-    """Return what a counterexample shows."""
+    """Return a counterexample as the lines of text that the report and the picture show."""
     kind = candidate.step.kind
     before = _by_place(claims, {} if kind == "start" else candidate.state)
     after = _by_place(claims, replay.state)

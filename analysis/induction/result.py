@@ -66,7 +66,7 @@ class Candidate:
 
 @dataclass(frozen=True)
 class Replay:
-    """What the reference evaluator makes of a candidate."""
+    """The result of running a candidate's step on the reference evaluator."""
 
     state: Tables
     """The state after the step."""
@@ -106,7 +106,7 @@ class InvariantResult:
     needs: Sequence[str] = ()
     """The other invariants without which this one could not be proved."""
     writers: Sequence[ir.Span] = ()
-    """The rules of the nodes that change what the rule of the claims reads."""
+    """The nodes' rules that change a collection which the invariant's failing rule reads."""
     sketch: Scene | None = None
     """For an unknown answer: the step that the solver could not exclude."""
 

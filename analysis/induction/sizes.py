@@ -52,7 +52,7 @@ class Family:
 
 @dataclass(frozen=True)
 class _Set:
-    """Any set of a family: the variables of its key, its elements, and its size."""
+    """An arbitrary set of a `Family`: the variables of its key, its elements, and its size."""
 
     key: Sequence[Term]
     has: Test
@@ -67,7 +67,7 @@ class Sizes:
         self._families: dict[str, Family] = {}
 
     def of(self, member: Function, key: Sequence[Term], elements: Sequence[Sort]) -> Term:
-        """Return the size of the set that a predicate has for a key."""
+        """Return the size of the set of all `element` for which `member(*key, *element)` holds."""
         return self._size(member, key, elements, is_roster=False)
 
     def of_role(self, role: str) -> Term:

@@ -46,9 +46,10 @@ class Column:
     shape: Shape
     declared: ir.Column
     place: Hashable = None
-    """What identifies the column in the cluster."""
+    """A key that identifies this column among all columns of the cluster."""
     rising: tuple[bool, ...] = ()
-    """For each sort of a chain, or of the values of a map: does a merge keep the greater value?"""
+    """For each sort of a chain, or of a map's values: True if a merge keeps the greater value, and
+    False if it keeps the smaller one."""
 
 
 Layout = tuple[Column, ...]
@@ -63,7 +64,7 @@ def sorts_in(shape: Shape) -> list[Sort]:
 
 
 class Sorts:
-    """What the translations of all steps of a cluster must agree on.
+    """The inferred sorts, which the translations of all steps of a cluster share.
 
     A translation may unify sorts or hide a column.  Then `version` changes, and the translation
     must be done again.
@@ -72,7 +73,7 @@ class Sorts:
     def __init__(self, opaque: Set[ir.Type] = frozenset()) -> None:
         self.version = 0
         self.wholes: dict[Sort, ir.Type] = {}
-        """The sorts of the records, sets and maps that are taken as a whole."""
+        """Maps the sort of each opaque record, set or map to its type."""
         self._opaque = opaque
         self._by_place: dict[Hashable, Sort] = {}
         self._kinds: dict[Sort, str] = {NODE: TEXT, "Bool": "bool", "Int": "int", "Real": "ratio"}
@@ -121,7 +122,7 @@ class Sorts:
         return sort == self._by_place.get(ANY)
 
     def inside_any(self, kind: str) -> Sort:
-        """Return the sort of the values of a kind that go into an `Any`, or come out of one."""
+        """Return the sort for values of type `kind` that are put into or read from an `Any`."""
         return (
             "Bool"
             if kind == "bool"
@@ -136,7 +137,7 @@ class Sorts:
         return sort
 
     def type_of(self, sort: Sort) -> ir.Type | None:
-        """Return the type of a record, a set or a map that is taken as a whole; else None."""
+        """Return the type of an opaque record, set or map with this sort; None for other sorts."""
         return self.wholes.get(sort)
 
     def fields(self, sort: Sort) -> list[Shape]:

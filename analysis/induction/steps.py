@@ -94,7 +94,8 @@ class Transition:
         self.scratches: dict[str, SymbolicRows] = {}
         """The scratches of the node `here` on which the step depends."""
         self.before = {one.name: self._any_state(one) for one in system.claims.observed}
-        """What the claims observe, and the claims' own tables."""
+        """The state before the step: the collections that the claims observe, and the claims' own
+        tables."""
         judge = system.judge
         tables = [name for name, one in judge.collections.items() if one.kind == "table"]
         self.before |= {name: self.relations.free(judge.layout(name)) for name in tables}
@@ -115,7 +116,7 @@ class Transition:
         self.holds = {name: _none(rules) for name, rules in self.violations.items()}
         """For each invariant and assumption: the formula that it has no row before the step."""
         self.given = [*self._roles(), *_hold(later, system.claims.assumptions).values()]
-        """What is true of the step, whichever invariants hold."""
+        """The formulas that hold of the step even if no invariant is assumed."""
         self.given += _hold(earlier, system.claims.guidance.contracts).values()
         lemmas = system.claims.guidance.lemmas.values()
         used = dict.fromkeys(name for one in lemmas if not one.is_implied for name in one.after)
@@ -137,12 +138,12 @@ class Transition:
         return Moment(self.relations, self.calls, part, given, here)
 
     def premises(self, invariants: Sequence[str]) -> list[Term]:
-        """Return what is true of the step if these invariants held before it."""
+        """Return the formulas that hold of the step if `invariants` held before it."""
         held = () if self.step.kind == "start" else invariants
         return [*self.given, *(self.holds[name] for name in held)]
 
     def _roles(self) -> Iterator[Term]:
-        """Yield that each role has a node, and that no node has two roles."""
+        """Yield the formulas that each role has a node, and that no node has two roles."""
         theory, node = self.theory, self.theory.variable(NODE)
         for role in self.system.roles:
             yield theory.role(role)(self.here if role == self.step.role else theory.constant(NODE))
@@ -302,7 +303,10 @@ class Transition:
         return SymbolicRows(old.layout, has, cells)
 
     def _named(self, layout: Layout, has: Function, place: int, cell: Cell) -> Cell:
-        """Return a column as symbols of its own, which the laws of opaque values can match."""
+        """Return a lattice column as new function symbols that are defined to equal `cell`.
+
+        The laws of opaque values need such symbols as their triggers.
+        """
         column, theory = layout[place], self.theory
         if column.form not in ("chain", "container") or not theory.sorts.wholes:
             return cell

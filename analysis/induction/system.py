@@ -1,4 +1,4 @@
-"""A cluster and its claims, before any formula: who has which collection, and what reads it."""
+"""A cluster and its claims before translation: the collections of each role, and their readers."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Part:
             for rule in now
             if rule.head in self.behind(atom.collection for atom in atoms_of(rule))
         }
-        """The rules that read what they derive."""
+        """The names of the recursive rules."""
         self.remote = {name for name in self.collections if self._is_remote(name)}
         """The views of tables that the claims do not mention, such as a failure detector."""
 
@@ -155,7 +155,7 @@ class System:
         return collection.kind in ("input", "periodic")
 
     def writers(self, role: str, claim: ir.Span) -> list[ir.Span]:
-        """Return the rules of a role that change what a rule of the claims reads."""
+        """Return a role's rules that change a collection which the rule at `claim` reads."""
         part, rules = self.roles[role], self.judge.source.program.rules
         atoms = (atom for rule in rules if rule.span == claim for atom in atoms_of(rule))
         read = self.judge.behind(atom.collection for atom in atoms)

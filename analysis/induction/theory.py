@@ -48,14 +48,14 @@ class Axiom:
 
 @dataclass(frozen=True)
 class Case:
-    """These terms, for all values of the variables that pass a test."""
+    """A set of tuples: one tuple `terms` for each choice of `variables` that satisfies `test`."""
 
     variables: Sequence[Term]
     test: Term
     terms: Sequence[Term]
 
     def gives(self, wanted: Sequence[Term]) -> Term:
-        """Return the formula that the terms are these, for some values of the variables."""
+        """Return the formula that `terms` equal `wanted` for some choice of the variables."""
         given: dict[Term, Term] = {}
         tests = [self.test]
         for term, other in zip(self.terms, wanted, strict=True):
@@ -68,12 +68,12 @@ class Case:
 
 
 def true(symbol: Function) -> Use:
-    """Return the use of a predicate that may have to hold, or any use of a function."""
+    """Return the positive `Use` of a predicate.  Every use of a function counts as positive."""
     return symbol().text, True
 
 
 def false(symbol: Function) -> Use:
-    """Return the use of a predicate that may have to fail."""
+    """Return the negative `Use` of a predicate: a formula may need it to be false."""
     return symbol().text, False
 
 
@@ -103,7 +103,7 @@ class StepTheory(Theory):
     def know(
         self, formula: Term, *uses: Use, remote: bool = False, about: Iterable[Use] = ()
     ) -> None:
-        """Add an axiom for the questions that have all of these uses."""
+        """Add an axiom.  A question gets it only if all of `uses` occur in that question."""
         if formula != TRUE:
             formula = self._demanding(formula, True)
             self.known.append(Axiom(formula, frozenset(uses), remote, frozenset(about)))
@@ -142,7 +142,7 @@ class StepTheory(Theory):
         return with_demanded(formula, holds, self._demanded)
 
     def over(self, arguments: Sequence[Term], result: Sort = "Bool") -> Function:
-        """Return a new symbol that takes arguments like these."""
+        """Return a new function symbol whose parameters have the sorts of `arguments`."""
         return self.function((one.sort for one in arguments), result)
 
     def gap(self, arguments: Sequence[Term], result: Sort, gap: Gap) -> Term:
@@ -179,7 +179,7 @@ class StepTheory(Theory):
         return self.ranks[sort]
 
     def literal(self, value: Any, sort: Sort) -> Term:
-        """Return the constant of a sort that a rule writes as this value."""
+        """Return the constant of `sort` that stands for the Python `value` in a rule."""
         self.sorts.note_constant(sort, value)
         others = self.literals.setdefault(sort, {})
         if value not in others:
@@ -235,7 +235,10 @@ class StepTheory(Theory):
 
 
 def _closure(formulas: Sequence[Term], axioms: Sequence[Axiom]) -> tuple[set[Use], list[Term]]:
-    """Return the uses of some formulas and of the axioms that they need, and these axioms."""
+    """Return all uses in `formulas` and in the axioms that they need, transitively.
+
+    Also return the formulas of these axioms.
+    """
     uses: set[Use] = set()
     needed: list[Term] = []
     while formulas:

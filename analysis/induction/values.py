@@ -45,7 +45,7 @@ class Constant:
 
 @dataclass(frozen=True)
 class Members:
-    """A set whose elements have a shape.  `has` takes the terms of one element."""
+    """A set, given by its membership test.  `has` takes the terms of one element."""
 
     shape: Shape
     has: Callable[[Sequence[Term]], Term]
@@ -76,7 +76,7 @@ class Hidden:
 Value: TypeAlias = "Term | Constant | Members | Listed | ListedMap | Hidden | list[Value]"
 """A list stands for a tuple or a record."""
 Box = Callable[[Term, Sort], Term]
-"""Returns the value of a sort that is equal to a computed int."""
+"""A function that converts a computed int to the equal value of an uninterpreted sort."""
 
 
 def constant(value: object) -> Value:
@@ -102,7 +102,10 @@ def terms_in(value: Value) -> list[Term]:
 
 
 def shaped(shape: Shape, terms: Iterator[Term]) -> Value:
-    """Return the value of a shape that consists of the next terms."""
+    """Take terms from the iterator `terms`, and nest them as `shape` says.
+
+    This is the inverse of `terms_in`.
+    """
     return [shaped(item, terms) for item in shape] if isinstance(shape, list) else next(terms)
 
 
@@ -135,7 +138,10 @@ class Values:
         raise refusal(value)
 
     def fit(self, value: Value, shape: Shape, box: Box | None = None) -> Value:
-        """Return a value as terms of these sorts.  A computed int needs a `box` for that."""
+        """Return `value` as terms of the sorts in `shape`.
+
+        Raise Untranslatable if it does not fit.  A computed int can be converted only with `box`.
+        """
         if isinstance(shape, list):
             if not isinstance(value := self.opened(value), list) or len(value) != len(shape):
                 raise refusal(value)
@@ -163,11 +169,11 @@ class Values:
         return box(value, shape)
 
     def is_any(self, value: Value) -> bool:
-        """Return whether a value is one of type `Any`, of whose parts the rule says nothing."""
+        """Return whether a value has the type `Any`, so that its structure is unknown."""
         return isinstance(value, Term) and self.sorts.is_any(value.sort)
 
     def type_of(self, value: Value) -> ir.Type | None:
-        """Return the type of a record, a set or a map that is taken as a whole; else None."""
+        """Return the type of an opaque record, set or map; None for any other value."""
         return self.sorts.type_of(value.sort) if isinstance(value, Term) else None
 
     def opened(self, value: Value) -> Value:
@@ -215,7 +221,10 @@ class Values:
                 self.opaque.state_quorum_law(sort)
 
     def _order_records(self, sort: Sort) -> None:
-        """State that records are in the order of their first field; with bounds, of all fields."""
+        """Add the axiom that records are ordered by their first field.
+
+        In a theory with bounds, they are ordered by all fields.
+        """
         theory, symbols = self.theory, self.opaque.field_symbols(sort)
         one, other = theory.variables([sort, sort])
         if not symbols or not all(self.sorts.has_order(field(one).sort) for field in symbols):
@@ -238,7 +247,7 @@ class Values:
         return value if value.sort in NUMERIC else self.theory.rank(value.sort)(value)
 
     def _alike(self, left: Value, right: Value) -> tuple[Term, Term]:
-        """Return two values without parts as terms that can be compared."""
+        """Return two scalar values as terms that can be compared."""
         terms = [one for one in (left, right) if isinstance(one, Term)]
         if any(one.sort == "Real" for one in terms):
             raise Untranslatable("a quotient outside of a comparison")  # 2.0 is not the value 2
@@ -291,7 +300,7 @@ class Values:
         return result
 
     def choice(self, test: Term, then: Value, otherwise: Value) -> Value:
-        """Return one of two values, as a test decides."""
+        """Return the value that is `then` if `test` holds, and `otherwise` if it does not."""
         if isinstance(then, list) or isinstance(otherwise, list):
             return [self.choice(test, *pair) for pair in self._pairs(then, otherwise)]
         return if_(test, *self._alike(then, otherwise))

@@ -57,7 +57,7 @@ EMPTY = SymbolicRelation(lambda *plain: FALSE)
 
 
 class Clause(NamedTuple):
-    """For all values of `variables` for which `condition` holds, there is this row."""
+    """A set of rows: one `row` for each choice of `variables` that satisfies `condition`."""
 
     variables: Sequence[Term]
     condition: Term
@@ -72,7 +72,7 @@ class Clause(NamedTuple):
         return [self.row[i].term for i in places]
 
     def some(self, own: Sequence[Term] = (), given: Sequence[Term] = ()) -> Term:
-        """Return the formula for a match in which the clause's `own` terms equal the `given` ones.
+        """Return the formula that the clause has a match in which the terms `own` equal `given`.
 
         The given terms must not contain variables of this clause.
         """
@@ -168,7 +168,10 @@ class Encoder:
     def rows(
         self, collection: ir.Collection, relation: SymbolicRelation, known: Mapping[int, Term] = {}
     ) -> Clause:
-        """Return the clause that has the rows of a relation, with the `known` plain columns."""
+        """Return a clause with all rows of a relation.
+
+        `known` fixes the values of some plain columns, by their index.
+        """
         sorts = zip(plain_places(collection), self.sorts(collection), strict=True)
         at = {place: known.get(place) or self.theory.variable(sort) for place, sort in sorts}
         variables = [term for place, term in at.items() if place not in known]
@@ -265,7 +268,10 @@ class Encoder:
         return lambda *key: Value(term(*key), plain, bottom(*key))
 
     def _entries(self, whole: Value) -> list[Clause]:
-        """Return the pairs of a map, among which may be some whose value is the bottom."""
+        """Return the `(key, value)` pairs of a map as clauses.
+
+        They may include absent keys, whose value is the lattice's bottom.
+        """
         if whole.items is not None:
             return [Clause((), TRUE, whole.items[i : i + 2]) for i in range(0, len(whole.items), 2)]
         type_ = parts(whole.type, "MapUnion")[0]

@@ -56,7 +56,10 @@ class OptionalValues(Values):
         return super().cast(value, type_)
 
     def _as_any(self, value: Value) -> Term:
-        """Return the number of a value as an `Any`, which is not that of None."""
+        """Return the number that encodes `value` as an `Any`.
+
+        It differs from the number of None.
+        """
         key = "any", value.type
         if self.theory.first_time((key, "is not None")):
             x = self.theory.variable(value.term.sort)

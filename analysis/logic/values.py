@@ -66,12 +66,15 @@ class Value(NamedTuple):
 
     @property
     def is_certain(self) -> bool:
-        """Whether it is never None, and its number keeps its order."""
+        """Whether the value is never None, and is ordered like the number that encodes it."""
         return is_ordered(self.type) and self.bottom == FALSE
 
 
 def is_ordered(type_: ir.Type) -> bool:
-    """Return whether `==` and `<` on a type are those of its numbers.  On `Any`, 1 equals 1.0."""
+    """Return whether `==` and `<` on a type agree with the numbers that encode its values.
+
+    That is not so for `Any`, where 1 equals 1.0.
+    """
     if isinstance(type_, ir.TupleOf):
         return all(map(is_ordered, type_.items))
     return isinstance(type_, ir.Plain) and type_ != ANY and type_.of is None
@@ -175,7 +178,7 @@ class Values:
         return Value(self.theory.unknown(("constant", repr(value), plain), (), "Real"), plain)
 
     def tuple_of(self, items: Sequence[Value]) -> Value:
-        """Return the tuple of some values.  Its items are known only if they are certain."""
+        """Return the tuple of `items`.  It is an unknown value unless each item `is_certain`."""
         if not all(item.is_certain for item in items):
             return self.unknown("tuple", items, ANY)
         type_ = ir.TupleOf(tuple(item.type for item in items))
@@ -192,7 +195,7 @@ class Values:
         return Value(term, type_, whole.bottom)
 
     def _one_to_one(self, key: Hashable, args: Sequence[Term]) -> Term:
-        """Return a function of some terms that has an inverse."""
+        """Apply the unknown injective function that `key` names to `args`."""
         theory = self.theory
         if theory.first_time(key):
             xs = theory.variables(arg.sort for arg in args)
@@ -206,7 +209,7 @@ class Values:
         return FALSE if sort == "Bool" else number(0, sort)
 
     def terms(self, value: Value) -> list[Term]:
-        """Return terms that are equal for equal values, and only for these."""
+        """Return terms that identify a value: they are equal exactly if the values are equal."""
         if value.bottom == FALSE:
             return [value.term]
         return [if_(value.bottom, self._zero(value.term.sort), value.term), value.bottom]
@@ -228,7 +231,10 @@ class Values:
     def _extensional(
         self, key: Hashable, args: Sequence[Term], place: int, lattice: ir.Type, result: ir.Type
     ) -> None:
-        """State that two arguments of a function are one value if they have the same atoms."""
+        """Add the axiom that two lattice values with the same atoms are equal.
+
+        It applies to the values that are passed as argument `place` of the function `key`.
+        """
         xs, ys = (self.theory.variables(arg.sort for arg in args) for _ in "xy")
         alike = self.same(Value(xs[place], lattice), Value(ys[place], lattice))
         trigger = [self.theory.unknown(key, zs, self.sort(result)) for zs in (xs, ys)]
@@ -285,7 +291,7 @@ class Values:
         return self.theory.unknown(key, [value.term, *atom], "Bool")
 
     def below(self, low: Value, high: Value, type_: ir.Type) -> Term:
-        """Return the formula that a value of a lattice has no atom that another one lacks."""
+        """Return the formula `low <= high` in a lattice: `high` has each atom of `low`."""
         atom = self.theory.variables(self.atom_sorts(type_))
         return forall(atom, implies(*(self.has_atom(one, type_, atom) for one in (low, high))))
 

@@ -1,4 +1,4 @@
-"""The step about groups that a node closes itself.
+"""The proof step for groups of rows that a node closes itself, such as the bids for an item.
 
     bids(item, price) <= bid(_, item, price) & notin(closed(item))
     best(item, max_(price)) <= bids(item, price)
@@ -46,17 +46,17 @@ class _Group:
     def __init__(self, closing: Place) -> None:
         self.closing = closing
         self.restored: dict[Place, None] = {}
-        """The tables whose rules for snapshots were left out."""
+        """The tables for which `_rules` has left out the rules that restore a snapshot."""
         self._seen: set[tuple[Place, tuple[int, ...]]] = set()
 
     def only_grows(self) -> bool:
-        """Return whether a group stays closed."""
+        """Return whether the table `closing` only grows, so that a closed group stays closed."""
         one = self.closing
         is_plain = one.table and not (one.arrives or one.opaque or one.cells or one.is_cursor)
         return is_plain and all(rule.op not in REMOVING for rule in self._rules(one))
 
     def _rules(self, table: Place) -> list[ir.Rule]:
-        """Return the rules of a table, without those for snapshots."""
+        """Return the rules of a table, except those that restore it from a snapshot."""
         role = table.role
         rules = [r for r in table.rules if not any(one.restores for one in role.positives(r))]
         if len(rules) < len(table.rules):
@@ -90,7 +90,10 @@ class _Group:
         return tuple(columns) if not place.cells or {*columns} <= {*place.key} else None
 
     def _is_final(self, place: Place, columns: tuple[int, ...]) -> bool:
-        """Return whether the rows with a closed group in these columns never change."""
+        """Return whether the rows of a closed group never change.
+
+        `columns` hold the group's key.
+        """
         if (place, columns) in self._seen:
             return True
         self._seen.add((place, columns))

@@ -118,7 +118,7 @@ def _repeats(place: Place, promises: set[Promise]) -> bool:
 def _sealed(
     role: Role, rule: ir.Rule, atom: ir.Atom, group: list[ir.HeadArg] | None
 ) -> Shape | None:
-    """Return the places and promises that make an atom complete when the rule fires, or None.
+    """Return the places and promises which show that no more rows can match `atom`, or None.
 
     If the rule has aggregates, the atom's rows must be complete for the whole `group`.
     """
@@ -131,7 +131,10 @@ def _sealed(
         return named or isinstance(arg, ir.Const)
 
     def is_complete(place: Place, fixed: Mapping[int, ir.Expr]) -> bool:
-        """Return whether the rows with these values follow from sealed rows alone."""
+        """Return whether the rows that have the values `fixed` follow from sealed rows alone.
+
+        `fixed` maps the index of a column to its value.
+        """
         if place.constant or (place, repr(fixed)) in seen:
             return True
         seen.add((place, repr(fixed)))
@@ -177,12 +180,12 @@ def _sealed(
 
 
 def is_ignored(rule: ir.Rule, arg: ir.Expr) -> bool:
-    """Return whether an argument is `_`, or a variable that the rule has nowhere else."""
+    """Return whether an argument is `_`, or a variable that occurs only once in the rule."""
     return arg == ir.Wild() or (isinstance(arg, ir.Var) and [*walk(rule)].count(arg) == 1)
 
 
 def to_all(role: Role, rule: ir.Rule) -> str:
-    """Return the role to all of whose nodes a rule sends the same rows, or "".
+    """Return the role to which a rule broadcasts (each node gets the same rows), or "".
 
     The address must come from that role's roster, and the rule must use it for nothing else.
     """

@@ -1,4 +1,4 @@
-"""The steps that prove a verdict's word, ENDS or KEEPS without the solver."""
+"""The proof steps that need no solver and conclude a verdict, the fact ENDS or the fact KEEPS."""
 
 from __future__ import annotations
 
@@ -50,12 +50,16 @@ def worded(place: Place, word: str, shared: Sources | None) -> Premises:
 
 
 def is_behind_a_log(place: Place) -> bool:
-    """Return whether a log feeds a place, at any role."""
+    """Return whether a place depends on a log, in its own role or in another one."""
     return any(one.is_log for one in upstream(place))
 
 
 def vanishes(place: Place) -> bool:
-    """Return whether a passing place is a live view that is empty at rest."""
+    """Return whether a place of one-tick rows is empty at rest.
+
+    That holds if it has rows only in ticks in which something arrives, and it does not deliver them
+    as events.
+    """
     return place.sudden and place.name not in place.role.events
 
 
@@ -130,7 +134,7 @@ def _functions(place: Place, places: list[Place]) -> Premises:
 
 
 def _watermarks(role: Role) -> Premises:
-    """Yield the promises of the clients that no row comes behind a watermark."""
+    """Yield the clients' promises that they send no row that is older than a watermark."""
     programs = role.normal.programs.values()
     yield from (
         one for program in programs for one in program.assumptions if one.kind == "watermark"

@@ -23,10 +23,10 @@ from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
 
 
 class WithForms(Normal):
-    """The normal form in which all forms of this file are rewritten."""
+    """The normal form, with each pattern of this file rewritten."""
 
     def rewrite(self, role: Role) -> None:
-        """Apply each form to each place of a role."""
+        """Rewrite each pattern of this file in each place of a role."""
         _without_idle_rules(role)
         for form in (_first_tick, _frame, _timed, _without_repeats, _maxima, _cursor, _queue):
             for place in [*role.places.values()]:
@@ -55,7 +55,7 @@ def _with(rule: ir.Rule, old: ir.Literal | None, *new: ir.Literal) -> ir.Rule:
 
 
 def _now(rule: ir.Rule) -> list[ir.Atom]:
-    """Return the positive atoms of a rule that read this tick."""
+    """Return the positive atoms of a rule that read the current tick, and so have no `@`."""
     return [atom for atom in rule.body if is_positive(atom) and atom.at is None]
 
 
@@ -79,10 +79,13 @@ def _scratch(reader: Place, columns: Sequence[ir.Column]) -> Place:
 
 
 def _inlined(role: Role, rule: ir.Rule) -> list[ir.Rule]:
-    """Return equivalent rules in which the first view that can be inlined is inlined."""
+    """Inline the first view in a rule's body that allows it.
+
+    Return one rule for each rule of that view, or `[rule]` if no view can be inlined.
+    """
 
     def copies(view: Place, maker: ir.Rule) -> bool:
-        """Return whether a rule of a view only passes on columns, with their types."""
+        """Return whether the view's rule `maker` only copies columns, and keeps their types."""
         atoms = (zip(a.args, role.places[a.collection].types, strict=True) for a in _now(maker))
         columns = {*zip(maker.args, view.types, strict=True)}
         plain = maker.op == "<=" and are_names(maker.args) and not mentions(maker, ir.Random)
@@ -127,7 +130,7 @@ def _without_idle_rules(role: Role) -> None:
     idle = [(place, rule) for place in role.places.values() for rule in place.makers]
 
     def may_fire(rule: ir.Rule) -> bool:
-        """Return whether a rule stays, given the places that are known to get rows."""
+        """Return whether a rule is kept: a protocol covers it, or all its inputs can get rows."""
         is_promised = any(covers(guard, rule) for guard in program.guards)
         return is_promised or filled.issuperset(role.positives(rule))
 
@@ -143,7 +146,7 @@ def _first_tick(reader: Place) -> None:
     role = reader.role
 
     def constant(atom: ir.Literal) -> ir.Literal:
-        """Return an atom that reads the first tick as one that reads a constant."""
+        """Replace an atom `p(x)@1` by an atom on a new constant with the first rows of `p`."""
         if not isinstance(atom, ir.Atom) or atom.at != 1:
             return atom
         old = role.places[atom.collection]
@@ -174,7 +177,10 @@ def _frame(place: Place) -> None:
 
 
 def _timed(place: Place) -> None:
-    """Handle rules and facts that name a tick: make them facts or arrivals, or block proofs."""
+    """Handle the rules and facts that name a tick with `@`.
+
+    Each becomes a fact or an arrival, or else makes proofs about the place impossible.
+    """
     for rule in place.makers:
         if any(atom.at is not None for atom in atoms_of(rule)):
             place.opaque = f"{rule.name} reads a collection at a tick"
@@ -191,7 +197,7 @@ def _without_repeats(table: Place) -> None:
     """Drop `notin(t(x))` from `t(x) <+ ...` if `t` loses no rows: a second copy changes nothing."""
 
     def plain(rule: ir.Rule) -> list[ir.Rule]:
-        """Return rules that add the same rows, without the test that the table lacks them."""
+        """Return rules that add the same rows as `rule`, but have no `notin` on the table."""
         inlined = [rule] if without_own(rule) is not rule else _inlined(table.role, rule)
         shorter = [*map(without_own, inlined)]
         return shorter if shorter != inlined else [rule]
@@ -210,7 +216,7 @@ def _maxima(table: Place) -> None:
     role = table.role
 
     def rewritten(rule: ir.Rule) -> ir.Rule:
-        """Return a rule that reads the best value from a new view, if it has the form."""
+        """Rewrite a matching rule to read the maximum or minimum from a new view."""
         sides: dict[ir.Expr, ir.AggregateName] = {}
         for low, high in _less(rule):
             sides |= {high: "max", low: "min"}
@@ -259,7 +265,10 @@ def _source(picker: Place, rows: Place, joins: Callable[[ir.Atom, ir.Atom], bool
 
 
 def _needs_copy(source: Place, key: Sequence[int], rules: Sequence[ir.Rule]) -> None:
-    """Make a source depend on a copy of its table, which has this key and only these rules."""
+    """Make `source` depend on a copy of its table, and not on the table itself.
+
+    The copy has the key columns `key`, and only `rules` fill it.
+    """
     (table,), name = source.needs, f"{source}@ever"
     columns = tuple(replace(c, key=i in key) for i, c in enumerate(table.collection.columns))
     collection = replace(table.collection, name=name, columns=columns)
@@ -269,7 +278,7 @@ def _needs_copy(source: Place, key: Sequence[int], rules: Sequence[ir.Rule]) -> 
 
 
 def _cursor(at: Place) -> None:
-    """Make a source of the join of a cursor with its rows.
+    """Find the join of a cursor with its rows, and treat that join as a source.
 
     A cursor has the rule `at(k, n + 1) <+- at(k, n) & rows(k, n, _)`, and there is one row for each
     `k` and `n`.  So it passes each row from its start up to the first gap, in one tick.  A buffer
@@ -281,7 +290,8 @@ def _cursor(at: Place) -> None:
         return
     rule, *more = _inlined(role, overwriting[0])
     others = [one for one in at.makers if one is not overwriting[0]]
-    # A key column that the rule only copies keeps the value that it has in the cursor's one fact.
+    # If the rule only copies a key column, that column keeps the value from the cursor's only fact.
+    # So put that constant in place of the variable.
     if len(at.facts) == 1 and not others:
         key = zip(rule.args[:-1], at.facts[0], strict=False)
         copied = {x: ir.Const(value) for x, value in key if [*walk(rule)].count(x) == 2}
@@ -357,7 +367,7 @@ def _starts(at: Place, rule: ir.Rule, own: ir.Atom, row: ir.Atom) -> bool:
 
 
 def _queue(queue: Place) -> None:
-    """Make a source of the rows that each tick takes from a queue.
+    """Find the rows that each tick takes from a queue, and treat them as a source.
 
         first(min_(id)) <= jobs(id, _)
         jobs(id, text) <- first(id) & jobs(id, text)

@@ -33,7 +33,9 @@ def rising(
 def standing(
     place: Place, numbers: Iterable[int], reads: Reads, inner: Collection[Place] = ()
 ) -> Premises:
-    """Yield the claims that show that the rules `numbers` of a place never take back a row.
+    """Yield the claims which show that some rules of a place never take back a row.
+
+    `numbers` has the indices of these rules.
 
     The `inner` places are assumed to lose no rows.
     """

@@ -49,7 +49,10 @@ class Claim(NamedTuple):
 
 
 class Goal(NamedTuple):
-    """A goal for the solver: `failure` contradicts `theory`, whose axioms include `promises`."""
+    """A goal for the solver: to show that the formula `failure` is impossible under `theory`.
+
+    The axioms of `theory` rely on `promises`.
+    """
 
     theory: Theory
     failure: Term

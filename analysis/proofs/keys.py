@@ -22,7 +22,7 @@ from bloomish.ir.walk import atoms_of, mentions, walk
 
 
 def accepts(places: Iterable[Place]) -> Iterator[Claim]:
-    """Yield that no key conflict rejects a row for these places, or stops their nodes."""
+    """Yield the claims that no key conflict rejects a row for `places`, or stops their nodes."""
     places = [*places]
     rejecting = {role: conflicts(role) for role in dict.fromkeys(one.role for one in places)}
     keyed = (keyed for one in places for keyed in rejecting[one.role][1].get(one, ()))
@@ -32,9 +32,10 @@ def accepts(places: Iterable[Place]) -> Iterator[Claim]:
 
 
 def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
-    """Return the places in which two rows could have one key, and a mapping.
+    """Return `(keyed, rejecting)`, which describe the possible key conflicts of a role.
 
-    The mapping gives, for each place, the keyed places whose conflicts may reject its arrivals.
+    `keyed` lists the places in which two different rows could have the same key.  `rejecting` maps
+    a place to the places in `keyed` whose conflicts may reject a row that arrives in it.
 
     A conflict among constants does not count: it stops the first tick of every run.
     """
@@ -57,7 +58,10 @@ def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
 
 
 def _only_deletes(role: Role, rule: ir.Rule, atom: ir.Atom) -> bool:
-    """Return whether one more arrival can only make a rule delete more, which is no conflict."""
+    """Return whether a further row for `atom` can only make `rule` delete more rows.
+
+    A deletion never causes a key conflict.
+    """
     read = role.places[atom.collection]
     alone = read.arrives and not (atom.negated or read.rules or read.cells)
     return rule.op == "<-" and alone and not mentions(rule, ir.Aggregate)
@@ -154,7 +158,7 @@ def _items(value: ir.Expr | None) -> list[ir.Expr]:
 
 
 def _follows(value: ir.Expr | None, known: Set[ir.Expr]) -> bool:
-    """Return whether the values of some expressions determine that of another one."""
+    """Return whether the values of the expressions `known` determine `value`."""
     parts = walk(value) if value and value not in known else ()
     return all(part in known for part in parts if isinstance(part, (ir.Var, ir.Wild)))
 
@@ -225,7 +229,7 @@ def unchanged(place: Place) -> Premises:
 
 
 def can_reject(places: Iterable[Place]) -> Premises:
-    """Yield the promises that let a node reject what arrives in these places, and tick without it.
+    """Yield the promises that let a node reject rows that arrive in `places`, and tick anyway.
 
     A shipped log can skip a command.  A cursor, a seal and any other log derive their rows by
     rules, so the node cannot reject these rows.

@@ -1,4 +1,4 @@
-"""The steps about rules behind a log or a cursor that need no solver.
+"""The solver-free proof steps about rules that read from a log or a cursor.
 
 All replicas get the same commands in the same order.  But each replica takes a different number of
 empty ticks between the commands.  The fact PACED says that these ticks make no difference.
@@ -103,7 +103,10 @@ def _starts_empty(place: Place, depth: int = 6) -> bool:
 
 
 def busy_of(log: Place) -> Place | None:
-    """Return the place that makes a shipped log wait, if the program derives it."""
+    """Return the place `busy` of a shipped log, or None if no rule fills it.
+
+    The log waits while `busy` has a row.
+    """
     return entry_of(log, BUSY)
 
 
@@ -144,7 +147,10 @@ def waiting(place: Place, within: bool) -> Premises:
 
 
 class _Calm:
-    """Reasons about a tick after which `busy` is empty, from the rules as they are written."""
+    """Deduces what must be true of a tick after which `busy` is empty.
+
+    It reads the rules as they are written, and not their normal form.
+    """
 
     def __init__(self, busy: Place, logs: Sequence[Place]) -> None:
         self.role: Role = busy.role
@@ -153,7 +159,8 @@ class _Calm:
         for rule in self.role.written.rules:
             self.makers[head_name(rule)].append(rule)
         self.unmatched = [*self._bodies(busy.name, "<+")]
-        """The bodies that have no match in this tick."""
+        """The rule bodies that cannot have a match in this tick, because a match would fill
+        `busy`."""
         for body in [*self.unmatched]:
             if name := _any_row(body):
                 self.unmatched += self._bodies(name, "<=")
@@ -218,7 +225,10 @@ class _Calm:
         return any(is_empty(atom.collection) for atom in rule.body if is_positive(atom))
 
     def _is_done(self, rule: ir.Rule) -> bool:
-        """Return whether a rule only adds rows of constants that it has added a tick before."""
+        """Return whether a rule adds nothing new, because it only repeats constant rows.
+
+        The rule has then added the same rows in the tick before.
+        """
 
         def only_grows(place: Place) -> bool:
             """Return whether only a snapshot takes rows from a table."""
@@ -280,7 +290,7 @@ class _Calm:
 
 
 def _any_row(body: Body) -> str:
-    """Return the name of a collection if a body matches every row of it and nothing else; or ""."""
+    """Return `name` if a body is only an atom that matches every row of `name`; otherwise ""."""
     if len(body) != 1 or not is_positive(atom := body[0]) or atom.at is not None:
         return ""
     return atom.collection if are_names([arg for arg in atom.args if arg != ir.Wild()]) else ""

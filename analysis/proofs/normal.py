@@ -54,11 +54,11 @@ class Place:
     timed: list[ir.Facts] = field(default_factory=list)
     """The facts that are there at one tick only."""
     given: bool = False
-    """Whether proofs treat it as a source, and ignore its rules.  It gets the same rows in all runs
-    if the places in `needs` do."""
+    """Whether proofs treat this place as a source, and ignore its rules.  It then gets the same
+    rows in all runs, provided that the places in `needs` do."""
     needs: list[Place] = field(default_factory=list)
     promise: ir.Guard | None = None
-    """The promise that makes it a given place."""
+    """The protocol promise that lets proofs treat this place as a source: see `given`."""
     guard: ir.Guard | None = None
     """The protocol whose promise covers this place.  Each of its rules then belongs to a
     protocol."""
@@ -75,8 +75,8 @@ class Place:
     is_fifo_log: bool = False
     """Whether it is a FIFO channel that counts as a log.  A slot may have any number of rows."""
     is_result: bool = False
-    """Whether it gets the rows of closed windows.  These are the rows that its `needs` would have
-    in the end."""
+    """Whether the place holds the results of closed windows.  These are the rows that the places in
+    `needs` would have at the end of the run."""
     is_cursor: bool = False
     is_copy: bool = False
     """Whether it is an invented copy of a buffer or queue, which keeps every row that the original
@@ -164,7 +164,7 @@ class Place:
 
     @cached_property
     def volatile(self) -> bool:
-        """Whether one of its rules reads a clock or chance."""
+        """Whether one of its rules reads a clock or a random number."""
         return any(map(is_volatile, self.rules))
 
     @cached_property
@@ -179,7 +179,10 @@ class Place:
         return not own and all(rule.op == "<=" for rule in self.rules)
 
     def reads(self, *ops: str) -> list[Place]:
-        """Return what its rules read; with `ops`, only the rules with these operators."""
+        """Return the places that its rules read.
+
+        With `ops`, only rules with these operators count.
+        """
         if ops not in self._reads:
             rules = (rule for rule in self.rules if not ops or rule.op in ops)
             self._reads[ops] = [*dict.fromkeys(p for rule in rules for p in self.role.read(rule))]
@@ -253,7 +256,7 @@ class Role:
 
     @cached_property
     def sleepless(self) -> set[str]:
-        """The rules that need an empty tick, although the node may sleep instead of taking one."""
+        """The names of the rules that need an empty tick, which a sleeping node may not take."""
         return {name for name, events in waiting_rules(self.written).items() if events is None}
 
     def _add_sent(self, channel: Place) -> None:
@@ -272,7 +275,7 @@ class Role:
 
     @cached_property
     def _guards_within(self) -> dict[str, list[ir.Guard]]:
-        """For each path at which any role has a protocol, this role's protocols under that path."""
+        """Map each path at which some role embeds a protocol to this role's protocols under it."""
         programs = self.normal.programs.values()
         paths = {guard.scope: guard for program in programs for guard in program.guards}
         return {
@@ -281,7 +284,7 @@ class Role:
         }
 
     def _declare(self, guard: ir.Guard) -> None:
-        """Make sources of a protocol's logs, and of the collections of a shipped seal."""
+        """Mark the logs of a protocol, and the collections of a shipped seal, as sources."""
         self.seals += ((self.places[rows], self.places[end], guard) for rows, end in guard.sealed)
         pairs = guard.sealed if is_shipped_seal(guard) else ()
         sealed = [self.places[name] for pair in pairs for name in pair]
@@ -381,7 +384,7 @@ class Normal(ABC):
         """Rewrite the places of a role before they are classified: see `forms`."""
 
     def sent(self, channel: str) -> list[Place]:
-        """Return what each role sends on a channel of the graph."""
+        """Return, for each role that sends on `channel`, the place with the rows that it sends."""
         sends = (unit for unit in self.graph.producers[channel] if unit.op == "<~")
         return [*dict.fromkeys(self.roles[u.role].places[head_name(u.rule)] for u in sends)]
 
@@ -390,7 +393,7 @@ class Normal(ABC):
         return self.roles[place.role.name].places[place.name]
 
     def cut(self, sources: frozenset[Place]) -> Normal:
-        """Return the normal form in which these places are given, too."""
+        """Return a normal form in which the places `sources` also count as sources."""
         if sources not in self._cuts:
             given = {
                 name: {*self.given.get(name, ()), *(p.name for p in sources if p.role is role)}
@@ -491,7 +494,10 @@ def interference(promised: Place, entry: str = "") -> str:
         ]
 
     def behind(place: Place) -> Iterable[Place]:
-        """Return what feeds a place, unless the program fills it."""
+        """Return the protocol's own places that feed `place`.
+
+        There are none if a rule from outside the protocol fills `place`.
+        """
         others = _behind(place) + (place.senders if shipped else []) if all(inner(place)) else []
         return filter(is_inside, others)
 
@@ -512,7 +518,7 @@ def _entries(sealed: Place) -> Iterator[Place]:
     allowed = (*promises.GIVEN, promises.ENDS, *promises.AWAITED, promises.TOLD)
 
     def is_entry(place: Place) -> bool:
-        """Return whether a shipped seal leaves a place for the program to fill."""
+        """Return whether the program, and not the shipped seal, is meant to fill a place."""
         seals = (guard for _, _, guard in place.role.seals if is_shipped_seal(guard))
         return any(place.name == under(guard, name) for guard in seals for name in allowed)
 
@@ -539,7 +545,7 @@ def slice_of(place: Place) -> list[Place]:
 
 
 def in_one_tick(places: Iterable[Place]) -> list[Place]:
-    """Return these places and what feeds them within a tick."""
+    """Return `places`, and all places that feed them within the same tick."""
     return reach(places, lambda place: place.reads("<="))
 
 

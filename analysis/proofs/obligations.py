@@ -69,7 +69,7 @@ def merge(place: Place, pause: int) -> Premises:
         return question.union(place.collection, rows) if place.passing else tick.content(place)
 
     def timed(*batches: Batch) -> Batch:
-        """Return these batches as one, with any timers."""
+        """Return the union of `batches`, together with arbitrary timer events."""
         return _together(node.batch(messages=False), *batches)
 
     yield from _equal(question, place, end(timed(first), timed(second)), end(timed(first, second)))
@@ -109,7 +109,7 @@ def _equal(
 
 
 def _awake(place: Place) -> list[Place]:
-    """Return the slice of a place.
+    """Return `place` and all places of its role that feed it: its slice.
 
     Raise Unsupported if the node may sleep although an empty tick would still change the slice.
     """
@@ -164,7 +164,7 @@ def pace(place: Place, within: bool, waits: bool) -> Premises:
 
 
 def _shown(place: Place, *ticks: Tick) -> SymbolicRelation:
-    """Return all rows that a place has in some ticks."""
+    """Return the union of the rows that `place` has in each of `ticks`."""
     question = ticks[0].node.question
     rows = [question.rows(place.collection, tick.content(place)) for tick in ticks]
     return question.union(place.collection, rows)

@@ -33,7 +33,8 @@ from bloomish.lattices.structure import has_any
 
 State = Callable[[Place], SymbolicRelation]
 Barred = tuple[str, Sequence[Term]]
-"""The name of a channel on the wire, and a message that was never sent on it."""
+"""A message that is assumed never to have been sent: the wire name of its channel, and its
+values."""
 
 
 class ObligationEncoder(Encoder):
@@ -48,7 +49,7 @@ class ObligationEncoder(Encoder):
         self._left = 0
 
     def never(self, *failure: Term) -> Goal:
-        """Return the goal that these formulas cannot hold together."""
+        """Return the goal of proving that the formulas `failure` cannot all hold."""
         return Goal(self.theory, and_(*failure), frozenset({*self.promises, *self.values.marks}))
 
     def row(self, place: Place) -> list[Term]:
@@ -102,7 +103,7 @@ class ObligationEncoder(Encoder):
         return Clause(group, has, rows.row)
 
     def received(self, channel: Place, sent: Clause) -> Clause:
-        """Return messages as they arrive.
+        """Return the rows that arrive on `channel` when the rows `sent` are sent.
 
         A set in a column of `Any` arrives as an unknown value.
         """
@@ -115,7 +116,7 @@ class ObligationEncoder(Encoder):
         return sent._replace(row=row)
 
     def view(self, place: Place, read: State, here: Term) -> SymbolicRelation:
-        """Return the facts of a place, and the rows that its rules derive from some relations."""
+        """Return the facts of a place, together with the rows that its rules derive from `read`."""
         clauses = [self.derived(place.role, rule, read, here) for rule in place.rules]
         return self.union(place.collection, self.facts(place) + clauses)
 
@@ -124,7 +125,7 @@ class ObligationEncoder(Encoder):
 
         @cache
         def rows(place: Place) -> SymbolicRelation:
-            """Return the rows of a constant; any rows if it is long or recursive."""
+            """Return the rows of a constant place, or arbitrary rows if it is long or recursive."""
             if len(place.facts) > search.FACTS or place in reach(place.reads(), Place.reads):
                 return self.free(place, here)
             return self.view(place, rows, here)
@@ -151,14 +152,14 @@ class ObligationEncoder(Encoder):
         (w, type_, *_), zero = counted.row[0], f.number(0)
 
         def bound(inside: Term, limit: Clause) -> None:
-            """State that the size is within a limit, if all counted values are `inside`."""
+            """Assume that `size` is at most `limit` if `inside` holds of all counted values."""
             outside = f.exists([w], and_(counted.condition, not_(inside)))
             bounded = or_(outside, equal(size, zero), f.compare("<=", size, limit.row[0].term))
             everywhere = forall(limit.variables, implies(limit.condition, bounded))
             self.theory.assume(forall(counted.variables, everywhere, [size]))
 
         def exactly(n: int) -> Clause:
-            """Return a number as a limit."""
+            """Return the constant `n` in the form that `bound` takes as its limit."""
             return Clause((), TRUE, [Value(f.number(n), INT)])
 
         for own, xs in ((own, xs) for own, xs in lists if carrier(own) == type_):
@@ -170,10 +171,10 @@ class ObligationEncoder(Encoder):
     # ----------------------------------------------------------------- origins
 
     def _defined_origin(self, place: Place, barred: Place | None = None) -> f.Function:
-        """Return what holds of every row of a place, as a predicate of the node and the row.
+        """Return the origin of a place's rows as a predicate over a node and a row.
 
-        With `barred`, it has the columns of a message as further arguments.  It then says what
-        holds of the row if that message was never sent.
+        With `barred`, the predicate also takes the columns of a message on that channel.  It then
+        says that the row could be produced even if this message was never sent.
         """
         node, row = self.theory.variable(), self.variables(place)
         wire, message = (barred.collection.wire, self.variables(barred)) if barred else ("", [])
@@ -268,7 +269,7 @@ class ObligationEncoder(Encoder):
         return self.clause(rule, Moment(role.checker, read, node, None))
 
     def _promised(self, place: Place, node: Term, row: Sequence[Term]) -> Iterator[Term]:
-        """Yield what the key of an input, and `assume`, say about a row."""
+        """Yield the constraints on `row` that follow from an input's key, and from `assume`."""
         at = dict(zip(place.plain, row, strict=True))
         outside = place.kind in ("input", "channel") and not place.senders
         keyed = outside and not (place.makers or place.facts or (place.given and not place.promise))
@@ -305,7 +306,7 @@ class ObligationEncoder(Encoder):
         return None
 
     def implied(self, sent: Place, reply: Place, here: Term, replies: SymbolicRelation) -> Clause:
-        """Return the messages without which a node could not have these replies."""
+        """Return the messages that must have been sent, given that the node has `replies`."""
         message, row = (
             self.rows(sent.collection, SymbolicRelation(lambda *row: TRUE)),
             self.variables(reply),
@@ -334,11 +335,15 @@ class ObligationEncoder(Encoder):
             return {k: row[plain.index(k)] for k in key}
 
         def at(i: int, args: Sequence[Term]) -> Term:
-            """Return a column as a function of the key."""
+            """Return the term for the plain column `i`, as a function of the key `args`."""
             return own.get(i) or theory.unknown((name, i), args, sorts[i])
 
         def cell(i: int, *row: Term) -> Value:
-            """Return a cell as a function of the key, or of what an `assume` names."""
+            """Return the lattice value in column `i` of a row, as a function of the row's key.
+
+            If an `assume` says which columns determine the value, it is a function of those
+            columns.
+            """
             known = key_of(row)
             return self._fixed(place, i, known, search.DEPTH) or values.function_of(
                 (name, i), [*known.values()], place.types[i], _may_be_none(place, i)

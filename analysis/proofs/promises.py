@@ -14,11 +14,12 @@ from bloomish.analysis.library import in_library, tested_together
 from bloomish.notation.layout import INSERTED
 
 Promise = ir.Guard | ir.Assume | ir.FunctionDecl | ir.LatticeDecl | ir.Collection
-"""A statement of the program that a proof may rely on.  For the case of a collection, see
-`Place.mixes`."""
+"""A statement of the program that a proof may rely on.  A collection stands for the promise that
+its maps never get equal keys of different types: see `Place.mixes`."""
 
 ONE_SLOT = "one slot per tick"
-"""With this in `by`, a module promises that each of its logs passes on one slot per tick."""
+"""A module that has this text in `protocol(by=...)` promises that each of its logs delivers at most
+one slot per tick."""
 
 # --- a shipped log
 SUBMITTED = ("submit", "keep")
@@ -32,20 +33,22 @@ STEERING = ("inserted_command", "abandoned_rank")
 """The collections by which one replica adds commands to a round or leaves them out, without telling
 the other replicas."""
 TOUCHED = "touched"
-"""Has the keys of commands.  If a rule fills it, several commands may share a tick."""
+"""The collection with the keys that each command touches.  If a rule fills it, several commands may
+share a tick."""
 INSTALLED = "installed"
-"""Has a snapshot: the state that the commands up to some slot have left at another replica."""
+"""The collection in which a snapshot arrives.  A snapshot is the state of another replica after the
+commands up to some slot."""
 COPYING = "imaged"
-"""Has a row in each tick in which the log makes a snapshot."""
+"""The collection that has a row in each tick in which the log makes a snapshot."""
 SAVED = "part"
-"""Has the rows that a snapshot carries."""
+"""The collection with the rows that go into a snapshot."""
 
 # --- a shipped seal
 GIVEN = ("give", "send")
 """The collections with the rows to seal.  The seal accepts a row until the tick in which `ENDS`
 lists the row's part, that tick included."""
 ENDS = "ends"
-"""Has the parts for which this node has no more rows."""
+"""The collection that lists the parts of a stream for which this node has no more rows."""
 PEERS = "peers"
 """A seal that has this collection detects termination: it also accepts rows that are derived from
 its own rows."""
@@ -53,7 +56,7 @@ AWAITED = ("producers", PEERS)
 """The collections that list the nodes which must end a part.  The seal does not wait for the rows
 of other nodes."""
 TOLD = "consumers"
-"""Has the nodes that learn of each end."""
+"""The collection that lists the nodes which are told when a part ends."""
 ITEM = "item"
 """The channel on which the rows travel."""
 

@@ -35,11 +35,11 @@ class Proof:
     promises: frozenset[Promise] = frozenset()
     gap: Gap | None = None
     theorems: tuple[Theorem, ...] = ()
-    """What the kernel has checked."""
+    """The theorems that the kernel has checked for this proof."""
 
     @property
     def theorem(self) -> Theorem | None:
-        """What the kernel has checked, if the proof is that of one claim."""
+        """The theorem that the kernel has checked, if this proof is about a single claim."""
         return self.theorems[0] if len(self.theorems) == 1 else None
 
     def __bool__(self) -> bool:
@@ -55,7 +55,10 @@ def missing(fact: str, place: Place, why: str = "no proof") -> Proof:
 
 
 def every(proofs: Iterable[Proof]) -> Proof:
-    """Return all proofs as one, or the first gap."""
+    """Combine `proofs` into one proof.
+
+    If one of them has failed, return the first such failure.
+    """
     methods: set[str] = set()
     promises: set[Promise] = set()
     theorems: list[Theorem] = []

@@ -50,7 +50,8 @@ REPORTED = {
     Fact.SAME: "SAME",
     Fact.BELOW: "BELOW",
 }
-"""What a report calls a fact that is not proved; ENDS for the others."""
+"""The name under which reports show each unproved fact.  A fact that is not listed is shown as
+ENDS."""
 Step = Callable[..., Premises]
 
 
@@ -106,14 +107,17 @@ class Prover:
         return self.prove(Fact.REJECTS(place)) if keyed else Proof(frozenset(["core"]))
 
     def stands(self, place: Place, number: int) -> bool:
-        """Return whether a rule is proved never to take back a row.  It reads no passing rows."""
+        """Return whether rule `number` of a place is proved never to take back a row.
+
+        The rule must not read one-tick rows.
+        """
         reads = self._reads(place, number)
         if place.opaque or any(one.passing for one in reads) or not all(map(self.keeps, reads)):
             return False
         return bool(self.prove(Fact.RISES(place, number, reads, False)))
 
     def unless_vacuous(self, proof: Proof) -> Proof:
-        """Return a proof, or a gap if the solver refutes one of its assumptions."""
+        """Return `proof`, unless the solver refutes one of its assumptions: then return a gap."""
         for role in self.normal.roles.values():
             for one in (one for one in role.written.assumptions if one in proof.promises):
                 if self._is_refuted(place := role.places[one.collection], one):
@@ -204,7 +208,7 @@ class Prover:
     def _by_ticks(
         self, claim: Claim, step: Step, *hints: object, steps: int = search.USUAL
     ) -> Proof:
-        """Try a step whose obligation encodes whole ticks of the place's slice."""
+        """Try a proof step that models whole ticks of all the rules that feed the place."""
         too_long = any((step, one) in self._too_long for one in slice_of(claim.place))
         if too_long or search.is_large(claim.place):
             return _missing(claim, "limit reached")
@@ -272,7 +276,10 @@ class Prover:
                 yield self._by_ticks(claim, obligations.pace, True)
 
     def _calm(self, claim: Claim) -> Proof:
-        """Follow positive rules back, to places that have proofs of their own."""
+        """Try the step `calm`: follow monotone rules backwards from the claim's place.
+
+        Each place at which these rules end needs a proof of its own.
+        """
         inner: dict[Place, None] = {}
         places, seen = [claim.place], {claim.place}
         for one in places:
@@ -287,7 +294,10 @@ class Prover:
         return self._by(claim, facts.calm, inner, self._reads)
 
     def _sources(self, place: Place) -> Sources:
-        """Return the nearest places that feed `place`, are functions, and plainly only grow."""
+        """Return the nearest places that feed `place` and that a proof can treat as sources.
+
+        Such a place is proved to be a FUNCTION, and the form of its rules shows that it only grows.
+        """
 
         def is_source(one: Place) -> bool:
             if one is place or one.constant or one.arrives or one.passing:
@@ -336,7 +346,10 @@ class Prover:
             yield from filter(None, self._view_grows(claim))
 
     def _view_grows(self, claim: Claim) -> Iterator[Proof]:
-        """Try each rule of a view alone, which is a smaller question than two ticks are."""
+        """Try to prove that a view keeps its rows, rule by rule.
+
+        That gives the solver smaller questions than a comparison of two whole ticks.
+        """
         place = claim.place
         below = [one for i in range(len(place.rules)) for one in _bases(place, i)]
         if place.is_view and not any(one.passing or one is place for one in below):
@@ -439,7 +452,11 @@ def _formed(place: Place, number: int) -> tuple[Place, ...]:
 
 
 def _views(place: Place) -> tuple[dict[Place, None], list[Place]]:
-    """Return the views that feed a place and are monotone by form, and the others they read."""
+    """Return `(inner, outer)` for the places that feed `place`.
+
+    `inner` has the views whose rules are monotone by their form.  `outer` has the other places that
+    these views read, and the views with one-tick rows.
+    """
 
     def formed(one: Place) -> list[Place] | None:
         found = None if one.table else shapes(one)

@@ -167,7 +167,7 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
     rules = [(one, rule) for one in places for rule in one.rules]
 
     def addresses(head: Place, rule: ir.Rule) -> list[ir.Expr]:
-        """Return the arguments that a rule reads from columns with the address."""
+        """Return the arguments of a rule's atoms that stand in columns with the node's address."""
         read = zip(atoms_of(rule), head.role.read(rule), strict=True)
         return [x for atom, one in read for i, x in enumerate(atom.args) if (one, i) in own]
 
@@ -191,7 +191,8 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
         for x in (x for x in read if x != ir.Here() and not is_ignored(rule, x)):
             if not isinstance(x, ir.Var) or parts.count(x) != (read + copied).count(x):
                 return None
-    # The rows that a cursor or queue hands on have no address column.
+    # Give up if a cursor or queue reads a column with the address. The rows that it passes on are
+    # not tracked here.
     handed = {other for one in places for other in one.needs}
     return None if any(one in handed for one, _ in own) else own
 

@@ -31,7 +31,7 @@ from bloomish.ir.walk import atoms_of, walk
 
 
 class Flow:
-    """The one-tick rows that are certain to occur at some nodes while these are at rest.
+    """Describes the messages and other one-tick rows that are certain to occur at rest.
 
     With `resent`, a message that is derived from state counts as one that comes again and again.
     """
@@ -48,7 +48,10 @@ class Flow:
         again: bool = False,
         hops: int = search.HOPS,
     ) -> Iterator[Clause]:
-        """Yield rows that rules have derived; with `again`, only those that they keep deriving."""
+        """Yield rows that the rules of `place` with the operators `ops` are certain to derive.
+
+        With `again`, yield only the rows that they derive again and again.
+        """
         for rule in (rule for rule in place.rules if rule.op in ops and hops):
             with suppress(Unsupported):
                 yield from self._clause(node, place, rule, again, hops)
@@ -91,7 +94,7 @@ class Flow:
 
 
 def _acknowledged(sent: Place, node: Node, state: State) -> list[Clause]:
-    """Return the messages that have arrived, as the tables of their sender show."""
+    """Return the messages in `sent` that must have arrived, because the sender stored a reply."""
     places = [] if sent.cells else slice_of(sent)
     negated = {a.collection for p in places for r in p.rules for a in atoms_of(r) if a.negated}
     tables = (one for one in places if one.name in negated and one.table and sent in upstream(one))
@@ -129,7 +132,7 @@ def _lucky(rule: ir.Rule) -> ir.Rule:
         return False
 
     def picked(arg: ir.HeadArg) -> ir.HeadArg:
-        """Return the value of an aggregate that picks by chance; any other argument as it is."""
+        """Return `x` for `argmin(x, by=random())` and its like; other arguments stay unchanged."""
         if isinstance(arg, ir.Aggregate) and arg.by == ir.Random() and arg.name != "index":
             return arg.value or arg
         return arg
@@ -158,7 +161,7 @@ def spreads(table: Place) -> Premises:
     own, row, has = one.state(table), question.row(table), question.values.has_atom
 
     def lacks(clauses: Sequence[Clause]) -> Term:
-        """Return the formula that the first node has the row, and none of these clauses has it."""
+        """Return the formula that the first node has `row`, and that none of `clauses` has it."""
         return and_(own.has(*row), not_(or_(*(c.some(c.terms(table.plain), row) for c in clauses))))
 
     yield question.never(lacks(got))
@@ -193,7 +196,10 @@ def reaches_all(channel: Place) -> Premises:
 
 
 def _addressed(rows: SymbolicRelation, to: Term) -> SymbolicRelation:
-    """Return the messages for one node, with any address in the first column."""
+    """Return the messages in `rows` that go to the node `to`.
+
+    The result ignores its first column, so that the messages for two nodes can be compared.
+    """
     cells = {i: partial(lambda cell, _, *row: cell(to, *row), c) for i, c in rows.cells.items()}
     return SymbolicRelation(lambda _, *row: rows.has(to, *row), cells)
 

@@ -1,4 +1,4 @@
-"""The steps about what a program hands to a shipped seal.
+"""The proof steps about the rows that a program passes to a shipped seal.
 
 A seal promises its result for the rows that it has accepted, and for the nodes that it waits for.
 That result is the same in all runs only if it refuses no row, and waits for every sender.
@@ -32,12 +32,12 @@ from bloomish.ir.walk import atoms_of, mentions
 OVERTAKEN = "the end of a part may overtake its rows, which the seal then refuses"
 UNKNOWN_SENDERS = "the seal must wait for a fixed list of all nodes that send to it"
 RACES = (OVERTAKEN, UNKNOWN_SENDERS)
-"""The reasons for which a gap is a known race."""
+"""The reasons for a failed proof that point to a known race, and not only to a missing proof."""
 UNPROMISED = 'a row may come after its end, unless an input says otherwise by `assume("ends", ...)`'
 
 Fixed = Mapping[int, str]
-"""Maps some columns of a collection to a name for the value that each must have.  The value is a
-constant, or a column of the part that ends."""
+"""A pattern of rows: maps the index of a column to a text that names its required value.  That
+value is a constant, or a column of the part that ends."""
 Path = tuple[tuple[Place, Fixed], ...]
 
 
@@ -65,7 +65,7 @@ def handed(entry: Place) -> Premises:
 
 
 def _seal_of(entry: Place) -> tuple[ir.Guard, str]:
-    """Return the promise of the seal to which an entry belongs, and the entry's name there."""
+    """Return the seal that the collection `entry` belongs to, and its name inside that seal."""
     for _, _, guard in entry.role.seals:
         for name in (*GIVEN, ENDS, *AWAITED, TOLD) if is_shipped_seal(guard) else ():
             if under(guard, name) == entry.name:
@@ -100,10 +100,11 @@ class _End:
         self.why = UNPROMISED
         self.names = {arg: repr(arg) for arg in rule.args if isinstance(arg, ir.Var)}
         self.ended = self._implied(rule, self.names, ())
-        """The rows that must have existed in this tick or an earlier one."""
+        """Patterns of the rows that must have existed, in this tick or earlier, for `rule` to
+        fire."""
 
     def follows(self, entry: Place) -> Iterator[Promise]:
-        """Yield the promises by which an entry gets no new rows of the part in later ticks."""
+        """Yield the promises which show that `entry` gets no rows of the part after this tick."""
         part = self._passed(self.ends, self.rule, self.names, head_of(self.rule))
         columns = [column.name for column in entry.collection.columns]
         fixed = {columns.index(self.ends.collection.columns[i].name): part[i] for i in part}
@@ -126,7 +127,7 @@ class _End:
     def _implied(
         self, rule: ir.Rule, names: Mapping[ir.Var, str], above: tuple[Place, ...]
     ) -> list[tuple[Place, Fixed]]:
-        """Return the rows that each match of a rule needs, in its tick or an earlier one."""
+        """Return patterns of the rows that `rule` needs to fire, in this tick or earlier."""
         found: list[tuple[Place, Fixed]] = []
         for atom in filter(is_positive, rule.body):
             place = self.role.places[atom.collection]
@@ -143,7 +144,7 @@ class _End:
     def _passed(
         self, place: Place, rule: ir.Rule, names: Mapping[ir.Var, str], atom: ir.Atom
     ) -> Fixed:
-        """Return the plain columns in which an atom has a constant or a named variable."""
+        """Return the pattern of `atom`: its plain columns with a constant or one of `names`."""
         types, fixed = self.role.checker.rule(rule), {}
         for i, arg in ((i, atom.args[i]) for i in place.plain):
             if isinstance(arg, ir.Const):
@@ -153,7 +154,7 @@ class _End:
         return fixed
 
     def _named(self, place: Place, rule: ir.Rule, fixed: Fixed) -> dict[ir.Var, str]:
-        """Return the variables whose values follow from some columns of a rule's head."""
+        """Map the variables in a rule's head to the values that the pattern `fixed` gives them."""
         types = self.role.checker.rule(rule)
         return {
             arg: fixed[i]
@@ -167,7 +168,7 @@ class _End:
     def _is_done(
         self, head: Place, rule: ir.Rule, fixed: Fixed, above: Path, last: bool = False
     ) -> bool:
-        """Return whether a rule derives no new rows with these columns in later ticks.
+        """Return whether a rule derives no new rows that match `fixed` in later ticks.
 
         If `last` is set, the rule may stop deriving a row.  An example is a rule that sends a row
         until it gets an answer.
@@ -209,7 +210,7 @@ class _End:
         return all(map(is_silent, place.rules))
 
     def _is_ended(self, place: Place, fixed: Fixed, assumed: ir.Assume) -> bool:
-        """Return whether the client has said by this assumption that an input has ended.
+        """Return whether the client has ended an input, in the way that `assumed` declares.
 
         Each name in the assumption's key refers to the input's column of that name.  If the input
         has no such column, any column may match.
@@ -232,7 +233,7 @@ class _End:
         return False
 
     def _is_final(self, place: Place, fixed: Fixed, above: Path) -> bool:
-        """Return whether a place gets no new rows with these columns in later ticks."""
+        """Return whether a place gets no new rows that match `fixed` in later ticks."""
         if place.constant or place in self._own_rows or self._is_sealed(place, fixed):
             return True
         if place.kind == "input" and not place.given:  # an input promises one row for each key
@@ -249,7 +250,7 @@ class _End:
         return all(self._is_done(place, rule, fixed, above) for rule in place.rules)
 
     def _is_sealed(self, place: Place, fixed: Fixed) -> bool:
-        """Return whether another seal has completed the rows with these columns."""
+        """Return whether another seal has completed the rows that match `fixed`."""
         columns = [column.name for column in place.collection.columns]
         for rows, complete, guard in self.role.seals:
             if place in (rows, complete) and not (rows.passing or complete.passing):

@@ -27,7 +27,8 @@ a formula lists."""
 HOPS = 5
 """The maximum number of passing collections through which a message is followed."""
 FEW, SOME, USUAL, MOST = 30_000, 50_000, 150_000, 1_500_000
-"""The solver's steps for one search.  A million take about a second.  Most proofs need few."""
+"""Limits on the solver's steps for one search.  A million steps take about a second.  Most proofs
+need few."""
 
 
 @dataclass(slots=True)
@@ -84,7 +85,7 @@ def has_steps(place: Place) -> bool:
 
 
 def is_passed_on(table: Place) -> bool:
-    """Return whether the rows of a table are sent on a channel that fills it."""
+    """Return whether a table is gossiped: its rows are sent on a channel that also fills it."""
     channels = reach(table.reads(), lambda one: one.reads() if one.passing else ())
     sends = (sent for one in channels for sent in one.senders if sent.role is table.role)
     return any(table in reach(one.reads(), lambda p: () if p.table else p.reads()) for one in sends)
@@ -106,7 +107,7 @@ def is_large(place: Place) -> bool:
 
 
 def is_unwieldy(place: Place) -> bool:
-    """Return whether the ticks of a slice are too large for the solver, or have recursion."""
+    """Return whether the rules that feed a place are recursive, or too large for the solver."""
     return is_large(place) or any(
         not one.constant and one in reach(one.reads("<="), lambda p: p.reads("<="))
         for one in slice_of(place)
@@ -135,7 +136,10 @@ def stages(place: Place) -> int:
 
 
 def keeps_the_best(place: Place) -> bool:
-    """Return whether a slice overwrites a row with the best of it and of new ones."""
+    """Return whether `place` depends on a running minimum or maximum.
+
+    That is a `<+-` rule that overwrites a row with the best of the old row and the new ones.
+    """
     return any(
         rule.op == "<+-"
         and any(_aggregates(rule, "min", "max", "argmin", "argmax"))
@@ -146,7 +150,11 @@ def keeps_the_best(place: Place) -> bool:
 
 
 def adds_up(place: Place) -> bool:
-    """Return whether a slice may add the total of new rows to a number, whatever that number is."""
+    """Return whether `place` may depend on a running total.
+
+    That is a `<+-` rule that adds the count or sum of new rows to a stored number, without testing
+    that number.
+    """
     rules = [rule for one in slice_of(place) for rule in one.rules]
     adding = (
         all(map(is_positive, rule.body))
@@ -163,7 +171,7 @@ def steps_to_rise(place: Place) -> int:
 
 
 def _has_manifest(place: Place) -> bool:
-    """Return whether a sender counts its rows, so that a receiver can tell when it has all."""
+    """Return whether a sender counts its rows, so that a receiver knows when all have come."""
     return place.guard is None and any(
         sent.is_sent and any(_aggregates(rule, "count"))
         for sent in reach([place], lambda one: one.reads() + one.senders)
@@ -172,7 +180,10 @@ def _has_manifest(place: Place) -> bool:
 
 
 def stored_tests(place: Place) -> Iterator[Place]:
-    """Yield the tables that store a test of an aggregate, if a rule with `notin` waits for them."""
+    """Yield the tables that record a test on an aggregate, such as "all votes are in".
+
+    A table counts only if a rule of `place` reads it and also has a `notin`.
+    """
     negating = (rule for rule in place.rules if any(atom.negated for atom in atoms_of(rule)))
     for table in (one for rule in negating for one in place.role.positives(rule) if one.table):
         if all(rule.op == "<=" for rule in table.rules) and table is not place:
@@ -225,7 +236,7 @@ class Bounds(NamedTuple):
 
 
 def bounds(normal: Normal, rule: ir.Rule, column: int) -> Bounds:
-    """Return what may bound the count in a column of a rule's head."""
+    """Return the candidates for an upper bound on the count in `column` of a rule's head."""
     places = [place for role in normal.roles.values() for place in role.places.values()]
     rules = [one for place in places for one in place.makers]
     readers = [(r, a.args[column]) for r in rules for a in atoms_of(r) if _reads(a, rule)]

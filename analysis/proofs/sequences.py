@@ -33,7 +33,7 @@ def is_ordered(place: Place) -> bool:
 
 
 def keeps_lanes_apart(places: Sequence[Place]) -> bool:
-    """Return whether only a cursor feeds a slice, and no rule brings two of its lanes together."""
+    """Return whether only one cursor feeds `places`, and no rule combines two of its lanes."""
     source, *others = (one for one in places if one.arrives)
     return not others and all(
         _keeps_keys_apart(places, {}, carrier(source.types[i]), {source: i}) for i in source.lanes
@@ -41,7 +41,7 @@ def keeps_lanes_apart(places: Sequence[Place]) -> bool:
 
 
 def follows_a_log(place: Place) -> bool:
-    """Return whether a place is ordered, and a protocol promises the sequence."""
+    """Return whether a place follows from one sequence of commands, which a protocol promises."""
     sources = [one for one in slice_of(place) if one.arrives]
     if not is_ordered(place) or any(one.is_fifo_log or one.lanes for one in sources):
         return False
@@ -49,10 +49,10 @@ def follows_a_log(place: Place) -> bool:
 
 
 class _Route(NamedTuple):
-    """A rule submits commands with a `label` only if `choice` has the value `shard`.
+    """How a rule picks a shard: it submits `label` commands only if `choice` equals `shard`.
 
-    The variables of `choice` are named 0, 1, and so on.  They have these `types`, and `items` has
-    their places in the command.
+    The variables of the expression `choice` are renamed to 0, 1, and so on.  `types` has their
+    types, and `items` has their positions in the command.
     """
 
     label: str
@@ -96,7 +96,7 @@ def shards_of(log: Place) -> set[int | None]:
 
 
 def _routes(log: Place) -> Iterator[_Route | None]:
-    """Yield the route of each rule that submits to a log, and None for what has no route."""
+    """Yield the `_Route` of each rule that submits to a log; None for a submission without one."""
     if log.promise is None or not is_shipped(log.promise) or _is_bypassed(log):
         yield None
         return
@@ -135,7 +135,7 @@ def _route(box: Place, rule: ir.Rule) -> _Route | None:
 
 
 def _meaning(box: Place, choice: ir.Expr, key: Sequence[ir.Var]) -> str:
-    """Return a text that two expressions share only if they are one function of their keys.
+    """Return a fingerprint of `choice`: equal fingerprints mean the same function of `key`.
 
     Two roles may have different functions with the same name.  They may be defined on different
     lines, or be made by one factory function.
@@ -210,7 +210,7 @@ def _keeps_keys_apart(
 def _delivered_keys(
     rule: ir.Rule, delivered: Sequence[ir.HeadArg], items: dict[str, int]
 ) -> list[ir.HeadArg]:
-    """Return the arguments of a head that are the key of the command in a `delivered` row."""
+    """Return the arguments of a rule's head that hold the key of the delivered command."""
     for test in _tests(rule):
         match test:
             case ir.Binary("==", ir.Field(ir.Var() as command, 0), ir.Const(str(label))):

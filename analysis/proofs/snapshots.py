@@ -23,7 +23,7 @@ from bloomish.ir import transform
 from bloomish.ir.walk import atoms_of
 
 Tests = frozenset[ir.Expr]
-"""The conditions of a rule, with the number of each column in place of its variable."""
+"""The conditions of a rule, in which each variable is replaced by the index of its column."""
 
 
 def is_replaced(table: Place, log: Place) -> bool:
@@ -99,7 +99,7 @@ def _carries(saving: ir.Rule, adding: ir.Rule, row: Sequence[ir.Expr]) -> bool:
 
 
 def _is_its_share(tests: Tests, log: Place) -> bool:
-    """Return whether conditions leave out no rows, or only those of the other shards of a log."""
+    """Return whether `tests` exclude no rows, or only the rows of the log's other shards."""
     match [*tests]:
         case [ir.Binary("==", ir.Call("shard_of"), ir.Const(shard))]:
             return shards_of(log) == {shard}

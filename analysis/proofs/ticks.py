@@ -39,7 +39,10 @@ class Node:
         self.constants = self.question.constants(self.here)
 
     def any_state(self) -> State:
-        """Return a new unknown state, of which only the origins are known."""
+        """Return a new arbitrary state.
+
+        Each of its rows is one that some fact, rule or sender could produce.
+        """
         return cache(lambda place: self.question.free(place, self.here))
 
     def start(self, place: Place) -> SymbolicRelation:
@@ -72,7 +75,7 @@ class Node:
 
         @cache
         def arrivals(place: Place) -> Sequence[SymbolicRelation]:
-            """Return arbitrary rows that the origin of a place allows, if its kind may arrive."""
+            """Return arbitrary rows that could arrive in `place`, if the batch has its kind."""
             wanted = timers if place.kind == "periodic" else messages
             return [self.question.free(place, self.here, keyed=False)] if wanted else []
 
@@ -172,7 +175,7 @@ class Tick:
         return Tick(self.node, self.after, batch)
 
     def _derived(self, place: Place, op: str) -> list[Clause]:
-        """Return the rows of the rules with one operator."""
+        """Return the rows that the rules of `place` with the operator `op` derive in this tick."""
         return [self.node.clause(r, self.content, self._number) for r in place.rules if r.op == op]
 
     def _content(self, place: Place) -> SymbolicRelation:

@@ -17,7 +17,10 @@ from bloomish.analysis.result import Word
 
 
 class Judgement(NamedTuple):
-    """A word, the facts behind it, and their proof.  The word holds only if that has no gap."""
+    """A verdict such as `monotone`, the facts that it needs, and their proof.
+
+    The verdict holds only if the proof has no gap.
+    """
 
     word: Word
     facts: tuple[str, ...]
@@ -57,7 +60,7 @@ def _checked(
     facts: tuple[str, ...],
     shared: Sources | None = None,
 ) -> Judgement:
-    """Return a word with the proof that the kernel has accepted for it, or with its gap."""
+    """Return the verdict `word` with the proof that the kernel accepted, or with the gap."""
     final = ("KEEPS",) if any(place.collection.final for place in places) else ()
     proof = every(prover.prove(Fact.WORD(place, word, shared)) for place in places)
     return Judgement(

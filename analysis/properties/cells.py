@@ -15,9 +15,10 @@ from bloomish.checks.monotonicity import Doubt, Monotonicity, Position
 from bloomish.lattices.structure import BOOL, INT
 
 ACCEPTED = Doubt.CORNER
-"""The inference treats a use with this doubt as harmless.  Proving that takes the solver."""
+"""The highest `Doubt` at which the inference still treats a use of a lattice value as monotone.  A
+proof of such a use needs the solver."""
 RISING = {"count": "Max", "sum": "Max", "max": "Max", "min": "Min"}
-"""The lattices in which aggregates may rise."""
+"""Maps each aggregate to the lattice in which its result may rise as rows arrive."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,8 +28,8 @@ class Cell:
     name: str
     use: Use
     is_whole: bool
-    """Whether the rule derives less from the value's parts, one by one, than from the merged
-    value."""
+    """Whether the rule needs the fully merged value: it would derive less if it got the value's
+    parts one by one."""
     blame: str = ""
     """Why the rule may derive less from a greater value; "" if it is monotone."""
     tested: bool = False

@@ -89,7 +89,7 @@ class Contracts:
         return interface
 
     def _entries(self, node: str, inside: set[int]) -> tuple[str, ...]:
-        """Return the inputs of the module, filled by rules outside, that a collection needs."""
+        """Return the module's inputs that feed `node`: the collections that outside rules fill."""
         seen, queue = {node}, [node]
         entries: dict[str, None] = {}
         while queue:

@@ -20,7 +20,7 @@ MOST_RULES = 20
 
 
 class Level(Enum):
-    """Among which rows a dependency holds."""
+    """The set of rows within which a functional dependency holds."""
 
     TICK = "tick"
     """Among the rows that a collection has in one tick, which is what a `Key` enforces."""
@@ -184,9 +184,9 @@ class Dependencies:
         return frozenset(determined) | self._stated(unit.head, start)
 
     def _ranked(self, unit: Unit, start: frozenset[int], known: frozenset[str]) -> set[int]:
-        """Return the columns that are determined within a tick, as a rank determines its value.
+        """Return the head columns that an `index` aggregate makes determined within a tick.
 
-        The value also determines its rank.
+        A rank determines the ranked value, and the value determines its rank.
         """
         found, level = set(), Level.TICK
         for i, rank in unit.aggregates:
@@ -314,7 +314,7 @@ def _is_fixed(term: ir.HeadArg, level: Level) -> bool:
 
 
 def _moving(level: Level) -> tuple[type, ...]:
-    """Return the expressions whose values differ among the rows of a level."""
+    """Return the kinds of expressions, such as `now()`, whose value varies within a `level`."""
     moving: tuple[type, ...] = (ir.Random,)
     if level is not Level.TICK:
         moving = (ir.Random, ir.Now, ir.TickNumber)

@@ -57,7 +57,10 @@ class Lineage:
         return self._clocks[unit.id]
 
     def pulse(self, node: str) -> str:
-        """Return the timer that a collection shows, perhaps joined with constants, or ""."""
+        """Return the timer whose firings a collection copies, or "".
+
+        The collection may join them with constants.
+        """
         if node not in self._pulses:
             self._pulses[node] = ""
             self._pulses[node] = self._pulse(node)
@@ -310,7 +313,7 @@ class Lineage:
 
     @cached_property
     def _followed(self) -> Mapping[str, frozenset[object]]:
-        """What applies the log entries behind each collection: a cursor, or a module.
+        """Maps each collection to the cursors and modules that apply the log entries it depends on.
 
         The modules `order_1` and `order_2` are shards of one log. No rule joins the rows of one
         shard with those of another.
@@ -407,7 +410,7 @@ class Lineage:
         return None if use is None else self._carried(unit, use, target)
 
     def _carrier(self, unit: Unit, target: str) -> Use | None:
-        """Return the atom of a rule that carries most columns of a row of `target`, or None.
+        """Return the atom that copies the most columns of a `target` row into the head, or None.
 
         Two atoms may come from different rows, so their columns cannot be put together.
         """
@@ -433,7 +436,10 @@ class Lineage:
         return carried
 
     def holder(self, node: str, channel: str, seen: Set[str] = frozenset()) -> frozenset[int]:
-        """Return the columns of `channel` that name the node at which a row of `node` is held."""
+        """Return the columns of `channel` that hold the address of the node which has a row.
+
+        The row is one of the collection `node`, and is derived from a message on `channel`.
+        """
         if self.system.nodes[node].kind == "channel":
             traced = self.trace(node, channel)
             return traced[0] if traced else frozenset()
@@ -464,7 +470,7 @@ def _joins(cursor: Use, log: Use) -> set[tuple[int, int]]:
 
 
 def _waits_at(step: Unit, log: str) -> set[tuple[int, int]]:
-    """Return the pairs of columns that join a cursor with a log in the cursor's own step."""
+    """Return the column pairs on which the rule `step`, which advances a cursor, joins `log`."""
     cursors = [use for use in step.positives if use.node == step.head]
     entries = [use for use in step.positives if use.node == log]
     return {pair for cursor in cursors for entry in entries for pair in _joins(cursor, entry)}

@@ -59,7 +59,10 @@ class Walk:
         self.reveals, self.clocks = reveals, clocks
 
     def question(self, unit: Unit, uses: tuple[Use, ...], strict: bool = False) -> Ground:
-        """Return the support of some atoms of a rule; `strict` demands complete data."""
+        """Return the collections that the atoms `uses` of a rule depend on.
+
+        With `strict`, all of them must be complete.
+        """
         ground = Ground()
         group = {unit.rule.args[i] for i in unit.group}
         for use in uses:

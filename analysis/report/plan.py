@@ -26,12 +26,12 @@ UNEQUAL = "replicas with equal logs are not proved to be equal in these"
 
 
 def render(coordinated: Coordinated) -> str:
-    """Return the plan for people."""
+    """Return the plan as readable text."""
     return "\n".join(_lines(coordinated)) + "\n"
 
 
 def as_data(coordinated: Coordinated) -> dict[str, Any]:
-    """Return the plan for programs."""
+    """Return the plan as data for JSON."""
     return {
         **as_json(coordinated.plan),
         "insertions": [

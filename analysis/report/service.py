@@ -95,7 +95,7 @@ def _summary(services: Sequence[Explained]) -> str:
 
 
 def as_data(service: Explained) -> dict[str, Any]:
-    """Return the report for programs."""
+    """Return the report as data for JSON."""
     operations = [
         {
             "name": one.operation.name,

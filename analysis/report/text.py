@@ -36,7 +36,7 @@ DISAGREEMENT = {
     "Inst": "replicas may differ for a while",
     "Diverge": "replicas may differ for good",
 }
-"""What a label says about a collection that has a race."""
+"""Maps each label to the words that a report prints for a collection with a race."""
 FLAGGED = "needs coordination"
 CHANGES = "this changes the program"
 HIDDEN = "no point of order is known to cause these runs; one point can hide another"
@@ -172,7 +172,7 @@ def _evidence(verdict: Verdict) -> Iterator[str]:
 
 
 def _step(step: ProofStep) -> str:
-    """Return what a step concludes, and from what."""
+    """Return the text of a proof step: its conclusion and its premises."""
     grounds = [*map(str, step.premises)]
     grounds += [f"{counted(step.questions, 'question')} to the solver"] * bool(step.questions)
     premises = f", from {', '.join(grounds)}" if grounds else ""
@@ -233,7 +233,7 @@ def runs(found: Counterexample | None) -> Iterator[str]:
 
 
 def _left_open(report: Report) -> Iterator[str]:
-    """Yield what "not proved" means, if a verdict says so."""
+    """Yield the line that explains "not proved", if any verdict is not proved."""
     open_ = {v.collection for v in report.verdicts if v.word == FLAGGED and not v.counterexample}
     if open_ & (report.searched or set()):
         yield "not proved: a short search found no race, but there may be one; see --witness"

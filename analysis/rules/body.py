@@ -170,7 +170,7 @@ def t13_clock(case: Case) -> None:
 
 
 def _shown_by(case: Case, node: str) -> str:
-    """Return the timer at each firing of which a view shows all rows of some tables, or ""."""
+    """Return the timer if `node` is a view that lists table rows at each firing; else ""."""
     lineage, units = case.known.lineage, case.system.producers[node]
     declared = case.system.nodes[node]
     if declared.kind != "scratch" or declared.persisted or declared.lattices or len(units) != 1:

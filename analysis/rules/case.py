@@ -32,7 +32,7 @@ class Proved:
     sources: frozenset[str] = frozenset()
     methods: str = ""
     has_its_key: bool = False
-    """Whether its key rejects the same rows in every run."""
+    """Whether the collection's key is proved to reject the same rows in every run."""
     rising: frozenset[str] = frozenset()
     """The rules that never take back a row, although the views that they read may."""
 

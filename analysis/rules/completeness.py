@@ -175,7 +175,7 @@ def _answers_once(case: Case, complete: frozenset[int]) -> bool:
 
 
 def _covers(case: Case, guard: Use, leaf: Leaf) -> bool:
-    """Return whether a guard promises that the rows which a leaf needs are complete."""
+    """Return whether the atom `guard` promises that all rows which `leaf` needs have arrived."""
     contract = case.known.contracts.by_complete[guard.node]
     fixed = dict(leaf.fixed)
     if leaf.node == contract.rows:

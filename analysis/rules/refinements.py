@@ -102,7 +102,7 @@ def r4_once_per_key(case: Case) -> None:
 
 
 def _adds_to_facts(case: Case) -> bool:
-    """Return whether rules only add to the facts of a table: then these are always there first.
+    """Return whether rules only add rows to a table, so that its facts are always there first.
 
     A message that contradicts a fact is always rejected. But if two joined rows contradict it
     together, whichever comes later is rejected, so the rule may read only one message.
@@ -136,7 +136,7 @@ def _names_the_row(case: Case, guard: Use) -> bool:
 
 
 def _keeps_out_equals(case: Case, guard: Use) -> bool:
-    """Return whether a negated atom blocks only rows that equal a row which the table has."""
+    """Return whether the `notin` atom `guard` blocks only rows that the table already has."""
     traced, args = case.known.lineage.trace(guard.node, case.unit.head) or {}, case.unit.rule.args
     columns = frozenset(c for i in traced for c in traced[i] if args[c] == guard.atom.args[i])
     whole = frozenset(range(len(case.head.columns)))

@@ -30,8 +30,8 @@ class KeyEncoder(IntegerEncoder):
     def __init__(self, for_examples: bool) -> None:
         super().__init__(for_examples)
         self.tables: dict[Function, tuple[Function, Mapping[int, Function]]] = {}
-        """Maps the `has` of each such relation to a predicate on the key, and to a function for
-        each other column."""
+        """Maps the `has` of each relation that is read by key to a pair: a predicate on the key,
+        and a function of the key for each other column."""
 
     def rows(
         self, collection: ir.Collection, relation: SymbolicRelation, known: Mapping[int, Term] = {}

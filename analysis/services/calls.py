@@ -45,7 +45,7 @@ class Writes:
         self.rest = range(self.size, len(self.collection.columns))
         """The columns after the key."""
         self.setting: dict[int, list[Change]] = {}
-        """The rules that set each column, by its place."""
+        """Maps the index of a column to the rules that set this column."""
         for change in changes:
             for place in set_places(change.rule):
                 self.setting.setdefault(place, []).append(change)
@@ -96,7 +96,10 @@ class Writes:
         return or_(*(self.does[kind](*key) for kind in kinds if kind in self.does))
 
     def sets(self, place: int, key: Sequence[Term], value: Term | None = None) -> Term:
-        """Return the formula that the call sets a column of a key: to this value, or to any."""
+        """Return the formula that the call sets column `place` of the row with `key`.
+
+        With `value`, the call must set the column to that value.
+        """
         places = [*range(self.size), *([] if value is None else [place])]
         given = [*key, *([] if value is None else [value])]
         clauses = map(self._clause, self.setting.get(place, ()))
@@ -148,7 +151,7 @@ class Writes:
 
     @cached_property
     def amount(self) -> Function:
-        """What the call adds to a key."""
+        """The function from a key to the amount that the call adds to its counter."""
         theory, key, terms = self.machine.theory, self.machine.key(self.name), [ZERO]
         for clause in self.clauses("add"):
             # If a rule adds the same amount in two states, both states share one function.
@@ -161,7 +164,7 @@ class Writes:
         return theory.define(key, apply("+", *terms, sort="Int") if terms[1:] else ZERO)
 
     def conflicts(self) -> Iterator[Term]:
-        """Yield the ways in which the writes conflict with each other, or with a row that stays."""
+        """Yield a formula for each possible conflict: between two writes, or with a stored row."""
         machine, key = self.machine, self.machine.key(self.name)
         for a, b in combinations(self.does, 2):
             yield exists(key, and_(self.does[a](*key), self.does[b](*key)))
@@ -182,7 +185,10 @@ class Writes:
             yield from (machine.differ(self._clause(c), stays, self.size, plain) for c in inserts)
 
     def after(self) -> Table:
-        """Return the table after the call.  Equal writes to one table give one result."""
+        """Return the table after the call.
+
+        Equal writes to the same table share one cached result.
+        """
         read = (atom.collection for change in self.changes for atom in atoms_of(change.rule))
         version = self.name, self.machine.version([self.name, *read], self.state, timed=True)
         if version not in self.machine.results:
@@ -228,7 +234,7 @@ class Writes:
         return [*earlier, *old, *([cell.term for cell in one.row] for one in self.clauses("put"))]
 
     def same(self, other: Writes) -> Iterator[Term]:
-        """Yield the formulas that the same call makes the same writes in another state."""
+        """Yield the formulas that a call writes the same in two states: `self` and `other`."""
         machine, key = self.machine, self.machine.key(self.name)
         for kind in self.does:
             mine, theirs = self.clauses(kind), other.clauses(kind)
@@ -245,7 +251,7 @@ class Writes:
                 yield forall(key, equal(self.amount(*key), other.amount(*key)))
 
     def races(self, other: Writes) -> Iterator[Term]:
-        """Yield the ways in which another call writes one of the keys differently."""
+        """Yield a formula for each way in which `other` may write the same key differently."""
         key = self.machine.key(self.name)
         for kind, does in self.does.items():
             others = (one for one in other.does if one != kind)
@@ -304,9 +310,10 @@ class Outcome:
         ]
 
     def _demanded(self, read: Iterable[str], state: State) -> Term:
-        """Return the formula that a shared scratch fails.
+        """Return the formula that the call fails because a scratch that it reads fails.
 
-        A call fails only if it needs the failing row, so the formula leaves that open.
+        Scratches are computed on demand, so the call fails only if it needs the failing row.  An
+        unknown bool stands for that condition.
         """
         machine = self.machine
         below = frozenset[str]().union(*map(machine.footprints.below, read))
@@ -326,6 +333,6 @@ class Outcome:
         return and_(*alike)
 
     def races(self, other: Outcome) -> Term:
-        """Return the formula that the order of two calls decides what a key holds."""
+        """Return the formula that the row of some key depends on the order of the two calls."""
         shared = (table for table in self.writes if table in other.writes)
         return or_(*(one for t in shared for one in self.writes[t].races(other.writes[t])))

@@ -66,7 +66,10 @@ def cause_of(footprints: Footprints, question: PairQuestion, refusal: str | None
 
 
 def _explains(rule: ir.Rule, operation: str, refusal: str | None) -> bool:
-    """Return whether a rule may be behind what a replay has shown."""
+    """Return whether a rule may have caused the conflict that a replay has shown.
+
+    `refusal` is as in `cause_of`.
+    """
     if rule.head != part(operation, REFUSE):
         return not refusal
     return refusal is None or ir.Const(refusal) in rule.args

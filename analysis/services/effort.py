@@ -1,4 +1,6 @@
-"""Limits the solver's steps in a search that no class depends on, such as that for a fix.
+"""Limits the solver's steps in optional searches, such as the search for a fix.
+
+The class of an operation never depends on such a search.
 
 A remembered answer counts as many steps as it once took.  So a report does not depend on the cache.
 """

@@ -47,21 +47,24 @@ class Example:
 
 
 def names() -> Iterator[str]:
-    """Yield short strings in their order."""
+    """Yield short strings in ascending order: "a" to "z", then "zaa" to "zzz"."""
     letters = "abcdefghijklmnopqrstuvwxyz"
     yield from letters
     yield from (f"z{one}{two}" for one in letters for two in letters)
 
 
 class Small:
-    """The unknowns of a machine whose tables are small.  It keeps sets and maps small, too."""
+    """Reads a small example from the solver, for a `Machine` whose tables have few rows.
+
+    It also limits the size of sets and maps.
+    """
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
         self._other: Callable[[ir.Type], Any] = lambda type_: None
         self._terms: list[Term] = []
         self._texts: list[int] = []
-        """The places in `_terms` of strings."""
+        """The indices of the terms in `_terms` that stand for strings."""
         self._found: list[Any] = []
         collections = machine.written.collections
 

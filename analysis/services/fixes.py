@@ -22,7 +22,7 @@ from bloomish.ir.walk import walk
 SECONDS = 10.0
 """The bound that a fix proposes for a stale table."""
 COST = "if a replica dies, nobody can spend its share until it is back or removed"
-"""What escrow costs."""
+"""The drawback of escrow, as the text of a fix states it."""
 
 
 class Fixes:
@@ -69,7 +69,10 @@ class Fixes:
             yield changes, Prover(Written(stale[0]), self.prover.without)
 
     def _with_stale(self, program: ir.Program, name: str) -> tuple[ir.Program, str] | None:
-        """Return a service that declares stale the tables which decide only a call's refusals."""
+        """Return the service with some tables declared stale, and the text of this fix; or None.
+
+        The tables are those that the operation reads only to decide whether to refuse a call.
+        """
         footprints, service = self.prover.footprints, self.written.service
         tables = {*footprints.of(name).reads} - {*footprints.of(name).changes, *dict(service.stale)}
 
@@ -90,7 +93,10 @@ class Fixes:
         return declared(tables), change
 
     def _late_marks(self, prover: Prover, operation: ir.Operation) -> dict[str, bool] | None:
-        """Return the changes of `late` that make an operation free in a variant, if some do."""
+        """Return the `late` marks that would make an operation free, or None if no marks do.
+
+        The result maps each operation whose mark must change to its new mark.
+        """
         name = operation.name
         first = next(prover.obstacles(name), None)
         if first is None:
@@ -174,7 +180,10 @@ def _with_rules(service: Written, name: str, rules: list[ir.Rule]) -> ir.Program
 
 
 def with_sets(service: Written, name: str) -> tuple[ir.Program, str] | None:
-    """Return a service in which an operation sets columns where it has copied whole rows."""
+    """Rewrite an operation to `set` single columns instead of replacing whole rows.
+
+    Return the new service and the text of this fix, or None.
+    """
     rules = {rule.name: one for rule in service.rules_of(name) if (one := _as_set(service, rule))}
     if not rules:
         return None

@@ -20,7 +20,8 @@ from bloomish.ir.service import DUE, REFUSE, Write, Written, part
 from bloomish.ir.walk import atoms_of, walk
 
 Signs = frozenset[tuple[str, int]]
-"""Tables, each with 1 if its new rows can add rows to a result, and -1 if they can remove some."""
+"""Pairs `(table, sign)`.  The sign is 1 if new rows in the table can add rows to a result, and -1
+if they can remove rows from it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,11 +138,11 @@ class Footprints:
     # ----------------------------------------------------------------- the fast paths
 
     def cannot_notice(self, reader: str, writer: str) -> bool:
-        """Return whether a call of `reader` reads nothing that one of `writer` writes."""
+        """Return whether the operation `reader` reads no table that `writer` writes."""
         return self.of(reader).reads.isdisjoint(self.of(writer).changes)
 
     def cannot_spoil(self, reader: str, writer: str) -> bool:
-        """Return whether a call that succeeds has the same outcome after one of `writer`."""
+        """Return whether a successful `reader` call keeps its outcome after a `writer` call."""
         mine = self.of(reader)
         return all(
             table not in mine.sensitive and only_adds(changes)
@@ -150,7 +151,7 @@ class Footprints:
         )
 
     def commute(self, first: str, second: str) -> bool:
-        """Return whether two calls write different keys, or do the same to a key."""
+        """Return whether calls of two operations write different keys, or write a key alike."""
         mine, theirs = self.of(first).changes, self.of(second).changes
         return all(self._alike([*mine[table], *theirs[table]]) for table in mine if table in theirs)
 
@@ -180,7 +181,8 @@ class Footprints:
             elif rule.head == part(operation, REFUSE):
                 signs |= self._signs_in(rule)
             else:
-                # A scratch counts where it is read, unless computing it can fail the call.
+                # A scratch normally counts only through the rules that read it. It counts by itself
+                # if computing it can fail the call.
                 unread = rule.head.startswith(part(operation, "")) or not self._is_plain(rule.head)
                 signs |= self._both([rule.head] if unread else [])
         stale = tuple(stale_reads(self.written, operation))
@@ -221,7 +223,10 @@ class Footprints:
         return [running.get(rule.name, rule) for rule in self.written.rules_of(operation)]
 
     def compares(self, change: Change) -> bool:
-        """Return whether a write depends on the old row: it may conflict, or must match."""
+        """Return whether a write depends on the stored row.
+
+        An insert may conflict with that row, and a drop that is not blind must match it.
+        """
         if change.kind == "drop":
             return not change.blind
         plain = any(not isinstance(c.type, ir.Lattice) for c in self.values(change.table))

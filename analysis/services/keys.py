@@ -47,7 +47,10 @@ def _determined(written: Written, rule: ir.Rule, size: int) -> tuple[set[str], l
 def followed(
     written: Written, rule: ir.Rule, known: set[str], waiting: list[ir.Literal]
 ) -> tuple[set[str], list[ir.Literal]]:
-    """Return the variables that keys determine from `known`, and the literals still `waiting`."""
+    """Extend `known` by the variables that it determines through the keys of a rule's atoms.
+
+    Return `known`, and the literals of `waiting` whose key is still not determined.
+    """
     while True:
         before = len(known), len(waiting)
         for literal in rule.body:

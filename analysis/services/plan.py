@@ -35,7 +35,7 @@ BREAKS = {
     "commuting": "it and {other} can write one key in different ways",
     "independent": "a late call of {other} can enable it",
 }
-"""What it means that a condition does not hold."""
+"""For each condition, the words with which a report says that it does not hold."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +125,7 @@ def decision(prover: Prover, name: str) -> Decision:
 
 
 def reason(obstacle: Obstacle) -> str:
-    """Return what an obstacle means, before any replay."""
+    """Return the sentence that explains an obstacle when no example has been replayed."""
     condition, _, other = obstacle.question
     why = "" if obstacle.result in ("sat", "unknown") else f" ({obstacle.result})"
     return f"not proved: perhaps {BREAKS[condition].format(other=other)}{why}"

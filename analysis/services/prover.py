@@ -44,7 +44,8 @@ QUICK, SMALL, RLIMIT = 60_000, 200_000, 400_000
 A limit on time would make the classes depend on the machine.
 """
 MANY = 4
-"""A table with at least this many writers is first tried as a whole, as a table that only grows."""
+"""If at least this many operations write a table, the prover first tries one question for all of
+them: is the call stable however the table grows?"""
 RACES = 3
 """The number of operations that are checked for a simple race before a long search for a proof
 begins."""
@@ -56,7 +57,7 @@ which it is known to hold."""
 
 
 class PairQuestion(NamedTuple):
-    """A condition, for a call of `operation` and one of `other`."""
+    """Asks whether a condition holds between a call of `operation` and a call of `other`."""
 
     condition: Condition
     operation: str
@@ -99,7 +100,8 @@ class Prover:
         self._first_try, self._races = cache(self._tried), cache(self._has_race)
         self._small = lru_cache(64)(self._translated_small)
         self._refuting: dict[PairQuestion, tuple[Prover, frozenset[str] | None]] = {}
-        """The prover that has found a counterexample, and the only tables that had rows in it."""
+        """Maps each refuted question to the prover that found the counterexample, and to the only
+        tables that had rows in it."""
         self._writers = Counter(t for name in self.calls for t in self.footprints.of(name).changes)
         self._raises, self._tolerates = cache(self._never_lowers), cache(self._survives_growth)
         self.never_succeeds = cache(self._never_succeeds)
@@ -128,7 +130,7 @@ class Prover:
         return [one for one in sorted(written) if not self._raises(name, one)]
 
     def is_free(self, name: str, late: bool | None = None) -> bool:
-        """Return whether an operation meets all conditions, perhaps with another `late`."""
+        """Return whether an operation meets all conditions.  `late` overrides its own mark."""
         if stale_writes(self.written, name) or any(self.stamps.faults(name)):
             return False
         return not any(self.obstacles(name, late))
@@ -136,7 +138,11 @@ class Prover:
     def obstacles(
         self, name: str, late: bool | None = None, among: Iterable[str] = ()
     ) -> Iterator[Obstacle]:
-        """Yield the questions about an operation that have no proof, perhaps only `among` some."""
+        """Yield the questions about an operation that have no proof.
+
+        `late` overrides the operation's own mark.  `among` limits the other operations that it is
+        compared with.
+        """
         marked = {other for other in self.calls if self.written.operations[other].late}
         if late is not None:
             marked = marked | {name} if late else marked - {name}
@@ -231,7 +237,7 @@ class Prover:
         return result
 
     def is_proved_by_key(self, question: PairQuestion) -> bool:
-        """Return whether the other translation gives a proof: at once, or for each claim alone."""
+        """Return whether the translation of `by_key.py` gives a proof, whole or claim by claim."""
         machine = Machine(self.footprints, self._checker, by_key=True)
         given, claims = self._claims(machine, question, lemmas=True)
         if solve(machine.theory, _broken(given, claims), RLIMIT, "narrow") == "unsat":
@@ -273,7 +279,10 @@ class Prover:
         return self._holds_of_a_success(operation, negation)
 
     def _holds_of_a_success(self, name: str, negation: Callable[[Machine, Outcome], Term]) -> bool:
-        """Return whether something is proved of each call that succeeds in a legal state."""
+        """Return whether a property is proved for every successful call in a legal state.
+
+        `negation` builds the formula that the property fails.
+        """
         machine, start = Machine(self.footprints, self._checker), State()
         outcome = Outcome(machine, machine.call(name), start)
         try:

@@ -80,7 +80,10 @@ class Call:
 
 @dataclass(frozen=True, eq=False)
 class State:
-    """The tables that calls have written, and the call that the rules see."""
+    """A state in a question: the tables that calls have changed, and the current call.
+
+    All other tables are as in the first state.
+    """
 
     written: Mapping[str, Table] = field(default_factory=dict)
     call: Call | None = None
@@ -107,9 +110,9 @@ class Machine:
         self.theory, self.values = self.encoder.theory, self.encoder.values
         self.rows, self.filled = rows, filled
         self._arguments: dict[Term, Term] = {}
-        """The variables of rules that range over a call, and the argument that each holds."""
+        """Maps each rule variable that reads a column of a call to the argument in that column."""
         self._counts: dict[Term, Term] = {}
-        """The variables of rules that range over the counts of counters, and each count."""
+        """Maps each rule variable that reads a counter to the term for the counter's value."""
         self._totals = Totals(self.encoder, self._counts)
         self.first: dict[str, Table] = {}
         self.slots: dict[str, list[tuple[Term, list[Value]]]] = {}
@@ -295,7 +298,7 @@ class Machine:
         return SymbolicRelation(has)
 
     def version(self, names: Iterable[str], state: State, timed: bool = False) -> Hashable:
-        """Return what these collections depend on in a state.  Equal versions have equal rows."""
+        """Return a cache key for collections in a state.  Equal keys mean equal rows."""
         below = frozenset[str]().union(*map(self.footprints.below, names))
         tables = frozenset(table for name, table in state.written.items() if name in below)
         timed |= any(self.written.collections[name].kind == "input" for name in below)
@@ -380,7 +383,10 @@ class Machine:
         return None
 
     def _with_arguments(self, clause: Clause) -> Clause:
-        """Replace the variables that hold the call's arguments.  Most writes have no others."""
+        """Return `clause` with the call's arguments in place of the variables that hold them.
+
+        Most writes then have no variables left.
+        """
         pairs = [(x, self._arguments[x]) for x in clause.variables if x in self._arguments]
 
         def filled(value: Value) -> Value:

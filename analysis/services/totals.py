@@ -43,7 +43,10 @@ Rows = Sequence[Sequence[Term]]
 
 
 class _Total(NamedTuple):
-    """A total in one state: its value for a group, and what a match of the group adds to it."""
+    """A `count` or `sum_` in one state.
+
+    `value` gives the total of a group, and `weight` gives what one match adds to that total.
+    """
 
     value: Function
     weight: Function
@@ -112,7 +115,7 @@ class Totals:
 def _comparisons(
     new: _Total, known: Sequence[_Total], gs: Sequence[Term], ms: Sequence[Term]
 ) -> Iterator[tuple[Term, *tuple[Function, ...]]]:
-    """Yield the laws 2 and 3, each with the totals that trigger it."""
+    """Yield laws 2 and 3 from the top of this file, each with the totals that trigger it."""
     for other in known:
         for low, high in ((other, new), (new, other)):
             beaten = exists(ms, compare(">", low.weight(*gs, *ms), high.weight(*gs, *ms)))
@@ -125,7 +128,7 @@ def _comparisons(
 
 
 def _by_rows(new: _Total, first: _Total, gs: Sequence[Term], changed: Rows) -> Term:
-    """Return law 4.  A row counts once, however often the list has it."""
+    """Return law 4 from the top of this file.  A row that is listed twice counts once."""
     total = first.value(*gs)
     for place, row in enumerate(changed):
         is_repeated = or_(*(all_equal(row, other) for other in changed[:place]))
@@ -143,7 +146,10 @@ def _balance(a: Term, b: Term, c: Term, d: Term) -> Term:
 
 
 def _summand(rule: ir.Rule, moment: Moment) -> tuple[int, ir.Expr] | None:
-    """Return the place of a rule's only aggregate, and what a match adds, if that is exact."""
+    """Return the index of a rule's only aggregate, and the amount that each match adds.
+
+    Return None unless the aggregate is a total that can be translated exactly.
+    """
     checker = moment.checker
     columns, types = checker.schema.collections[rule.head].columns, checker.rule(rule)
     found = [(place, arg) for place, arg in enumerate(rule.args) if isinstance(arg, ir.Aggregate)]

@@ -74,7 +74,7 @@ class Project:
         self.assumed: dict[str, ir.Span] = {}
         """Tables that no file declares, and where they are read first."""
         self.collections: dict[str, str] = {}
-        """By table: its collection."""
+        """Maps the name of each table to the name of its collection."""
         self.builder = Builder(Clauses(""), False, query, self.find)
         self.dropped: list[str] = []
         """Views that get no verdict, because a later statement drops them."""
@@ -86,7 +86,7 @@ class Project:
         """The tables that also lose rows, each with the clause that shows it."""
         self._deletions: dict[int, exp.Expr] = {}
         self._incremental: dict[int, Model] = {}
-        """By the id of a statement: the model whose table it fills."""
+        """Maps the `id()` of a statement to the incremental dbt model whose table it fills."""
         models = [script.model for script in scripts if script.model]
         self._keys = {name: keys for one in models for name, keys in one.keys.items() if keys}
         self._models = {one.name for one in models}

@@ -52,8 +52,8 @@ DEPENDS = {
     "tie": ("chance", "Rows that are equal in an order are picked by chance."),
     "chance": ("chance", "A value is random."),
 }
-"""The clauses whose result depends on something besides the rows, the worst first. Each has a text
-that says on what, and one that says why."""
+"""Maps each kind of clause whose result depends on more than the rows to two texts: what it depends
+on, and why.  The worst kinds come first."""
 FIXES = {
     "outer join": "use JOIN, if you do not need the rows without a partner",
     "threshold": "use a condition that stays true, such as COUNT(*) >= n",
@@ -80,12 +80,12 @@ class Reasons:
         self._ids = {node.collection.name: id for id, node in self.system.nodes.items()}
         self._cases: dict[int, Case] = {}
         self._fillers: dict[str, list[Item]] = {}
-        """By the collection of a table: the statements that fill it."""
+        """Maps the collection of a table to the statements that fill it."""
         for item in project.items:
             if item.target and item.collection:
                 self._fillers.setdefault(item.target, []).append(item)
         self.found: dict[int, tuple[Clause, ...]] = {}
-        """By the id of an item: the clauses to blame for it, the worst first."""
+        """Maps the `id()` of an item to the clauses to blame for it, the worst first."""
         before = None
         while self.found != before:  # a table may depend on itself
             before = dict(self.found)
@@ -226,7 +226,7 @@ class Reasons:
         return Clause("threshold", f"{span.text} can turn false again", span)
 
     def _instead(self, unit: Unit, target: str) -> str:
-        """Return what to write instead of a condition that only looks at new rows."""
+        """Return the advice to select the missing rows, instead of only the new ones."""
         key = ["id"]
         for use in unit.positives:
             columns = self.system.nodes[use.node].columns

@@ -53,9 +53,9 @@ class Schema:
         """The statements that define views, models, and tables by a query."""
         self.names = Names()
         self.remade: set[str] = set()
-        """What a script drops at some point."""
+        """The names of the tables and views that a script drops at some point."""
         self.dropped: set[str] = set()
-        """What is dropped at the end."""
+        """The names of the tables and views that are dropped, and not created again."""
         self.replaced: set[int] = set()
         """The ids of statements whose views later ones have replaced."""
         self._readers: defaultdict[str, list[tuple[exp.Table, str]]] = defaultdict(list)
@@ -105,7 +105,10 @@ class Schema:
         self.names.add(name)
 
     def _retire(self, name: str, replaces: bool) -> None:
-        """Make room for a new definition.  If it `replaces` the old one, views read the new one."""
+        """Remove or rename the present definition of `name`, to make room for a new one.
+
+        If `replaces` is set, the views that read `name` read the new definition.
+        """
         old = self.views.get(name) or self.tables.get(name)
         self.dropped.discard(name)
         if old is None:

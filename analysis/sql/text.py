@@ -76,7 +76,7 @@ def _is_own(reason: Clause, verdict: SqlVerdict, files: Mapping[str, list[SqlVer
 
 
 def _from_elsewhere(reasons: Sequence[Clause], others: Sequence[SqlVerdict]) -> Iterator[str]:
-    """Yield a line for each table that a statement reads, if it gets its reasons from there."""
+    """Yield a line for each table or view from which a statement inherits its problems."""
     for reason in reasons:
         if reason.kind == "changing table":
             yield f"    {_place(reason.span)}: {reason.what}"

@@ -31,7 +31,7 @@ _RISING = (exp.Greatest, exp.Least, exp.And, exp.Or, exp.BitwiseAnd, exp.Bitwise
 
 @dataclass(frozen=True)
 class Write:
-    """How a statement fills its table, and the problems of that, whatever its query returns.
+    """How a statement fills its table, and the problems that this causes for any query.
 
     `keys` is a collection with the keys of the rows. `assumes` is what must be true of the data,
     although nothing declares it.
@@ -44,9 +44,9 @@ class Write:
     keeps_keys: frozenset[str] = frozenset()
     """The kinds of clauses that change rows of this query, but never retract a key."""
     otherwise: Clause | None = None
-    """What is wrong with this write, unless a clause of its query says that more exactly."""
+    """The problem to report for this write, unless a clause of its query is a more exact cause."""
     fixes: Mapping[str, str] = field(default_factory=dict)
-    """By the kind of a clause: advice that fits this way to fill a table."""
+    """Maps a kind of clause to the advice that fits this way of filling a table."""
 
 
 @dataclass(frozen=True)
@@ -183,7 +183,7 @@ def checked(
 
 
 def _tests_partners(query: exp.Expr) -> bool:
-    """Return whether a query may keep only those rows of an outer join that have no partner."""
+    """Return whether a query may be an anti-join, which keeps only the rows without a partner."""
     tests = (x for one in query.find_all(exp.Where) for x in one.find_all(exp.Is, exp.Coalesce))
     asks = any(not isinstance(one.parent, exp.Not) and not one.args.get("negate") for one in tests)
     return any(one.kind == "ANTI" or (asks and one.side) for one in query.find_all(exp.Join))
@@ -248,7 +248,7 @@ def _effect(update: exp.Expr, key: tuple[str, ...]) -> str:
 
 
 def _decides(key: Sequence[ir.Expr], row: Row, builder: Builder) -> bool:
-    """Return whether rows with the same key are equal."""
+    """Return whether `key` determines all values of `row`, so that equal keys mean equal rows."""
     covers = determined(key, row.body, builder.keys)
     return all(covers(one.expr) for one in row.values)
 

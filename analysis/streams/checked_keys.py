@@ -30,7 +30,10 @@ from bloomish.notation.cluster import CompiledCluster
 def with_checked_keys(
     deployed: CompiledCluster, waiting: Waiting
 ) -> tuple[CompiledCluster, list[Name]]:
-    """Return the deployment without the keys that feed its waits, and their collections."""
+    """Replace the keys of the collections that feed the waits by invariants.
+
+    Return the new deployment, and the names of these collections.
+    """
     flow = Flow(deployed.deployment)
     heads = sorted({flow.head(one) for one in waiting.feeding})
     keyed = [name for name in heads if _can_conflict(flow.declared[name])]

@@ -35,7 +35,10 @@ class Rise:
     choices: tuple[ir.Literal, ...] = ()
 
     def at(self, time: ir.Expr, names: Iterator[str]) -> Rise:
-        """Return the function with an expression for `TIME`, and new names for its choices."""
+        """Return this function applied to `time`.
+
+        Its other variables get new names from `names`.
+        """
         own = {x for one in self.choices for x in variables_of(one)} - {TIME.name}
         new: dict[ir.Expr, ir.Expr] = {ir.Var(name): ir.Var(next(names)) for name in sorted(own)}
         new[TIME] = time
@@ -43,7 +46,7 @@ class Rise:
         return Rise(transform.expr(self.value, new.get), choices)
 
     def after(self, inner: Rise) -> Rise:
-        """Return this function of the value of another one."""
+        """Return the composition of two functions: first `inner`, then this one."""
         names = choice_names()
         first = inner.at(TIME, names)
         second = self.at(first.value, names)
@@ -86,7 +89,7 @@ def _near(
     is_constant: Callable[[ir.Atom], bool],
     type_of: Callable[[ir.Expr], ir.Type],
 ) -> Iterator[tuple[ir.Expr, Rise]]:
-    """Yield the values that stay near a time.
+    """Yield `(value, function)` for each value of a rule that stays near `time`.
 
     Such a value is one of several functions of the time, or lies in an interval around it.
     """
@@ -112,7 +115,7 @@ def _direct(
     known: dict[ir.Expr, ir.Expr] = {}
     for form in _forms(time, equal):
         known[form] = TIME
-        match form:  # `t + 1` is known, so `t` is
+        match form:  # If `t + 1` is a function of the time, then so is `t`.
             case ir.Binary("+" | "-" as op, ir.Var() as moved, ir.Const(int() | timedelta()) as by):
                 known.setdefault(moved, ir.Binary("-" if op == "+" else "+", TIME, by))
     for form in _forms(value, equal):
@@ -190,7 +193,10 @@ def _shift(value: ir.Expr) -> int | None:
 def _choices(
     rule: ir.Rule, free: frozenset[str], is_constant: Callable[[ir.Atom], bool]
 ) -> tuple[ir.Literal, ...] | None:
-    """Return constant literals that give the `free` variables at least their values in the rule."""
+    """Return literals over constants that bind the variables `free`, or None if there are none.
+
+    They allow each value that these variables can have in the rule, and perhaps more.
+    """
     choices: list[ir.Literal] = []
     unbound = set(free)
     for one in rule.body:

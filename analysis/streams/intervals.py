@@ -26,7 +26,10 @@ Pair = tuple[ir.Expr, ir.Expr]
 
 
 def intervals(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair, tuple[Any, Any]]:
-    """Return the least and the greatest `a - b` of each pair `a, b` that has both."""
+    """Map each pair `(a, b)` to the least and greatest `a - b` that a rule's conditions allow.
+
+    A pair is left out unless its difference has both bounds.
+    """
     most: dict[Pair, Any] = {}
     tests = (t for one in rule.body if isinstance(one, ir.Condition) for t in conjuncts(one.test))
     for low, high, is_strict in (one for test in tests for one in _comparisons(test)):
@@ -60,7 +63,7 @@ def _comparisons(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr, bool]]:
 
 
 def _add(value: ir.Expr, sign: int, terms: Counter[ir.Expr], constants: list[Any]) -> None:
-    """Add the parts of a sum, with a sign."""
+    """Split the sum `sign * value` into its summands, and add them to `terms` and `constants`."""
     match value:
         case ir.Binary("+" | "-" as op, left, right):
             _add(left, sign, terms, constants)

@@ -41,7 +41,8 @@ PATH = f"{PREFIX}rounds"
 FIRST, LAST = -(1 << 60), 1 << 60
 """As in `programs/streams.py`: the stamps of all rounds lie between these two bounds."""
 START = "start"
-"""A node from which the search for offsets reaches each rule."""
+"""The name of an extra graph node with an edge to each rule.  The search for offsets starts
+there."""
 
 
 @dataclass(frozen=True)
@@ -51,7 +52,8 @@ class _Stamps:
     width: int
     offsets: Mapping[Wait, int]
     steps: Mapping[Wait, int]
-    """For each rule that feeds others: the least distance from its stamp to one that it feeds."""
+    """Maps each rule that feeds others to the least distance from its stamp to the stamp of a rule
+    that it feeds."""
 
 
 def with_rounds(deployed: CompiledCluster) -> Waiting | None:
@@ -77,7 +79,7 @@ def _is_in_cycle(flow: Flow, channel: Name) -> bool:
 
 
 def _following(survey: Survey, seed: Column) -> set[Column]:
-    """Return the timed columns that count the same rounds as one of them."""
+    """Return `seed`, and the timed columns whose round numbers are derived from it."""
     graph = nx.DiGraph()
     graph.add_node(seed)
     for column in survey.timed:
@@ -192,7 +194,10 @@ class _Rounds:
                         yield source, wait, rise.shift
 
     def _depths(self, sinks: Sequence[Unit], region: set[Name]) -> dict[Unit, int]:
-        """Return the number of barriers up to each of these rules, and each send in a region."""
+        """Map each rule to the number of barriers on the longest path to it, its own included.
+
+        The rules are `sinks`, and each sending rule that reads a collection in `region`.
+        """
         flow = self._flow
         sends = (one for one in flow.rules if one.rule.op == "<~")
         steps = [*sinks, *(one for one in sends if not region.isdisjoint(flow.reads(one)))]

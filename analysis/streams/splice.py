@@ -105,7 +105,7 @@ def merges(columns: Iterable[ir.Column]) -> bool:
 
 
 def unkeyed(columns: Sequence[ir.Column]) -> tuple[ir.Column, ...]:
-    """Return columns without their key, unless it says which lattice values are merged."""
+    """Return `columns` without their key.  The key stays if lattice values are merged by it."""
     return tuple(ir.Column(one.name, one.type, one.key and merges(columns)) for one in columns)
 
 
@@ -214,9 +214,9 @@ class Splice:
     # -- waiting rules
 
     def wait(self, wait: Wait) -> None:
-        """Make a rule emit each window once, as soon as it is below the bound in `given`.
+        """Make a rule emit each window once, as soon as the window is below the rule's bound.
 
-        That is the scratch `given` under the rule's path.
+        The bound is in the scratch `given` under the rule's path.
         """
         role, path = wait.stated.role, path_of(wait)
         rules = role_of(self.deployed, role).program.rules

@@ -40,7 +40,7 @@ class Column(NamedTuple):
 
 
 class Path(NamedTuple):
-    """A value depends on the rows of a base only through a function of one of its columns."""
+    """How a value depends on stored or arriving rows: only through `rise` of their `column`."""
 
     column: Column
     rise: Rise
@@ -57,7 +57,7 @@ class Wait:
 
 
 class Feeder(NamedTuple):
-    """What gives a column its values: an input or a channel, or the window of a waiting rule."""
+    """A source of a column's values: an input, a channel, or the window of a waiting rule."""
 
     role: str
     source: Column | Wait
@@ -65,7 +65,9 @@ class Feeder(NamedTuple):
 
 
 class Survey:
-    """The stream of a deployment: the collections in `stream`, with the times in `marked` inputs.
+    """Finds the timed columns and the waiting rules of a stream.
+
+    `stream` has the collections of the stream, and `marked` the input columns with a watermark.
 
     Rules may also read what is `settled`: it does not change while the stream runs.  Only the
     columns in `allowed` may be timed, if it is given.
@@ -144,7 +146,9 @@ class Survey:
     # -- timed columns
 
     def feeders(self, column: Column, by_window: bool = True) -> list[Feeder]:
-        """Return what gives a table or a channel the values of a column.  Raise Untimed.
+        """Return the sources of the values in a column of a table or channel.
+
+        May raise Untimed.
 
         Unless `by_window` is set, a sink counts as a rule that does not wait.
         """

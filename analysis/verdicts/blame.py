@@ -92,7 +92,7 @@ class Blame:
                 return
 
     def _mixture(self, node: str, conclusions: list[Conclusion]) -> Finding:
-        """Return a finding for a collection whose rules are harmless only one by one."""
+        """Return a finding for a collection whose rules are harmless alone, but not together."""
         modes = sorted({label_of(conclusion.mode.word) for conclusion in conclusions})
         unit = conclusions[-1].unit
         kind = PointKind.FINAL_OUTPUT if self._is_output(node) else PointKind.LATCH
@@ -197,7 +197,8 @@ def _shipped_module(file: str) -> str:
 
 Way = list[tuple[str, Unit | None]]
 Tree = dict[str, tuple[str, Unit] | None]
-"""For each node that a search has reached: where it came from; None for a start."""
+"""Maps each node that a search has reached to its predecessor and the rule between them.  A start
+maps to None."""
 
 
 def _shortest(

@@ -191,7 +191,7 @@ class Deliveries:
     # ----------------------------------------------------------- what a loss does
 
     def _kept_by_sender(self, unit: Unit) -> str:
-        """Return a durable table in which the sender stores the event that it tells others."""
+        """Return a durable table in which the sender also stores the event that it sends, or ""."""
         events = [use.node for use in unit.positives if use.node not in self._repetition.lasting]
         queue = self._views_behind(events)
         for node in queue:
@@ -260,7 +260,7 @@ class Deliveries:
         return any(use.atom.args[place] == ir.Var(name) for place in keys)
 
     def _is_repaired(self, table: str) -> bool:
-        """Return whether nodes keep telling each other what is in the table."""
+        """Return whether nodes keep resending a table's rows, which repairs a lost message."""
         return any(
             unit.head in self._sources(table)
             and table in self._views_behind(use.node for use in unit.positives)
@@ -293,7 +293,7 @@ class Deliveries:
         )
 
     def _is_forgotten(self, memory: str, reader: Unit, table: str) -> bool:
-        """Return whether a crash takes a row from some nodes, because a table is in memory."""
+        """Return whether a crash can lose a row at some nodes, because `memory` is not durable."""
         node = self.system.nodes[memory]
         if is_durable(node) or not (node.kind == "table" or self._comes_late(memory)):
             return False

@@ -1,4 +1,4 @@
-"""The word for a collection, from the facts that are proved about it.
+"""Chooses the verdict for a collection, such as `monotone`, from the facts that are proved.
 
 The inference only proposes a word.  That decides which facts are tried first, and so saves
 questions to the solver.  It never makes a verdict green.
@@ -57,7 +57,7 @@ class Evidence:
         return self.prover.place(place.role.name, place.name)
 
     def places(self, id: str) -> list[Place]:
-        """Return what a verdict is about: a collection, or all that is sent on a channel."""
+        """Return the places that a verdict covers: the collection, or each role's sends on it."""
         node = self.system.nodes[id]
         if node.kind != "channel":
             return [self.prover.place(node.role, node.collection.name)]
@@ -246,7 +246,10 @@ class Evidence:
         )
 
     def _is_forgotten(self, table: Place) -> bool:
-        """Return whether a table is in memory, although its senders durably note its receipt."""
+        """Return whether a table is in memory, although acknowledgements of it are on disk.
+
+        After a crash, nobody would send its rows again.
+        """
         lasting = (one for one in upstream(table) if one.table and one.collection.durable)
         negated = {
             a.collection

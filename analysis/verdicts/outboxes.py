@@ -110,7 +110,7 @@ class Outboxes:
         return len(self.dependencies.determined(kept.node, named, level)) == len(end.rule.args)
 
     def _returns_to_sender(self, sending: Unit, node: str) -> bool:
-        """Return whether a node has only those rows of `node` that its own messages have caused."""
+        """Return whether each row of the collection `node` replies to its holder's message."""
         columns = self.lineage.holder(node, sending.head)
         return any(sending.rule.args[column] == ir.Here() for column in columns)
 

@@ -33,7 +33,7 @@ def declaring(inference: Inference, unit: Unit) -> list[ir.Guard]:
 
 
 def guards(inference: Inference, unit: Unit) -> tuple[str, ...]:
-    """Return what guards the order of a rule; empty if nothing does."""
+    """Return the `by` texts of the protocols that a rule belongs to, such as "ballot order"."""
     return tuple(dict.fromkeys(chain.from_iterable(g.by for g in declaring(inference, unit))))
 
 
@@ -120,7 +120,7 @@ class Protocols:
             sources |= {culprit}
 
     def _parts(self, id: str, sources: frozenset[str]) -> tuple[list[str], list[str]]:
-        """Return the sources behind a collection, and what needs a proof beside them."""
+        """Return two lists: the `sources` that feed `id`, and the collections left to prove."""
         nodes, producers = self.system.nodes, self.system.producers
         logs = {log for log in self.inference.known.lineage.logs if nodes[log].role}
         behind = self.system.upstream([id], lambda one: one not in logs)

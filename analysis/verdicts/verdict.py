@@ -97,7 +97,8 @@ class Judge:
         self.system: System = inference.system
         self.evidence, self.replicas = evidence, dict(evidence.replicas)
         self.unproved = Blame(inference)
-        """Has all points of order, also those that a proof withdraws."""
+        """The blame from before the proofs, which still has the points of order that a proof
+        withdraws."""
         self.inference = _with_proofs(inference, evidence)
         self.blame = Blame(self.inference)
         self.deliveries = Deliveries(self.inference)
@@ -146,7 +147,7 @@ class Judge:
         return self._guess(id).word == FLAGGED or bool(self.deliveries.behind(id))
 
     def _is_racy(self, verdict: Verdict) -> bool:
-        """Return whether more is wrong with a flagged verdict than that a proof is missing."""
+        """Return whether a flagged verdict has a known race, and does not only lack a proof."""
         late = any(point.kind == PointKind.LATE_EFFECT.value for point in verdict.points)
         return late or verdict.proof.endswith(KNOWN_RACES) or self._suspects(verdict.collection)
 

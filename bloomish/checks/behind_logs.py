@@ -44,7 +44,7 @@ class BehindLog:
     answers: tuple[str, ...] = ()
     """The events with which a replica answers commands that it has submitted, or that name it."""
     copied: tuple[str, ...] = ()
-    """The tables of `own` that the program still puts into snapshots, as releases up to 0.6.0
+    """The tables in `own` that the program still puts into snapshots, as releases up to 0.6.0
     did."""
 
     @property
@@ -60,7 +60,7 @@ class BehindLog:
 
 @once_per_program
 def behind_logs(program: ir.Program) -> Mapping[str, BehindLog]:
-    """Return what is behind each inserted log that has snapshots, by its path."""
+    """Map the path of each inserted log that has snapshots to its `BehindLog`."""
     names = {one.name for one in program.collections}
     delivering = (
         atom.collection.removesuffix(".deliver")
@@ -112,7 +112,7 @@ class _Flow:
         self._causes = self._why_own()
 
     def behind(self, path: str) -> BehindLog:
-        """Return what is behind one log."""
+        """Return the collections that depend on the log at `path`, as a `BehindLog`."""
         program, declared = self._program, self._declared
         fed = self._reached([f"{path}.deliver"])
         views = [rule for rule in self._readers[f"{path}.deliver"] if ORDERED in rule.head]
@@ -151,7 +151,7 @@ class _Flow:
         return seen
 
     def _reading(self, names: set[str], wanted: Callable[[ir.Rule], bool]) -> Iterator[str]:
-        """Yield the head of each wanted rule that reads one of some collections."""
+        """Yield the head of each rule that `wanted` accepts and that reads one of `names`."""
         for rule in filter(wanted, self._program.rules):
             if any(atom.collection in names for atom in atoms_of(rule)):
                 yield rule.head
@@ -219,9 +219,10 @@ class _Flow:
         return addresses
 
     def _is_forwarded(self, table: str) -> bool:
-        """Return whether each command for one node that feeds a table also feeds it at the others.
+        """Return whether the single-node commands that feed a table are all forwarded.
 
-        The receiver of such a command forwards its row.  Replicas then usually end equal.
+        The receiver of such a command forwards its row to the other replicas, where it feeds the
+        table too.  Replicas then usually end equal.
         """
         paired: set[str] = set()
         for view in (name for name in self._declared if name.startswith(self._logs)):

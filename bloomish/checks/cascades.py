@@ -75,8 +75,8 @@ class _Drops:
         self._rules: list[ir.Rule] = []
         self._dropped: dict[str, str] = {}
         self._written: dict[str, str] = {}
-        """Two maps, by table: the scratch with the keys that the call drops, and the scratch with
-        the keys that it writes."""
+        """`_dropped` maps a table to the scratch with the keys that the call drops from it.
+        `_written` maps it to the scratch with the keys that the call writes."""
 
     def rules_for(self, cascades: Sequence[Cascade]) -> list[ir.Rule]:
         """Return the rules that follow the cascades from the operation's own drops."""
@@ -150,14 +150,17 @@ class _Drops:
         return (plain, rule.body) if len(plain) == len(rule.args) else self._named(rule, table)
 
     def _named(self, rule: ir.Rule, table: str) -> Matches:
-        """Return the head of a rule as variables.  A scratch gives them the types of the table."""
+        """Copy a rule's rows into a new scratch, and return variables and a body that read it.
+
+        The scratch converts the values to the column types of `table`.
+        """
         name = self._scratch("names", table, len(rule.args), rule.span)
         self._rule(name, rule.args, "<=", rule.body, rule.span)
         row = tuple(ir.Var(column.name) for column in self._collections[name].columns)
         return row, (ir.Atom(name, row),)
 
     def _scratch(self, verb: str, table: str, size: int, span: ir.Span) -> str:
-        """Declare a scratch with the first columns of a table, in which no rows conflict."""
+        """Declare a scratch with the first `size` columns of a table, in which no rows conflict."""
         name = f"{self._operation}_{verb}_{table}".replace(".", "_")
         while name in self._collections:
             name += "_"

@@ -79,7 +79,10 @@ def _only_atom(rule: ir.Rule) -> ir.Atom | None:
 
 
 def _goes_round(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]]) -> bool:
-    """Return whether rules without conditions lead back to this one, and move a column."""
+    """Return whether `first` is on a cycle of unconditional rules that shifts a column.
+
+    To shift a column is to add a constant to it in each round.
+    """
     start = _only_atom(first)
     if start is None:
         return False
@@ -101,7 +104,7 @@ def _goes_round(first: ir.Rule, copies: Mapping[str, Sequence[ir.Rule]]) -> bool
 
 
 def _repeats(rule: ir.Rule) -> bool:
-    """Return whether each row of a rule matches its body again, and gives a new row."""
+    """Return whether each row that a rule derives matches its body again, giving a new row."""
     atoms = [one for one in rule.body if is_positive(one) and one.collection == rule.head]
     if len(atoms) != 1 or atoms[0].at is not None:
         return False
@@ -143,7 +146,7 @@ def _stays_true(
 
 
 def _steps(row: _Row) -> list[float | None]:
-    """Return how far each column moves in a round; None if it gets another value."""
+    """Return the constant that each round adds to each column; None if the column is replaced."""
     return [value.by if value and value.column == at else None for at, value in enumerate(row)]
 
 

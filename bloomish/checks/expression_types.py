@@ -49,7 +49,7 @@ _FIXES = {
     ("datetime", "int"): "for `n` seconds write `n * timedelta(seconds=1)`",
     ("float", "timedelta"): "the seconds of a timedelta `d` are `d.total_seconds()`",
 }
-"""What to do about two types that do not go together, by their sorted names."""
+"""Maps the sorted names of two incompatible types to the advice in the error message."""
 
 _STORE_THE_MAP = (
     "put the map into a column such as `MapUnion(str, Max(int))`, and read it from there"

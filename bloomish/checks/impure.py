@@ -24,7 +24,7 @@ CHANCE = "random numbers", "compute the value from the arguments, or let the cal
 HASH = "the hash seed of its process", "use `hashlib` or `zlib.crc32`"
 ORDER = "the order of a set", "sort the set with `sorted`"
 Source = tuple[str, str]
-"""What a function reads, and the fix."""
+"""An impure source, such as the clock, and the advice on how to avoid it."""
 
 _ALWAYS = {
     **{
@@ -41,7 +41,7 @@ _BY_DEFAULT = {
     **{f"time.{name}": CLOCK for name in ("localtime", "gmtime", "ctime", "asctime")},
     **dict.fromkeys(("random.Random", "random.seed", "numpy.random.default_rng"), CHANCE),
 }
-"""What each of these functions reads if it is called without an argument."""
+"""Maps each function that is impure only without arguments to the source that it then reads."""
 _SETS = {"set", "frozenset", "Set", "FrozenSet", "AbstractSet", "SetUnion"}
 _SET_METHODS = {"union", "intersection", "difference", "symmetric_difference", "copy"}
 _IN_ORDER = {"list", "tuple", "iter", "enumerate", "zip", "map", "str", "repr", "join"}
@@ -65,7 +65,7 @@ def impure_warnings(
 
 
 def _reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, str]]:
-    """Yield what a function reads, and where."""
+    """Yield each impure source that a function reads, with the place where it does so."""
     if not inspect.isfunction(function := inspect.unwrap(function)) or function in seen:
         return
     seen.add(function)
@@ -90,7 +90,7 @@ def _reads(function: Any, seen: set[object]) -> Iterator[tuple[Source, str]]:
 
 
 def _source(call: ast.Call, name: str, is_seeded: bool) -> Source | None:
-    """Return what a call of the function with this full name reads."""
+    """Return the impure source that a call reads, or None.  `name` is the function's full name."""
     if name in _BY_DEFAULT:
         return None if call.args or call.keywords else _BY_DEFAULT[name]
     if name == "time.strftime" and len(call.args) == 1:
@@ -114,7 +114,7 @@ def _last_name(node: ast.AST | None) -> str:
 
 
 class _Names:
-    """What the names in a function stand for."""
+    """Resolves the global and enclosed names that a function uses."""
 
     def __init__(self, function: Any, tree: ast.AST) -> None:
         code = function.__code__
@@ -152,7 +152,7 @@ class _Names:
 
 
 class _Sets:
-    """The expressions of a function that plainly are sets."""
+    """Finds the expressions in a function that are obviously sets."""
 
     def __init__(self, tree: ast.AST) -> None:
         parameters = (one for one in ast.walk(tree) if isinstance(one, ast.arg))

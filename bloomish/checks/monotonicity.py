@@ -37,7 +37,7 @@ Position = tuple[int, int]
 
 
 class Doubt(IntEnum):
-    """How far a use of a cell is from being certainly monotone."""
+    """How doubtful it is that a rule's use of a growing lattice value is monotone."""
 
     NONE = 0
     CORNER = 1
@@ -237,7 +237,7 @@ class Monotonicity:
         after: str = "",
         is_test: bool = False,
     ) -> None:
-        """Record a use whose value must stay the same or go up, with an objection if it may not."""
+        """Record a use of a value that must not fall.  Add an objection if the value may fall."""
         doubt = motion.doubt if motion.way in (FIXED, UP) else Doubt.FALLS
         if doubt:
             what = f"{before}`{expr_text(part)}`{after}"
@@ -383,7 +383,7 @@ class Monotonicity:
         return _result(_together(parts), result, parts, is_whole, doubt)
 
     def _is_misread(self, arg: ir.Expr, parameter: ir.Type) -> bool:
-        """Return whether an argument counts as moving the other way."""
+        """Return whether `arg` is a Min that `misreads_min` treats as rising instead of falling."""
         if not self._misreads_min or isinstance(parameter, ir.Lattice):
             return False
         return isinstance(own := self._type(arg), ir.Lattice) and own.name == "Min"
@@ -448,7 +448,10 @@ def _moved(
     doubt: Doubt = Doubt.NONE,
     is_whole: bool = False,
 ) -> Motion:
-    """Return the motion of a value that is made of parts.  Only growth in a lattice is certain."""
+    """Return the motion of a value that is computed from `parts`.
+
+    It is free of doubt only if the value grows in a lattice.
+    """
     is_certain = lattice is not None and way is _growth(lattice)
     return Motion(
         way,
@@ -466,7 +469,7 @@ def _result(
     is_whole: bool,
     doubt: Doubt = Doubt.NONE,
 ) -> Motion:
-    """Return the motion of a result that moves this way in the order of its type."""
+    """Return the motion of a result that moves in the direction `way` in the order of `type_`."""
     lattice = type_ if isinstance(type_, ir.Lattice) else None
     way = opposite(way) if lattice and lattice.name == "Min" else way
     return _moved(way, lattice, parts, doubt, is_whole)
@@ -518,7 +521,7 @@ def _is_same(one: ir.Lattice, other: ir.Lattice) -> bool:
 
 
 def _bare(type_: ir.Type) -> ir.Type:
-    """Return a type without what does not affect its order: short names, and lists of choices."""
+    """Return a type without the details that do not affect its order: short names, and choices."""
     if isinstance(type_, ir.Plain):
         return STR if type_ == ADDRESS else ir.Plain(type_.name, type_.of and _bare(type_.of))
     if isinstance(type_, ir.TupleOf):

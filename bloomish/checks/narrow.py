@@ -59,7 +59,11 @@ def _is_narrowed(type_: ir.Type) -> bool:
 
 
 def _parts_fit(value: ir.Type, column: ir.Type) -> bool:
-    """Return whether a tuple or a list is as narrow in each item as a column."""
+    """Return whether each item of a tuple or list type fits the matching item of `column`.
+
+    An item does not fit if it may be None, or a value outside an Enum, where the column forbids
+    that.
+    """
     mine, wanted = items_of(plain(value)) or (), items_of(plain(column)) or ()
     for one, other in zip(mine, wanted * len(mine), strict=False):
         own, choices = choices_of(one), set(choices_of(other))
@@ -71,7 +75,7 @@ def _parts_fit(value: ir.Type, column: ir.Type) -> bool:
 
 
 def _not_none(test: ir.Expr, holds: bool = True) -> Iterator[ir.Expr]:
-    """Yield what is not None if a condition holds, or if it does not."""
+    """Yield the expressions that cannot be None if `test` has the truth value `holds`."""
     match test:
         case ir.Unary("not", inner):
             yield from _not_none(inner, not holds)

@@ -25,14 +25,17 @@ ARGUMENTS, CALL = ir.Var("arguments"), ir.Var(CALL_ID)
 """Two variables: the tuple of a call's arguments, and the call's id."""
 SPLITTING = {"Address": "str"} | {name: name for name in "int bool bytes str UUID date".split()}
 EXACT = SPLITTING | {name: name for name in BY_NAME}
-"""The types whose equal values also look the same.  Only the types in `SPLITTING` can partition a
-table."""
+"""The types in which equal values are identical, unlike 1 and 1.0 in `Any`.  Only the types in
+`SPLITTING` can partition a table."""
 Route = Sequence[Any]
 
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """A value that follows from a call.  `ranging` binds the elements that it is made of."""
+    """A value that can be computed from a call alone.
+
+    If it uses elements of a list or set, `ranging` has the `each` literals that bind them.
+    """
 
     value: ir.Expr
     type: ir.Type
@@ -59,7 +62,7 @@ class Access:
 
 
 def exact(type_: ir.Type, names: Mapping[str, str] = SPLITTING) -> str:
-    """Return a name for a type whose equal values also look the same, or else "".
+    """Return the name of a type in which equal values are identical, or "" for any other type.
 
     For example, `Any` is not such a type, because 1 equals 1.0.
     """

@@ -54,9 +54,10 @@ class Reach:
 
     @property
     def anchor(self) -> Origin | None:
-        """The key in whose group a commit runs, if any.
+        """The key whose group must run the commit, or None.
 
-        This key may have too many rows to send to another group.
+        The call may need any number of rows under this key, which may be too many to send to
+        another group.
         """
         keys = [one.key for one in self.rows if not one.bounded and not one.key.ranging]
         return max(keys, key=keys.count, default=None)

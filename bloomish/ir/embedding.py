@@ -26,7 +26,7 @@ class _HasName(Protocol):
 
 Named = TypeVar("Named", bound=_HasName)
 Columns = Mapping[str, tuple[ir.Column, ...]]
-"""Column of the module -> the columns that replace it."""
+"""Maps the name of a module's column to the columns that replace it."""
 
 
 def embedded(program: ir.Program, module: ir.Module) -> ir.Program:
@@ -166,7 +166,7 @@ def merged(outer: ir.Program, inner: ir.Program) -> ir.Program:
 
 
 def _apart(outer: ir.Program, inner: ir.Program) -> ir.Program:
-    """Rename what the inner program declares differently from the outer one."""
+    """Return `inner` with new names for the collections and rules that clash with `outer`."""
     known = {c.name: c for c in outer.collections}
     other = {
         c.name: f"{c.name}_{inner.name.lower()}"

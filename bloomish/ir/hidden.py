@@ -1,4 +1,4 @@
-"""What a rollback has hidden of one table, as a service stores it: see `serving/core/hidden.py`."""
+"""How a service stores the data that a rollback has hidden: see `serving/core/hidden.py`."""
 
 from __future__ import annotations
 
@@ -18,20 +18,20 @@ each row that has this key, and the number of a block.
 
 
 class HiddenPart(NamedTuple):
-    """A whole table, or some columns of a table that is still there."""
+    """The part of a table that a rollback has hidden: the whole table, or some of its columns."""
 
     shape: ir.Collection
     is_table: bool
 
     @staticmethod
     def read(text: str) -> HiddenPart:
-        """Return the part that `text` has written."""
+        """Parse a part from the string that the method `text` returns."""
         program = from_json(text)
         return HiddenPart(program.collections[0], program.name == "table")
 
     @property
     def text(self) -> str:
-        """Return the text in which a service stores this."""
+        """Return the string in which a service stores this part."""
         kind = "table" if self.is_table else "columns"
         return to_json(ir.Program(kind, (self.shape,), ()), spans=False)
 
@@ -43,6 +43,6 @@ class HiddenPart(NamedTuple):
 
 
 def hidden_parts(tables: Mapping[str, Iterable[tuple[object, ...]]]) -> dict[str, HiddenPart]:
-    """Return the parts that the tables of a service have, by the name of their table."""
+    """Map the name of each table to its hidden part, given the stored rows of a service."""
     rows = tables.get(HIDDEN_SHAPES, ())
     return {str(name): HiddenPart.read(str(text)) for name, text in rows}

@@ -5,26 +5,26 @@ import os
 from bloomish.ir.errors import BloomishError
 
 LINE = 64 * 2**20
-"""Characters in one line of a file."""
+"""The maximum number of characters in one line of a file."""
 ROW = 16 * 2**20
-"""Characters in one row of a table."""
+"""The maximum number of characters in one row of an input file, such as CSV."""
 CELLS = 20_000
-"""Cells in one row of a table, with those that are ignored."""
+"""The maximum number of cells in one row of an input file, including ignored cells."""
 FILE = 256 * 2**20
-"""Characters in a file that is read whole, such as a program."""
+"""The maximum number of characters in a file that is read whole, such as a program."""
 EXPRESSION = 300
 """The depth to which operators may be nested."""
 JOINED = 100
-"""Literals that one rule joins."""
+"""The maximum number of literals that one rule joins."""
 COLUMNS = 2_000
-"""Columns of a collection.  SQLite stores no more."""
+"""The maximum number of columns of a collection.  SQLite stores no more."""
 ARGUMENT = 48
 """The depth to which tuples and sets may be nested in an argument of a call.  The log adds levels
 of its own."""
 ROUNDS = 1_000_000
-"""Rounds of a recursion that computes new values, in one tick."""
+"""The maximum number of rounds, in one tick, of a recursion that computes new values."""
 TICK_VALUES = 32_000_000
-"""Values in the rows that one tick derives."""
+"""The maximum number of values in all rows that one tick derives."""
 TICK_VARIABLE = "BLOOMISH_TICK_VALUES"
 """Environment variable that replaces TICK_VALUES."""
 

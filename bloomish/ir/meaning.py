@@ -67,7 +67,7 @@ def moved(old: Sequence[str], new: Sequence[str], kind: str, owner: str) -> Iter
 
 
 def former_names(old: Columns, new: Columns) -> list[str]:
-    """Return what the old columns call each new one: its own name, unless it is `Renamed`.
+    """Return the old name of each new column.  That is its own name, unless it is `Renamed`.
 
     If a new column's name used to belong to another column, it gets a name that no old column has.
     """
@@ -81,7 +81,7 @@ def former_names(old: Columns, new: Columns) -> list[str]:
 
 
 def converts(old: ir.Type, new: ir.Type) -> bool:
-    """Return whether a new type turns an argument into another number than the old one did."""
+    """Return whether two types convert an int argument differently, such as to 1 and to 1.0."""
     before, after = without_none(old), without_none(new)
     match before, after:
         case ir.TupleOf(ones), ir.TupleOf(others):

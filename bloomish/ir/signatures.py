@@ -22,7 +22,10 @@ _NUMBERS = {"int": int, "float": float, "Decimal": Decimal}
 
 
 class Parameters(NamedTuple):
-    """What a client passes to an operation.  The caller is none of the columns."""
+    """The parameters that a client passes to an operation.
+
+    `columns` does not include the caller.
+    """
 
     columns: tuple[ir.Column, ...]
     has_caller: bool
@@ -73,7 +76,7 @@ class Change(NamedTuple):
 
     @staticmethod
     def read(text: str) -> Change:
-        """Return the change that `text` has written."""
+        """Parse a change from the string that the method `text` returns."""
         program = from_json(text)
         sides = (Parameters(one.columns, bool(one.name)) for one in program.collections)
         return Change(next(sides), next(sides, None), bool(program.name))
@@ -90,7 +93,7 @@ class Change(NamedTuple):
 
     @property
     def text(self) -> str:
-        """Return the text in which a service stores this."""
+        """Return the string in which a service stores this change."""
         sides = (
             ir.Collection("caller" * one.has_caller, "input", one.columns)
             for one in filter(None, (self.before, self.after))
@@ -166,7 +169,10 @@ def _is_spelled_out(type_: ir.Type) -> bool:
 
 
 def _as_before(value: Any, type_: ir.Type) -> Any:
-    """Return a value with the kinds of numbers that an old type has, as far as they are equal."""
+    """Convert the numbers in `value` to those of the old `type_`, such as 1.0 back to 1.
+
+    A number stays as it is if the conversion would change its value.
+    """
     match without_none(type_):
         case ir.TupleOf(items) if isinstance(value, tuple) and len(value) == len(items):
             return tuple(map(_as_before, value, items))

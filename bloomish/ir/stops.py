@@ -31,7 +31,10 @@ def stopping_place(rule: ir.Rule) -> int | None:
 
 
 def with_head(rule: ir.Rule, head: str) -> ir.Rule:
-    """Return a rule whose head has a new name, and the same readers."""
+    """Return `rule` with its head renamed, also in its `StopAfter`.
+
+    The new head must have the same readers as the old one.
+    """
     stopping_place(rule)
     stop_after = rule.stop_after and replace(rule.stop_after, head=head)
     return replace(rule, head=head, stop_after=stop_after)

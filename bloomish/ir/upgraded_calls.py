@@ -47,7 +47,7 @@ def misread_calls(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
 
 def misread_state(old: ir.Program, new: ir.Program, has_keys: bool) -> Iterator[str]:
-    """Yield how the work that is due, and the answers to given keys, would change their meaning."""
+    """Yield how an upgrade would change the meaning of due rows, or of remembered answers."""
     if (services := services_of(old, new)) is None:
         return
     yield from _renamed_tasks(*services)
@@ -80,7 +80,7 @@ def _shifted(name: str, old: Columns, new: Columns) -> Iterator[str]:
 
 
 def _by_place(old: Columns, new: Columns, kind: str, owner: str) -> Iterator[str]:
-    """Yield the places that have another name, or whose values have another meaning."""
+    """Compare old and new columns by position, and yield each change of a name or a meaning."""
     names = former_names(old, new)
     if problems := [*moved([one.name for one in old], names, kind, owner)]:
         yield from problems

@@ -18,7 +18,7 @@ FIXED, UP, DOWN, UNKNOWN = Direction
 
 
 def either(one: Direction, two: Direction) -> Direction:
-    """Return the direction of a value that rises and falls with both of its parts."""
+    """Return the direction of a value that is monotone in two parts, given their directions."""
     return Direction(one | two)
 
 

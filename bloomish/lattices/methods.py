@@ -227,7 +227,7 @@ def _map_of_both(k: ir.Type, v: ir.Type) -> ir.Type:
 
 
 def _known(compare: Callable[[Any, Any], bool]) -> Function:
-    """Return a comparison that is false if one side is a bottom."""
+    """Wrap a comparison so that it is false if either side is None, the lattice's bottom."""
     return lambda a, n: a is not None and n is not None and compare(a, n)
 
 

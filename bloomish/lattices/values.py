@@ -277,7 +277,7 @@ def are_simple(values: Sequence[Any]) -> bool:
 
 
 def _columns(rows: Sequence[Any]) -> list[Sequence[Any]]:
-    """Return the columns of tuples that have one length, and nothing for other values."""
+    """Transpose `rows` into columns if all are tuples of the same length; otherwise return []."""
     is_table = {*map(type, rows)} == {tuple} and len({*map(len, rows)}) == 1
     return [*zip(*rows, strict=True)] if is_table else []
 

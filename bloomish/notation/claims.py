@@ -116,7 +116,8 @@ class Observed:
 
     name: str
     kind: ir.Kind
-    """Staged rows count as a table, and the rows of lost disks as an input."""
+    """The kind under which the claims see the rows.  The view "staged" counts as a table, and the
+    view "lost" as an input."""
     sources: Mapping[str, str]
     view: View
     is_input: bool
@@ -271,7 +272,7 @@ def _mistakes(claims: CompiledClaims, roles: Mapping[str, Any]) -> Iterator[Prog
 
 
 def _behind(program: ir.Program, name: str) -> list[str]:
-    """Return a collection, and all from which rules derive it."""
+    """Return the collection `name`, and all collections from which it is derived."""
     found = [name]
     for head in found:
         read = (atom.collection for r in program.rules if r.head == head for atom in atoms_of(r))

@@ -49,7 +49,7 @@ def source_of(cls: type[Any]) -> str:
 
 
 def _remembered(cls: type[Any]) -> ir.Class:
-    """Return what a program remembers of a class that it is written in."""
+    """Return the `ir.Class` that records a class's source, bases, docstring and position."""
     return ir.Class(
         source_of(cls), tuple(map(source_of, _bases(cls))), _doc(cls), scope_of(cls).span
     )

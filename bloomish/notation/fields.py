@@ -29,7 +29,7 @@ def names_fields(rule: ir.Rule) -> bool:
 
 
 def with_places(rule: ir.Rule, declarations: ir.Program, records: Records) -> ir.Rule:
-    """Return the rule with a place and a type for each name of a field."""
+    """Return the rule with each field name, as in `line.qty`, replaced by its index and type."""
     order_body(rule)  # only bound variables have types
     checker = _Checker(Schema(declarations), records)
     types = checker.rule(rule)

@@ -41,7 +41,7 @@ def inside_claims(what: str) -> scope.Scope:
 
 
 def chain_carrier(type_: ir.Type) -> ir.Type | None:
-    """Return the plain type of a lattice's values if any two of them compare, else None."""
+    """Return the plain type of a totally ordered lattice's values; None for any other type."""
     match type_:
         case ir.Lattice("Max" | "Min", (inner,)) if not isinstance(inner, ir.Lattice):
             return inner
@@ -181,7 +181,7 @@ class Guidance:
     calls: Mapping[str, Called] = field(default_factory=dict)
     opaque: frozenset[ir.Type] = frozenset()
     arbitrary: Mapping[str, frozenset[str]] = field(default_factory=dict)
-    """The names of collections, for each role."""
+    """Maps each role to the collections whose rules the prover ignores: see `arbitrary()`."""
 
 
 def guidance_of(

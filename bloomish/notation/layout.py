@@ -60,7 +60,7 @@ class Layout:
     owners: dict[str, str]
 
     def owner(self, name: str) -> str:
-        """Return the source of the class that a rule names before a collection."""
+        """Return the source of the class `Owner` by which rules refer to `Owner.name`."""
         return self.owners.get(name) or self.owners[name.partition(".")[0]]
 
 
@@ -111,7 +111,7 @@ def _name(cls: ir.Class) -> str:
 
 
 def _with_roles(module: ir.Module, rosters: Mapping[str, str]) -> ir.Module:
-    """Return the module with the roles that its rosters list now."""
+    """Return `module` with its roles updated from `rosters`, which maps rosters to roles."""
     program = find(module.source) or ir.Program("", (), ())
     names = {f"{module.path}.{c.name}": c.role for c in program.collections if c.kind == "roster"}
     roles = {role: rosters[name] for name, role in names.items() if name in rosters}
@@ -130,7 +130,7 @@ def _embedded(modules: Iterable[ir.Module]) -> ir.Program:
 
 
 def _inherited(program: ir.Program, own: frozenset[str], known: set[Item]) -> dict[str, set[Item]]:
-    """Return the base classes that can be imported, and what each brings; the nearest first."""
+    """Map each base class that can be imported to the items that it provides, the nearest first."""
     found: dict[str, set[Item]] = {}
     for cls in reversed(program.classes[:-1]):
         base = None if python_module(cls.source) in own else find(cls.source)
@@ -214,7 +214,10 @@ class _Placing:
 
 
 def _extended(promised: Sequence[ir.Guard], part: Part) -> list[ir.Guard]:
-    """Return the promises of modules that a class must repeat to cover its own rules."""
+    """Return the `protocol(...)` promises of embedded modules that a class must repeat.
+
+    A class repeats a promise to extend it to its own rules under the module's path.
+    """
     rules = [item for item in part.items if isinstance(item, ir.Rule)]
     found: dict[str, ir.Guard] = {}
     for guard in sorted(promised, key=lambda guard: len(guard.ordered + guard.regained)):

@@ -28,14 +28,14 @@ class Names(Writer):
 
     def __init__(self, layouts: Sequence[Layout], sources: Mapping[str, str]) -> None:
         self.imports: dict[str, dict[str, str]] = {}
-        """Module -> name there -> name in this file."""
+        """Maps each module to its imported names: from the name there to the name in this file."""
         self.attributes: dict[str, str] = {}
         """For a collection whose name is no Python identifier: the attribute that it is assigned
         to."""
         self.records: dict[tuple[str, str], str] = {}
-        """Name and text of a record or an Enum -> its class in this file."""
+        """Maps the name and text of a record or an Enum to the name of its class in this file."""
         self.sources = sources
-        """Function or lattice -> where it is found."""
+        """Maps the name of each function or lattice to the place from which it is imported."""
         self.taken = {name for layout in layouts for name in _names(layout)} | sources.keys()
         rules = [rule for layout in layouts for rule in _rules(layout)]
         words = _words(rules)
@@ -52,13 +52,13 @@ class Names(Writer):
         return self.variables[name]
 
     def word(self, name: str) -> str:
-        """Name something of the language, or a lattice of the user; import it."""
+        """Import a name of the language, or a user's lattice, and return its name in this file."""
         if name in bloomish.LANGUAGE or name in _INTERNAL:
             return self.imported(_INTERNAL.get(name, "bloomish"), name)
         return self.function(name)
 
     def function(self, name: str) -> str:
-        """Name a function of the user, which may be called like a word of the language."""
+        """Import a user's function under its own name, even if the language has that name too."""
         module, _, qualified = self.sources[name].partition(":")
         self.imports.setdefault(module, {})[qualified.partition(".")[0]] = name
         return name
@@ -99,7 +99,7 @@ class Names(Writer):
         return f"{name}({', '.join(map(self.type, type_.args))})" if type_.args else name
 
     def python(self, name: str) -> str:
-        """Name a class of Python's library, or `UTC`; import it."""
+        """Import `UTC` or a class of Python's library, and return its name in this file."""
         return self.imported(module_of(name), name)
 
     def _plain(self, type_: ir.Plain) -> str:
@@ -120,7 +120,10 @@ class Names(Writer):
         return self._declared(type_.record, self.imported("typing", "NamedTuple"), body)
 
     def _declared(self, name: str, base: str, body: str) -> str:
-        """Name the class of a record or an Enum; write it, unless the same is there already."""
+        """Return the class name for a record or an Enum.
+
+        Write the class, unless the file has it.
+        """
         key = (name, f"({base}):{body}")
         if key not in self.records:
             known = _identifier(name)
@@ -175,7 +178,7 @@ def _variables(rules: Iterable[ir.Rule]) -> list[str]:
 
 
 def _words(rules: Iterable[ir.Rule]) -> set[str]:
-    """Return the names of the language that rules use as they are."""
+    """Return the names of the language, such as `field` or `count`, that these rules use."""
     words: set[str] = set()
     for part in (part for rule in rules for part in walk(rule)):
         match part:
@@ -213,7 +216,7 @@ def _is_word(name: str) -> bool:
 
 
 def _identifier(name: str) -> str:
-    """Return a Python name near to this one."""
+    """Return a valid Python identifier that is as close as possible to `name`."""
     plain = re.sub(r"\W", "_", name)
     if not plain or plain[0].isdigit():
         plain = f"v{plain}"

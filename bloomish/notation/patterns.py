@@ -142,7 +142,7 @@ def _pattern(
 def _type_of_pairs(
     source: ir.Expr, pair: ir.TupleExpr, rule: ir.Rule, collections: Mapping[str, ir.Collection]
 ) -> ir.TupleOf:
-    """Return the type of the items of a list that `each` splits into pairs, with a position."""
+    """Return the item type of the list of pairs `source`, which `each` matches with `pair`."""
     for atom in filter(is_positive, rule.body):
         for arg, column in zip(atom.args, collections[atom.collection].columns, strict=True):
             item = getattr(column.type, "of", None)

@@ -54,12 +54,12 @@ class _File(Names):
         """The Python modules of the printed programs.  The file contains their classes."""
         self.blocks: list[str] = []
         self.classes: dict[str, str] = {}
-        """Name of a class in this file -> its text."""
+        """Maps the name of each class in this file to its text."""
         self.options: list[str] = []
         """Keyword arguments of the class that is being written."""
         self.layouts: dict[ir.Program, Layout] = {}
         self.sources: dict[str, str] = {}
-        """Function or lattice -> where it is found."""
+        """Maps the name of each function or lattice to the place from which it is imported."""
         for program in programs:
             self._lay_out(program)
         super().__init__(list(self.layouts.values()), self.sources)
@@ -126,7 +126,7 @@ class _File(Names):
         return references[source]
 
     def _bind(self, part: Part) -> str:
-        """Write a class, unless the same is there already; return its name in this file."""
+        """Write a class, unless the file has an equal one.  Return its name in this file."""
         name, number = part.name, 1
         while True:
             text = self._class(part, name)
@@ -331,7 +331,7 @@ def _span(part: Part, item: str | Item) -> ir.Span:
 
 
 def _between(last: ir.Span, span: ir.Span) -> tuple[list[str], bool]:
-    """Return the comment above a statement, and whether the text has a gap since the last one."""
+    """Return the comment above a statement, and whether a blank line separates it from `last`."""
     if not span.line or (last.file, last.line) == (span.file, span.line):
         return [], False
     lines = [line.strip() for line in linecache.getlines(span.file)[: span.line - 1]]

@@ -126,7 +126,7 @@ def _types(program: ir.Program, given: Mapping[Place, ir.Type]) -> Types:
 
 
 def _values(number: int, rule: ir.Rule) -> Iterator[tuple[Place, int, ir.HeadArg | ir.Each]]:
-    """Yield what stands in each column, and what is assigned to each variable."""
+    """Yield `(place, rule index, value)` for each value that a rule gives a column or variable."""
     for collection, args in _atoms(rule):
         for column, arg in enumerate(args):
             if not isinstance(arg, ir.Wild):

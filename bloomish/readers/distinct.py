@@ -14,6 +14,9 @@ from bloomish import ir
 def over_distinct(
     rule: ir.Rule, row: tuple[ir.Expr, ...], helper: str, origin: str
 ) -> list[ir.Rule]:
-    """Let a rule aggregate the different values of some variables, which a helper collects."""
+    """Split a rule in two, so that it aggregates over the distinct values of `row`.
+
+    The first rule collects these values in the collection `helper`, and the second aggregates them.
+    """
     rows = replace(rule, name=helper, head=helper, args=row, op="<=", origin=origin)
     return [rows, replace(rule, body=(ir.Atom(helper, row, span=rule.span),))]

@@ -116,7 +116,7 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
 def _by_role(
     nodes: Sequence[str], declared: Sequence[str], cluster: str
 ) -> dict[str, tuple[str, ...]]:
-    """Return the nodes of each role, which their names begin with."""
+    """Group `nodes` by role.  A node's name begins with that of its role, as in `replica-0`."""
     found: dict[str, list[str]] = {role: [] for role in declared}
     for node in nodes:
         fitting = [role for role in declared if node == role or node.startswith(f"{role}-")]

@@ -12,8 +12,7 @@ class TargetSpec:
     """A TARGET and the coordination to insert into it.
 
     `mechanism` forces one of "paxos", "2pc", "seal" and "fifo"; "" lets the analysis choose.
-    `shards` is
-    the number of logs that share the commands by key.
+    `shards` is the number of logs that share the commands by key.
     """
 
     text: str

@@ -163,7 +163,7 @@ class Transactions:
         return self.claim.home | home
 
     def _to_roles(self, name: str, fan_out: FanOut) -> bool:
-        """Return whether broadcasts reach several roles that may refuse them or change state."""
+        """Return whether a trigger broadcasts to several roles that may refuse or change state."""
         roles = {
             role
             for role, message in broadcasts(self.system.program(name), fan_out).items()

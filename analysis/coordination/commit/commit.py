@@ -69,7 +69,7 @@ def insert_transactions(
     log: LogKind = "paxos",
     proved: bool = True,
 ) -> Inserted:
-    """Insert atomic commit for these points: they lie in a transaction, or the user forces one.
+    """Insert atomic commit for points of order that need it, or for which the user forces it.
 
     If `log` is "contract", the result is explored state by state.  Then participants remember what
     was delivered, so that schedules with different decisions stay different states.
@@ -94,7 +94,7 @@ def insert_transactions(
         if uncut and system.nodes[uncut].kind == "periodic":
             why = by_a_timer(system.nodes[uncut].collection.name, "voted on")
         return _refused(before, points, why)
-    while True:  # until no rule meets both committed and other rows
+    while True:  # repeat until no rule reads both committed and uncommitted rows
         home = transactions.at_home(entries)
         work = _Work(before, system, sorted(entries), home, log == "contract")
         if work.refused:
@@ -134,7 +134,7 @@ class _Work:
     home: frozenset[Place]
     """The triggers that are submitted by their receiver, not by their sender."""
     remembering: bool
-    """Participants never forget what was delivered."""
+    """Whether participants keep the record of each delivered part for ever."""
 
     def __post_init__(self) -> None:
         self.path = free_path(self.before, "commit")
@@ -172,7 +172,7 @@ class _Work:
         return kind != "channel" or node in self.system.external or (role, node) in self.home
 
     def _parts(self, fan_out: FanOut) -> FanOut:
-        """Leave out the broadcasts to roles that take no part.  They are sent as before.
+        """Return `fan_out` without its broadcasts to non-participants, which are sent as before.
 
         The coordinator aborts every transaction that has a part for such a role.
         """
@@ -331,7 +331,10 @@ class _Work:
         return insert(deployed, role, collections, rules, ORIGIN)
 
     def _submit(self, deployed: CompiledCluster, role: str) -> CompiledCluster:
-        """Let a role submit transactions, if its rules send parts of them or some arrive there."""
+        """Add the rules with which a role submits transactions.
+
+        A role needs them if it sends parts of transactions, or if parts arrive there.
+        """
         submissions = Submissions(self.path, self.locks)
         program = role_of(deployed, role).program
         sent: set[str] = set()

@@ -78,7 +78,7 @@ class Effects:
 
     @cached_property
     def deciding(self) -> tuple[ir.Rule, ...]:
-        """Return the rules that change tables, and those of the views between them and messages."""
+        """Return the rules that change a table because of a message, and those of `views`."""
         return tuple(
             rule
             for rule in self.program.rules
@@ -124,7 +124,7 @@ class Effects:
 
     @cached_property
     def watched(self) -> frozenset[str]:
-        """Return the state that guards look at, and all that it is derived from."""
+        """Return the collections that guards read, and all collections that feed them."""
         graph = nx.DiGraph()
         graph.add_nodes_from(self.kinds)
         for rule in self.program.rules:
@@ -143,7 +143,7 @@ class Effects:
         return any(map(self._has_guard, self._with_rules_behind(rule)))
 
     def _with_rules_behind(self, rule: ir.Rule) -> tuple[ir.Rule, ...]:
-        """Return a rule, and the rules that bring the rows of messages to it."""
+        """Return `rule`, and the rules of the views through which messages reach it."""
         return (rule, *(r for r in self._rules_behind(rule) if self.reads(r, self.of_messages)))
 
     def _rules_behind(self, rule: ir.Rule) -> Iterable[ir.Rule]:
@@ -190,7 +190,7 @@ class Effects:
 
     @cached_property
     def _stored_columns(self) -> set[tuple[str, int]]:
-        """Return the columns in which the views of messages hold values of the node's state."""
+        """Return the `(view, column index)` pairs that hold values from the node's stored state."""
         rules = [rule for rule in self.program.rules if rule.head in self.views]
         columns: set[tuple[str, int]] = set()
         again = True

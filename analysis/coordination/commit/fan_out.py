@@ -34,7 +34,7 @@ class FanOut:
     trigger: str
     messages: tuple[Message, ...]
     for_one_tick: bool
-    """The trigger is gone after its tick."""
+    """Whether the trigger's row lasts for one tick only."""
 
 
 def fan_outs(role: str, program: ir.Program, wires: Collection[str]) -> Iterator[FanOut]:
@@ -121,7 +121,7 @@ def _address(message: Message, kinds: dict[str, ir.Kind]) -> object:
 
 
 def _by_columns(expr: ir.HeadArg, columns: dict[str, object]) -> object:
-    """Return an expression with the numbers of the trigger's columns in place of variables."""
+    """Return `expr` with each variable replaced by the index of its column in the trigger."""
     names = [part.name for part in walk(expr) if isinstance(part, ir.Var)]
     if isinstance(expr, ir.Var):
         return columns.get(expr.name, expr.name)

@@ -52,7 +52,7 @@ class Submissions:
         self._add(filled(templates.Gathered, self.path, {**names, "submit": box}))
 
     def arriving(self, entry: ir.Collection) -> None:
-        """Submit what comes from outside as a transaction for the node that it reaches."""
+        """Submit each row from outside the cluster as a transaction for the node that got it."""
         self._fill(templates.Arrived, entry, {"entry": entry.name})
 
     @staticmethod

@@ -189,7 +189,10 @@ class Trial:
         return "_".join(filter(None, (self.prefix, what, name.replace(".", "_"))))
 
     def _declared(self, name: str, own: ir.Collection) -> ir.Collection:
-        """Return a view with the columns of a collection, whose keys hold for each ticket."""
+        """Declare the trial copy of `own`: a view with the same columns, and a ticket before them.
+
+        Keys apply within each ticket.
+        """
         columns = keeping_rows_apart(own.columns) if own.name in self.entries else own.columns
         merges = any(isinstance(column.type, ir.Lattice) for column in columns)
         if not merges and name in (self._name(own.name, op) for op in ("<-", "<~")):
@@ -242,7 +245,7 @@ class Trial:
 
 
 def _may_conflict(collection: ir.Collection) -> bool:
-    """Return whether two rows of a collection can have one key and different values."""
+    """Return whether two rows of a collection can have the same key and different values."""
     plain = [one for one in collection.columns if not isinstance(one.type, ir.Lattice)]
     has_key = len(plain) < len(collection.columns) or any(column.key for column in plain)
     return has_key and not all(column.key for column in plain)

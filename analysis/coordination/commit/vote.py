@@ -122,7 +122,7 @@ class Voting:
     # ------------------------------------------------------------- the user's rules, tried
 
     def _try_view(self, view: str, effects: Effects) -> None:
-        """State a view once more, as it would be if the part had been committed."""
+        """Add a copy of a view, with the rows that it would have if the part were committed."""
         declared = next(c for c in self.program.collections if c.name == view)
         head = self._of("tried", view)
         merges = any(isinstance(column.type, ir.Lattice) for column in declared.columns)
@@ -137,7 +137,10 @@ class Voting:
                 self._try(rule, head, rule.args, effects)
 
     def _try(self, rule: ir.Rule, head: str, args: Sequence[ir.HeadArg], effects: Effects) -> None:
-        """Add `head(ticket, part, args)`: the body of a rule holds for a part to be voted on."""
+        """Add a copy of `rule` that reads the part being voted on instead of a real message.
+
+        The copy derives `head(ticket, part, *args)`.
+        """
         ticket, part = _free_variables(rule)
         body: list[ir.Literal] = []
         for literal in rule.body:
@@ -171,7 +174,7 @@ class Voting:
 
 
 def _free_variables(rule: ir.Rule) -> tuple[ir.Var, ir.Var]:
-    """Return variables for the ticket and the part that a rule does not use itself."""
+    """Return two variables that `rule` does not use: one for the ticket, and one for the part."""
     used = variables_of(rule)
     ticket, part = "ticket_", "part_"
     while ticket in used:

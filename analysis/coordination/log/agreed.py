@@ -30,12 +30,12 @@ from bloomish.notation.cluster import CompiledCluster
 
 DRAW = "bloomish.programs.draws:agreed_draw"
 BEAT = 1.0
-"""The seconds between two commands that only bring the time."""
+"""The interval, in seconds, of the heartbeat commands that only advance the agreed time."""
 
 
 @dataclass(frozen=True, slots=True)
 class Agreement:
-    """The rules of a role that get agreed values, by name."""
+    """The names of a role's rules whose `now()` and `random()` take their values from the log."""
 
     rules: tuple[str, ...] = ()
     prefix: str = ""
@@ -145,7 +145,10 @@ def _agreeing(
     columns: Mapping[str, Sequence[ir.Column]],
     addressed: set[str],
 ) -> ir.Rule:
-    """Return a rule with agreed values.  `addressed` are the views that begin with `here`."""
+    """Return `rule` with `now()` and `random()` replaced by values from the log.
+
+    `addressed` names the views whose first column is `here`.
+    """
     time, seed = (next(unused_variables(rule, stem)) for stem in ("time", "seed"))
     unnamed = unused_variables(rule, "other")
     values: dict[ir.Expr, ir.Expr] = {ir.Now(): time}
@@ -160,8 +163,8 @@ def _agreeing(
                 body[number] = part = replace(part, items=_named(part.items, unnamed))
                 match += part.items
             elif is_positive(part):
-                # Each row gets its own number, even if it differs from another only where the atom
-                # has `_`.
+                # Name each `_`, so that two rows get different random numbers even if they differ
+                # only in an ignored column.
                 args = list(part.args)
                 for place, column in enumerate(columns[part.collection]):
                     if not isinstance(column.type, ir.Lattice) and (

@@ -31,7 +31,7 @@ class Root:
     label: str
     node: str
     items: Mapping[int, ir.Expr]
-    """Column -> the item of the command that it holds."""
+    """Maps the index of a column to the item of the command that the column holds."""
 
 
 def roots_of(after: Inference, log: str) -> Iterable[Root]:
@@ -58,7 +58,10 @@ def roots_of(after: Inference, log: str) -> Iterable[Root]:
 
 
 class Effects:
-    """What the commands of the kinds in `shared` cause at a replica."""
+    """Finds the rules and rows that commands trigger at a replica.
+
+    `shared` names the kinds of commands to look at.
+    """
 
     def __init__(
         self, after: Inference, role: str, path: str, roots: Sequence[Root], shared: Iterable[str]
@@ -66,14 +69,14 @@ class Effects:
         self.system, self.modes, self.role, self.path = after.system, after.modes, role, path
         self.roots, self.shared = roots, frozenset(shared)
         self.kinds: dict[str, frozenset[str]] = {}
-        """A collection with rows of commands -> the kinds of commands that cause them."""
+        """Maps each collection that commands fill to the kinds of commands that fill it."""
         for root in roots:
             self.kinds[root.node] = self.kinds.get(root.node, NONE) | {root.label}
         self._follow()
         self.units = self._deciding([unit for unit in self.system.units if self._counts(unit)])
-        """The rules that decide about the effects."""
+        """The rules that determine the effects of the commands."""
         self.items = {node: self._columns(node) for node in self.kinds}
-        """A collection with rows of commands -> the columns that follow from the command alone."""
+        """Maps each collection in `kinds` to its columns that depend on the command alone."""
         self._derive()
 
     @cached_property
@@ -115,7 +118,7 @@ class Effects:
         return NONE.union(*(self.kinds.get(use.node, NONE) for use in unit.positives))
 
     def _counts(self, unit: Unit) -> bool:
-        """Return whether a rule decides about the effects of commands that share ticks."""
+        """Return whether a rule helps to determine the effects of the commands in `shared`."""
         node = self.system.nodes[unit.head]
         if unit.role != self.role or node.kind in MONITORS:
             return False
@@ -135,7 +138,7 @@ class Effects:
         return SEQ in modes or unit.head in self.kinds
 
     def _deciding(self, units: Sequence[Unit]) -> list[Unit]:
-        """Return the rules, except those that fill a view which none of the rules reads.
+        """Return `units` without the rules that fill a view which none of `units` reads.
 
         The rules of such a view stay if it has a key, because a key conflict would make the tick
         fail.
@@ -158,7 +161,7 @@ class Effects:
         return set(range(len(self.system.nodes[node].columns)))
 
     def _derive(self) -> None:
-        """Keep the columns that follow from the command in every row."""
+        """Narrow `items` to the columns that every rule fills from the command alone."""
         again = True
         while again:
             again = False
@@ -174,7 +177,7 @@ class Effects:
         return [use for use in unit.positives if use.node in self.kinds]
 
     def state(self, unit: Unit) -> list[tuple[str, Sequence[ir.HeadArg]]]:
-        """Return the tables and views that a rule reads or changes, with the arguments there."""
+        """Return `(collection, arguments)` for each table or view that a rule reads or changes."""
         sides: list[tuple[str, Sequence[ir.HeadArg]]] = [
             (use.node, use.atom.args)
             for use in unit.uses
@@ -185,7 +188,7 @@ class Effects:
         return sides
 
     def leaves(self, unit: Unit) -> bool:
-        """Return whether a rule derives messages or results, and no rows that stay here."""
+        """Return whether a rule's rows leave the node as messages or results."""
         if unit.op == "<~" or unit.head in self.boxes:
             return True
         return self.system.nodes[unit.head].kind == "output" and not self.system.is_live(unit.head)

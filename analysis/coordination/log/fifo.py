@@ -24,7 +24,7 @@ PRICE = Price(
 
 
 def queues_of(system: System, role: str) -> list[str]:
-    """Return the paths of the orders that each node of a role keeps for itself."""
+    """Return the paths of a role's local queues, in which each node orders its own arrivals."""
     return [one.scope for one in system.program(role).guards if LOCAL_ORDER in one.by]
 
 
@@ -47,7 +47,7 @@ def senders_behind(system: System, orders: Iterable[str], channel: str) -> list[
 
 
 def sharing_an_order(system: System, role: str, entries: Collection[str]) -> dict[str, str]:
-    """Return the other FIFO channels that would overtake some entries, each with the reason.
+    """Return the other FIFO channels that could overtake `entries`, each with the reason.
 
     All FIFO channels between two nodes share one order.  So if one of them passes through a log or
     a queue, all must.

@@ -35,7 +35,7 @@ from bloomish.ir.walk import variables_of
 
 
 class Unknown(Exception):
-    """It is unknown what commands of these kinds touch, so they must be applied alone."""
+    """The keys of some kinds of commands cannot be found, so each must get a tick of its own."""
 
     def __init__(self, labels: Iterable[str]) -> None:
         self.labels = frozenset(labels)
@@ -71,9 +71,10 @@ def keys_of_commands(after: Inference, role: str, path: str) -> dict[str, frozen
 
 
 def _needed(keys: Mapping[str, frozenset[Key]]) -> dict[str, frozenset[Key]]:
-    """Drop the keys of several values if one of these values is always a key by itself.
+    """Drop the compound keys that are redundant, because one of their values is also a key.
 
-    Then two commands with a common long key have this short one in common, too.
+    For example, `(account, day)` adds nothing to the key `account`: two commands that share the
+    first key also share the second.
     """
     implied = {
         length
@@ -98,7 +99,7 @@ class _Keys:
     def __init__(self, effects: Effects) -> None:
         self.effects = effects
         self.places: dict[str, set[int]] = {}
-        """A table or view -> the columns that may be its key."""
+        """Maps each table or view to the columns that are still candidates for its key."""
         self.found: dict[str, set[Key]] = {label: set() for label in effects.shared}
         self.seen: set[tuple[str, Key]] = set()
 
@@ -125,7 +126,10 @@ class _Keys:
         return Unknown(self.effects.causes(unit) or self.effects.shared)
 
     def _allow(self, unit: Unit) -> None:
-        """Check what a rule may do at all, and which columns of its tables can be keys."""
+        """Raise `Unknown` if a rule keeps commands from sharing a tick.
+
+        Otherwise note the candidate key columns of its tables.
+        """
         if unit.head in self.effects.kinds and not self.effects.causes(unit):
             # This rule adds rows without any command.  They would take effect in every tick, so the
             # number of ticks would matter.
@@ -145,7 +149,7 @@ class _Keys:
                 self.places[node] = possible - set(declared.lattices)
 
     def _choose(self) -> None:
-        """Choose the key columns: all that are possible, or one if views depend on the table."""
+        """Choose the key columns of each table: all candidates, or only one if a view reads it."""
         self._narrow()
         viewed = [
             n
@@ -233,7 +237,7 @@ class _Keys:
         )
 
     def _demand(self, unit: Unit, values: Sequence[ir.HeadArg]) -> None:
-        """Make these values in a rule a key of the commands that prompt it."""
+        """Add `values`, from a rule, as a key of the commands that trigger this rule."""
         self._demand_key(unit, Key(tuple(v for v in values if not isinstance(v, ir.Aggregate))))
 
     def _demand_key(self, unit: Unit, key: Key) -> None:

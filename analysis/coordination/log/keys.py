@@ -1,4 +1,4 @@
-"""The columns that can split a log into several: see `shard.py` for the condition."""
+"""The columns by which a log can be sharded.  `shard.py` says when a column qualifies."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from bloomish.analysis.coordination.log.shard import spread
 from bloomish.analysis.graph import System
 
 Places = Mapping[str, int]
-"""Collection -> the index of its key column."""
+"""Maps the name of a collection to the index of its key column."""
 
 
 @dataclass(frozen=True, slots=True)

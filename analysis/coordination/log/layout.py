@@ -34,7 +34,7 @@ class Layout:
     kind: OneOf["one node", "shards", "replicas", "replicas and shards"]
     why: str = ""
     sender: str = ""
-    """For replicas: the role of one node that sends all rows that change their tables, if any."""
+    """For replicas: the single-node role that sends all rows that change their tables, or ""."""
 
 
 def layout_of(inference: Inference, role: str, entries: Sequence[str]) -> Layout:

@@ -104,9 +104,9 @@ class LogOptions:
 
     kind: LogKind = "paxos"
     shards: int = 1
-    """How many logs share the work of a role, if its rules keep to one key."""
+    """The number of logs that share a role's work, if none of its rules combines two keys."""
     proved: bool = True
-    """Whether a missing proof counts, also if no race is known."""
+    """Whether to order every rule that lacks a proof.  If False, only known races count."""
     agreed: bool = False
     """Whether `now()` and `random()` behind a log get agreed values."""
     forced: Mechanism | None = None
@@ -150,7 +150,7 @@ def insert_logs(
 
 
 def _in_local_orders(inference: Inference, goals: Mapping[str, Sequence[Unit]]) -> tuple[str, ...]:
-    """Return the collections that are behind a local order, or are about to get one.
+    """Return the collections that a node's local queue feeds, or will feed once it is inserted.
 
     `goals` has the rules of each role that need an order.
     """
@@ -192,7 +192,11 @@ def _by_role(
 
 
 def _joins(inference: Inference, unit: Unit) -> list[Unit]:
-    """Return the joins in other roles that may miss rows which a rule reads; else the rule."""
+    """Return the rules that need an order so that `unit` misses no row.
+
+    These are the joins in other roles that feed `unit` and may miss rows.  If there are none, the
+    result is `[unit]`.
+    """
     system = inference.system
     partial = {one.unit.id for one in inference.conclusions if one.mode is PART}
     queue, elsewhere = [unit], []
@@ -262,7 +266,7 @@ class _Ordering:
             entry: f"{nearest(system, entry, goals).rule.name} depends on its order"
             for entry in cut.entries
         }
-        while True:  # until no rule meets both ordered and unordered rows
+        while True:  # repeat until no rule reads both ordered and unordered rows
             reasons = reasons | sharing_an_order(system, role, reasons)
             trial = self._tried(tuple(reasons))
             uncut = still_open(trial.after, [role], trial.unguarded)
@@ -337,7 +341,7 @@ class _Ordering:
         return log_for(system.sizes[self.role], self.options.kind)
 
     def _why_not_fifo(self, trial: _Trial) -> str:
-        """Return why FIFO channels cannot take the place of a shared log as asked for, or ""."""
+        """Return why FIFO channels cannot replace a shared log, as the user asked, or ""."""
         if self.options.forced != "local order" or trial.layout.kind in ("one node", "shards"):
             return ""
         if not trial.layout.sender:
@@ -447,7 +451,7 @@ class _Ordering:
         return self.inference.system.nodes[entry].collection.fifo
 
     def _why_whole(self, trial: _Trial) -> str:
-        """Return the rule that prevents shards, with the reason."""
+        """Return the rule that keeps the log from being sharded, and the reason, as text."""
         if not trial.log.outbox:
             return "each of its nodes has a queue of its own, and shares no log"
         if trial.agreed:
@@ -559,7 +563,7 @@ def _deliver(
     entries: Sequence[Entry],
     sending: Sending,
 ) -> CompiledCluster:
-    """Let the rules that read an entry read what the logs deliver of it."""
+    """Make the rules that read an entry read the rows that the logs deliver instead."""
     names = {e.collection.name: e.ordered(paths[0]) for e in entries}
     collections: list[ir.Collection] = []
     rules: list[ir.Rule] = []

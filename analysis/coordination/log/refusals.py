@@ -105,7 +105,7 @@ def _asks_the_clock(inference: Inference, point: Point, agreed: bool) -> str:
 
 
 def _unprompted_writer(inference: Inference, goals: Iterable[Unit]) -> Unit | None:
-    """Return a rule that writes to what the goals depend on without any message."""
+    """Return a rule that needs no message to change a table on which `goals` depend, or None."""
     system, modes = inference.system, inference.modes
     for goal in goals:
         cycle = system.components[system.component[goal.head]]

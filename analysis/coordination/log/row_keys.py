@@ -27,7 +27,7 @@ class Key:
 
 
 class Elsewhere(Exception):
-    """A value comes from other rows."""
+    """Raised if a value does not follow from the row alone, but needs other rows."""
 
 
 def column(place: int) -> ir.Var:
@@ -36,7 +36,7 @@ def column(place: int) -> ir.Var:
 
 
 def in_terms_of(key: Key, columns: Mapping[int, ir.HeadArg]) -> Key:
-    """Return the key of a row with other expressions in place of its columns."""
+    """Return `key` with each column variable replaced by its expression in `columns`."""
     values = {column(place): value for place, value in columns.items()}
 
     def change(part: ir.Expr) -> ir.Expr | None:
@@ -69,7 +69,7 @@ def of_row(
         return columns.get(part) or elements[part]
 
     def element(part: ir.Var) -> Mapping[ir.Expr, ir.Expr]:
-        """Add the range of a variable, and return the names of its elements."""
+        """Add the `each` that binds `part` to `ranges`, and return new names for its variables."""
         each = next((p for p in body if isinstance(p, ir.Each) and part in p.items), None)
         if each is None:
             raise Elsewhere

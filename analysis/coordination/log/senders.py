@@ -56,7 +56,7 @@ class Entry:
     node: str
     collection: ir.Collection
     from_outside: bool
-    """No role of the cluster sends on this channel."""
+    """Whether the rows come from outside the cluster, because no role sends them."""
     key: tuple[int, ...] = ()
     """The columns whose values say which of several logs a row belongs to."""
 
@@ -89,10 +89,11 @@ class Sending:
     """The roles that submit commands.  The ordered role itself needs no outbox, because its log's
     module has one."""
     forms: dict[str, set[str]] = field(default_factory=dict)
-    """Entry -> the forms of its commands: "" for all replicas, `FOR_SOME`."""
+    """Maps each entry to the forms of its commands: "" if a command is for all replicas, and
+    `FOR_SOME` if it names its receivers."""
     forwarded: list[tuple[Entry, Entry, Forwarded]] = field(default_factory=list)
-    """Triples: an entry, a second entry whose commands also bring the first one's rows, and the
-    rule that used to send these rows."""
+    """Triples `(entry, trigger, rule)`.  `rule` used to send the rows of `entry`.  The replicas now
+    derive these rows from the commands of the entry `trigger`."""
 
 
 def send_to_logs(
@@ -158,7 +159,10 @@ def roster_of_all(program: ir.Program, rule: ir.Rule, role: str) -> ir.Atom | No
 
 
 class _Submitter:
-    """One role whose rules send to the ordered role, or that rows from outside reach."""
+    """Rewrites one role that submits commands.
+
+    The role sends to the ordered role, or gets rows from outside the cluster.
+    """
 
     def __init__(
         self,
@@ -236,7 +240,7 @@ class _Submitter:
         return (r for r in self.program.rules if r.op == "<~" and r.head in own)
 
     def _submit_instead(self, entry: Entry, rule: ir.Rule) -> None:
-        """Submit what a rule sends; the rule itself stays only if other roles get its rows too."""
+        """Submit a rule's rows to the log.  Keep the rule only if another role reads them too."""
         self.changed[rule.name] = [rule] if self._read_elsewhere(entry) else []
         if self._is_forwarded(entry, rule):
             return
@@ -258,7 +262,10 @@ class _Submitter:
     def _fill(
         self, template: type[Program], entry: Entry, box: str, names: Mapping[str, str]
     ) -> None:
-        """Add a template's rules, once for each log; `box` takes the commands."""
+        """Add a template's rules once for each log.
+
+        `box` names the log's collection for commands.
+        """
         for_some = template in (templates.ArrivedForOne, templates.SubmittedForSome)
         form = FOR_SOME if for_some else ""
         self.sending.forms.setdefault(entry.collection.name, set()).add(form)

@@ -84,7 +84,7 @@ def _flickers(after: Inference, unit: Unit) -> bool:
 
 
 def _is_worked_off(after: Inference, node: str) -> bool:
-    """Return whether a collection shows rows of a queue, which then loses them.
+    """Return whether the rows of `node` come from a queue, and are then deleted from that queue.
 
     Only commands add rows to a queue, so it is empty in the end.
     """
@@ -202,7 +202,7 @@ def _waiting(
 
 
 def _unless_in(removing: ir.Program, added: Sequence[str]) -> ir.Program:
-    """Return the template for a deletion, changed to ignore rows that the same tick adds again."""
+    """Return the template for a deletion, changed to skip rows that the same tick adds again."""
     (rule,) = removing.rules
     absent = (replace(atoms_of(rule)[0], collection=name, negated=True) for name in added)
     return replace(removing, rules=(replace(rule, body=(*rule.body, *absent)),))

@@ -18,12 +18,12 @@ from bloomish.checks.type_relations import ANY, plain
 from bloomish.ir.walk import atoms_of
 
 FREE = ("const", "roster")
-"""Collections that never change: rows of any key may be joined with them."""
+"""The kinds of collections that never change, so that rows of any key may be joined with them."""
 Side = tuple[str, tuple[ir.HeadArg, ...]]
 CHECKS = ("invariant", "eventually")
-"""Collections for tests only, which may look at all keys."""
+"""The kinds of collections that exist only for tests, and so may read the rows of all keys."""
 ENDS = ("channel", "output", "invariant", "eventually")
-"""Collections whose rows no other rule of the role joins."""
+"""The kinds of collections whose rows no other rule of the role joins."""
 
 
 def key_columns(program: ir.Program, entries: Iterable[str]) -> Mapping[str, int]:
@@ -99,7 +99,10 @@ class _Keys:
         return frozenset(reached)
 
     def obstacle(self, start: str, column: int) -> str:
-        """Find all key columns that follow from one.  Return what prevents that, or ""."""
+        """Take `column` of `start` as the key, and find the key column of the other collections.
+
+        Return why that fails, or "" if it succeeds.
+        """
         self.keys[start] = column
         again = True
         while again:
@@ -125,7 +128,10 @@ class _Keys:
         return ""
 
     def _misfit(self, rule: ir.Rule) -> str:
-        """Return how a rule mixes keys, or "".  Learn more key columns from it."""
+        """Return how a rule combines different keys, or "".
+
+        Also record the key columns that follow from the rule.
+        """
         atoms = [atom for atom in atoms_of(rule) if atom.collection in self.cluster]
         leaves = rule.head not in self.cluster
         totals = any(isinstance(arg, ir.Aggregate) for arg in rule.args)

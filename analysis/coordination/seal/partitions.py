@@ -1,4 +1,4 @@
-"""In which parts each stream ends: job by job, or as a whole.
+"""Decides whether each stream ends in parts, such as job by job, or only as a whole.
 
 Smaller parts are better, because an answer about one job need not wait for the others.  But
 
@@ -35,7 +35,10 @@ def partition(
     questions: Iterable[WaitingRule],
     coarse: Set[str] = frozenset(),
 ) -> None:
-    """Set `part` of every stream, never to a column named in `coarse`."""
+    """Choose the columns that divide each stream into parts, and store them in its `part`.
+
+    The columns named in `coarse` are never chosen.
+    """
     asked: dict[str, frozenset[int]] = {}
     for question in questions:
         for node, columns in question.streams.items():
@@ -95,7 +98,7 @@ def _prefer_declared(system: System, stream: Stream) -> None:
 
 
 def _follow(streams: Mapping[str, Stream]) -> None:
-    """Let each stream end in the parts of the channels whose rows it is made of."""
+    """Give each stream the same parts as the channels from which its rows are derived."""
     for stream in streams.values():
         for end in stream.ends:
             for node in end.channels:
@@ -106,7 +109,10 @@ def _follow(streams: Mapping[str, Stream]) -> None:
 
 
 def _agree_by_role(streams: Mapping[str, Stream]) -> None:
-    """Let streams end as wholes if the clients of a role would have to end different parts."""
+    """Make a role's streams end only as a whole if they are divided into different parts.
+
+    The clients of a role have only one way to end all its streams.
+    """
     for role, parts in _parts_by_role(streams).items():
         for stream in streams.values():
             if len(parts) > 1 and any(end.role == role and end.inputs for end in stream.ends):
@@ -114,7 +120,7 @@ def _agree_by_role(streams: Mapping[str, Stream]) -> None:
 
 
 def _parts_by_role(streams: Mapping[str, Stream]) -> dict[str, set[tuple[ir.Column, ...]]]:
-    """Return the different parts that the clients of each role would have to end."""
+    """Map each role to the sets of columns by which its clients would have to end streams."""
     parts: dict[str, set[tuple[ir.Column, ...]]] = {}
     for stream in streams.values():
         for end in stream.ends:

@@ -1,4 +1,4 @@
-"""What a plan says about seals: who waits for whom, at what price, and what stops."""
+"""Describes seals in a plan: who waits for whom, the cost, and what stops if a node is down."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from bloomish.analysis.coordination.splice import role_of
 
 
 def insertions(splice: Splice, questions: Sequence[WaitingRule]) -> Iterator[Insertion]:
-    """Yield one insertion for each role that has a question."""
+    """Yield one insertion for each role that has a rule which waits for a seal."""
     plan = _Plan(splice)
     for role in dict.fromkeys(question.unit.role for question in questions):
         yield plan.insertion(role, [q for q in questions if q.unit.role == role])

@@ -52,11 +52,12 @@ class SealedStream:
     row: tuple[ir.Column, ...]
     """The module's other columns."""
     order: tuple[int, ...]
-    """The stream's index of each column of `part` and `row`, except for the column `WHOLE`."""
+    """For each column of `part` and `row`, its index in the stream.  The column `WHOLE` is left
+    out."""
 
     @property
     def rows(self) -> str:
-        """Return the collection that a question reads."""
+        """Return the collection with the stream's rows, which the waiting rules read."""
         return f"{self.path}.{'arrived' if self.is_channel else 'kept'}"
 
     @property
@@ -84,7 +85,7 @@ class Splice:
         self.streams: dict[str, SealedStream] = {}
         self.collections: dict[str, list[ir.Collection]] = {}
         self.rules: dict[str, list[ir.Rule]] = {}
-        """Role -> rules between its program and the modules."""
+        """Maps each role to the new rules that connect its program with the seal modules."""
         self.signals: dict[str, str] = {}
         """Role -> the input that its clients use to end streams."""
         self.kept: dict[tuple[str, str], str] = {}
@@ -201,7 +202,10 @@ class Splice:
         self._put(role, merged(role_of(self.deployed, role).program, inner))
 
     def _tell(self, role: str, sealed: SealedStream, roles: Iterable[str], known: str) -> None:
-        """Tell a module the nodes of these roles: who sends, who receives, or who takes part."""
+        """Fill the module's collection `known` with all nodes of `roles`.
+
+        It lists the senders, the receivers, or the peers of a stream.
+        """
         for other in roles:
             names = {
                 "nodes": f"{sealed.path}.{other}_nodes",
@@ -213,7 +217,7 @@ class Splice:
         return self.system.nodes[node].collection.wire
 
     def _move_assumptions(self) -> None:
-        """Let what the program assumes about a channel hold for the module's channel instead."""
+        """Move each `assume` about a sealed channel to the channel of its seal module."""
         for node, sealed in self.streams.items():
             if not sealed.is_channel:
                 continue
@@ -302,7 +306,7 @@ class Splice:
     def _complete(
         self, stream: Stream, end: End, columns: Sequence[ir.Column]
     ) -> Iterator[tuple[str, Sequence[int]]]:
-        """Yield what must be complete before a sender has finished a part.
+        """Yield the collections that must be complete before a sender has finished a part.
 
         Each collection comes with the indices that the part's columns have in it.
         """
@@ -327,7 +331,7 @@ class Splice:
     # --------------------------------------------------------------------- rules
 
     def _keep(self, role: str) -> None:
-        """Keep the rows of the events that ask a question, until the answer is there."""
+        """Store the events that trigger a waiting rule, until that rule can answer them."""
         for question in self.questions:
             if question.unit.role != role:
                 continue
@@ -383,7 +387,10 @@ class Splice:
     def _reading(
         self, role: str, rule: ir.Rule, needed: set[str], question: WaitingRule | None
     ) -> ir.Rule:
-        """Return a rule as it reads sealed streams; a question waits until they are complete."""
+        """Rewrite a rule to read the seal modules instead of the streams.
+
+        With `question`, the rule also waits until the streams are complete.
+        """
         body: list[ir.Literal] = []
         for part in rule.body:
             if isinstance(part, ir.Atom):
@@ -428,7 +435,7 @@ class Splice:
             yield ir.Atom(complete, tuple(columns[of] for _, of in contract.columns))
 
     def _sending(self, role: str, rule: ir.Rule, counts: dict[str, int]) -> ir.Rule:
-        """Return a sending rule as it sends through the stream's module."""
+        """Rewrite a rule that sends on a sealed channel, so that it sends through the module."""
         sealed = self.streams.get(self.system.id(role, rule.head))
         if sealed is None or not sealed.is_channel or rule.op != "<~":
             return rule

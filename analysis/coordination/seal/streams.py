@@ -111,7 +111,8 @@ class WaitingRule:
     point: Point
     unit: Unit
     streams: dict[str, dict[int, ir.Expr]] = field(default_factory=dict)
-    """Stream -> its columns whose values the rule knows, with the variables that hold them."""
+    """Maps each stream to the columns whose values the rule knows: from the index of the column to
+    the variable that holds its value."""
     sealed: dict[str, dict[int, ir.Expr]] = field(default_factory=dict)
     """Like `streams`, for collections that a module has sealed already."""
     rules: dict[int, Unit] = field(default_factory=dict)
@@ -148,7 +149,10 @@ class Survey:
     # -------------------------------------------------------------- questions
 
     def question(self, point: Point) -> WaitingRule:
-        """Return what a point asks; raise Unsealable if no seal can answer it."""
+        """Return the rule of a point with the streams that it must wait for.
+
+        Raise Unsealable if no seal can settle the point.
+        """
         unit = self.system.stated(point.role, point.rule)[0]
         if point.kind not in KINDS:
             joined = point.kind == PointKind.UNGUARDED_JOIN.value and self.system.shrinking(unit)
@@ -186,7 +190,11 @@ class Survey:
         occurrences: dict[str, list[Leaf]],
         asking: list[Use],
     ) -> None:
-        """Add what one atom of a question depends on: streams, or an event that asks."""
+        """Record the streams that the atom `use` depends on, in `occurrences`.
+
+        If the atom is an event that triggers the rule, such as a request, add it to `asking`
+        instead.
+        """
         ground = self.walk.question(question.unit, (use,))
         strict = [leaf for leaf in ground.leaves if leaf.strict]
         if use.node in self.contracts.by_complete:
@@ -256,7 +264,7 @@ class Survey:
             )
 
     def _passing(self, unit: Unit, question: WaitingRule, asking: list[Use]) -> Iterator[Use]:
-        """Yield the asking atoms whose rows are gone before the seal comes."""
+        """Yield the atoms in `asking` whose rows are gone by the time the stream is sealed."""
         for use in asking:
             mode = self.modes[use.node]
             if mode is CONST or mode in LASTING:
@@ -287,7 +295,7 @@ class Survey:
     # ---------------------------------------------------------------- streams
 
     def stream(self, node: str, behind: tuple[str, ...] = ()) -> Stream:
-        """Return who feeds a stream and what ends it; raise Unsealable if nothing can.
+        """Return a stream with its senders and their ends.  Raise Unsealable if it cannot end.
 
         `behind` has the streams that depend on this one.  It serves to detect cycles.
         """
@@ -327,9 +335,10 @@ class Survey:
         return Stream(node, ends, senders, is_cycle=is_cycle)
 
     def _in_a_cycle(self, end: End, node: str, behind: tuple[str, ...]) -> End:
-        """Return the end of a sender in a cycle of messages.
+        """Return the `End` of a sender that is part of a cycle of messages.
 
-        Its inputs must be complete first.  A later row would set the messages going again.
+        The sender's inputs must be complete first, because a later input row would start the cycle
+        again.
         """
         for name in end.inputs:
             self.stream(name, behind)
@@ -337,7 +346,7 @@ class Survey:
         return replace(end, inputs=(), channels=(*others, *end.inputs), columns=())
 
     def _end(self, unit: Unit, behind: tuple[str, ...]) -> End:
-        """Return what ends the rows of one sending rule."""
+        """Return the condition under which one sending rule has sent its last row."""
         name = self.name(unit.head)
         where = f"{unit.role} cannot say when it has sent its last `{name}`"
         conclusion = self.by_unit[unit.id]

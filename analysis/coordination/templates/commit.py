@@ -61,7 +61,7 @@ class Trigger(Transactions):
 
 
 class Arrived(Transactions):
-    """What comes from outside the cluster is a transaction of one part, for the node it reached."""
+    """A row from outside the cluster becomes a one-part transaction for the node that got it."""
 
     entry = scratch(to=Address, row=Any)
 
@@ -113,7 +113,7 @@ class OverwritesTwice(Transactions):
 
 
 class GuardsClash(Transactions):
-    """Veto two parts with one lock whose guards both read more than the row that they overwrite."""
+    """Veto two parts with the same lock if both guards read more than the overwritten row."""
 
     guarded = scratch(ticket=Ticket, part=Any)
 

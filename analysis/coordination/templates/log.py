@@ -48,7 +48,7 @@ class Log(Program):
 
 
 class Submitted(Log):
-    """What was sent to every replica is one command; `sent` has the rows of the user's rule."""
+    """A row that was sent to every replica becomes one command.  `sent` has these rows."""
 
     sent = scratch(row=Any)
 
@@ -56,7 +56,7 @@ class Submitted(Log):
 
 
 class SubmittedForSome(Log):
-    """What was sent to some replicas is one command, which names them."""
+    """A row that was sent to some replicas becomes one command, which names these replicas."""
 
     sent = scratch(node=Address, row=Any)
     sent_to = scratch(nodes=Any, row=Any)
@@ -66,7 +66,7 @@ class SubmittedForSome(Log):
 
 
 class Arrived(Log):
-    """What comes from outside the cluster is submitted for all, by the node that it reached."""
+    """A node that gets a row from outside the cluster submits it as a command for all replicas."""
 
     entry = scratch(to=Address, row=Any)
 
@@ -74,7 +74,7 @@ class Arrived(Log):
 
 
 class ArrivedForOne(Log):
-    """A row of an input is for the node that it was given to."""
+    """A row of an input becomes a command only for the node that got the row."""
 
     entry = scratch(row=Any)
 
@@ -118,7 +118,7 @@ class DeliveredToSome(Log):
 
 
 class SeenByAll(Log):
-    """Every replica sees the commands for others, if it has to act on them as well."""
+    """Lets a replica see the commands for other replicas, if it must act on them as well."""
 
     seen = scratch(origin=Address, to=Address, row=Any)  # rows of `entry` and the node they are for
 
@@ -208,7 +208,7 @@ class Copying(Log):
 
 
 class Adding(Log):
-    """A rule will add the rows of `next` to the table `state`, which lacks one of them."""
+    """The log waits while a rule is about to add a new row, from `next`, to the table `state`."""
 
     changing = scratch(yes=bool)
     next = scratch(row=Any)
@@ -218,7 +218,7 @@ class Adding(Log):
 
 
 class Removing(Log):
-    """A rule will remove the rows of `next` from the table `state`, which has one of them."""
+    """The log waits while a rule is about to remove a row, in `next`, from the table `state`."""
 
     changing = scratch(yes=bool)
     next = scratch(row=Any)

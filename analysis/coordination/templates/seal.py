@@ -10,7 +10,7 @@ part, row = variables("part row")
 
 
 class Ended(Program):
-    """A client says that it has no more rows for a part; this is never forgotten."""
+    """Stores for ever that a client has said that it has no more rows for a part."""
 
     end = input(part=Any)
     over = table(part=Any, durable=True)
@@ -19,7 +19,7 @@ class Ended(Program):
 
 
 class Given(Program):
-    """What a client gives is kept by a module, which refuses rows for parts that have ended."""
+    """Passes a client's rows to the seal module, which refuses rows for parts that have ended."""
 
     entry = scratch(part=Any, row=Any)
     give = scratch(part=Any, row=Any)

@@ -40,7 +40,7 @@ def add_keys(out: Builder, service: Written) -> None:
 
 
 def touch(out: Builder, operation: str, keys: Iterable[Origin]) -> None:
-    """Let the calls of an operation touch these keys, and their ids."""
+    """Tell the log that each call of an operation touches `keys`, and the call's own id."""
     entering = atom(serving("entering_call"), _COMMAND, CALL, ir.Const(operation), ARGUMENTS)
     values: dict[tuple[ir.Each, ...], list[ir.Expr]] = {(): [CALL]}
     for key in keys:

@@ -31,7 +31,7 @@ def serving(name: str) -> str:
 
 
 def fresh(stem: str, count: int) -> tuple[ir.Var, ...]:
-    """Return variables for a rule that has none of the user's."""
+    """Return `count` variables `stem0`, `stem1`, ... for a rule without variables of the user."""
     return tuple(ir.Var(f"{stem}{number}") for number in range(count))
 
 
@@ -51,12 +51,12 @@ def test(op: str, left: ir.Expr, right: ir.Expr) -> ir.Condition:
 
 
 def unpacked(value: ir.Expr, columns: Sequence[ir.Column], start: int = 0) -> tuple[ir.Field, ...]:
-    """Return the items of a tuple that holds a row, from the place `start` on."""
+    """Return expressions that read `columns` from the tuple `value`, from index `start` on."""
     return tuple(ir.Field(value, start + place, one.type) for place, one in enumerate(columns))
 
 
 def unkeyed(columns: Iterable[ir.Column]) -> tuple[ir.Column, ...]:
-    """Return columns in which no two rows conflict."""
+    """Return `columns` without their keys, so that no two rows conflict."""
     return tuple(ir.Column(one.name, one.type) for one in columns)
 
 

@@ -101,7 +101,7 @@ class Calls:
     # --- refusals
 
     def _refuse(self) -> None:
-        """Run the `refuse` rules in order.  A rule that cannot fail joins the stage before it."""
+        """Add the `refuse` rules, in order.  Only a rule that can fail starts a new stage."""
         head = part(self._operation.name, REFUSE)
         rules = [*self._own_refusals(head), *(rule for rule in self._rules if rule.head == head)]
         columns = (ir.Column("rank", INT), ir.Column("reason", STR))
@@ -121,7 +121,7 @@ class Calls:
             self._next_stage(refused)
 
     def _own_refusals(self, head: str) -> list[ir.Rule]:
-        """Return the `refuse` rules that a service has without stating them."""
+        """Return the implicit `refuse` rules: a timer is not due, or a new key is already taken."""
         name, service = self._operation.name, self._service
         row, id_ = fresh("v", len(self._parameters)), ir.Var("id")
         call = atom(name, *row)

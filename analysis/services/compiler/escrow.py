@@ -14,7 +14,7 @@ from bloomish.ir.service import Written
 
 
 def with_escrow(program: ir.Program, operations: AbstractSet[str]) -> ir.Program:
-    """Return a compiled service that knows its operations of the class escrow."""
+    """Return a compiled service with the facts that mark `operations` as of the class escrow."""
     assert program.service is not None
     names = tuple(sorted(operations))
     facts = [ir.Facts(serving("escrowed"), tuple((name,) for name in names))] if names else []
@@ -31,7 +31,10 @@ def escrowed(service: Written, operations: AbstractSet[str]) -> frozenset[str]:
 def add_spending(
     out: Builder, writes: Iterable[Writes], counters: AbstractSet[str], early: bool
 ) -> None:
-    """Report what the calls of an operation take from these counters, early or in the log."""
+    """Add the rules that report how much each call takes from the escrow counters.
+
+    `early` says whether the calls are answered early, or run in the log.
+    """
     for one in writes:
         if one.table in counters:
             amount, left, body = one.lowered()

@@ -61,9 +61,10 @@ def _parents_first(service: Written) -> list[str]:
 
 
 def _shape(columns: Sequence[ir.Column]) -> list[object]:
-    """Return a description of the columns that an upgrade cannot change without changing rows.
+    """Return the names, keys and types of a table's columns.
 
-    It includes renames by which two columns exchange their names.
+    An upgrade that changes this description also changes the rows.  The result also lists the
+    renames by which two columns swap their names.
     """
     names = {one.name for one in columns}
     swaps = [(one.name, one.was) for one in columns if one.was in names]

@@ -102,7 +102,7 @@ def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.
 
 
 def externals_of(source: Compiled, protocol: type) -> Externals:
-    """Return the Python that the replicas of a service call."""
+    """Return the Python functions and lattices that the replicas of a service use."""
     called = {one._decl.name: one.__wrapped__ for one in (*PAGING, has_an_untyped_set)}
     functions = {**called, **compiled(protocol).externals.functions, **source.externals.functions}
     return Externals(functions, source.externals.lattices)
@@ -196,7 +196,10 @@ def _row_type(collection: ir.Collection) -> ir.TupleOf:
 def add_facts(
     out: Builder, service: Written, free: AbstractSet[str], kinds: Mapping[str, str] | None = None
 ) -> None:
-    """Tell the protocol the operations, their classes, and how long it remembers ids."""
+    """Add the facts that describe the service to the protocol.
+
+    They include the operations, their classes, and how long the ids of calls are remembered.
+    """
     kinds = {name: one.kind for name, one in service.operations.items()} | dict(kinds or {})
     text = to_json(_meaning(service.program), spans=False) + repr(sorted(free))
     out.state("version", (blake2b(text.encode(), digest_size=4).hexdigest(),))
@@ -222,7 +225,7 @@ def add_facts(
 
 
 def add_snapshots(out: Builder, service: Written, protocol: type) -> None:
-    """Let the snapshots of the log carry the base."""
+    """Add the rules that save the service's tables in the log's snapshots, and restore them."""
     parts, saved = ir.Var("parts"), ir.Var("saved")
     for table in (*service.tables, *map(serving, base_tables(protocol))):
         columns = out.collections[table].columns

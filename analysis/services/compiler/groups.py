@@ -115,7 +115,7 @@ def _of_group(program: ir.Program, partition: ir.Partition, keys: Partitioning) 
 
 
 class _Copies(State):
-    """The state that a commit reads: copies of some tables, and the others of its group."""
+    """The state that a commit reads: copies of some tables, and its own group's other tables."""
 
     def __init__(self, copies: Mapping[str, str]) -> None:
         self._copies = copies
@@ -215,7 +215,7 @@ class _Compiler:
             self.out.rule(head, call, *tests, atom(rows.table, *row))
 
     def scan(self, name: str) -> None:
-        """Let the leader find the rows of a timer or a task that are due under its group's keys."""
+        """Add the rule that finds the due rows of a timer or task whose keys are in this group."""
         due, path = part(name, DUE), self.keys.due[name]
         row, body = all_rows(self.reader(f"scan.{name}", LOCAL), due, due)
         key: ir.Expr = row.items[path[0]] if path else ir.Const(())

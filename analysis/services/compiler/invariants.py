@@ -23,7 +23,10 @@ from bloomish.ir.walk import atoms_of
 def new_violations(
     invariant: str, before: Reader, after: Reader, *guard: ir.Literal
 ) -> Iterator[list[ir.Literal]]:
-    """Yield bodies that bind `v0`, `v1`, ... to the new rows of the calls that pass `guard`."""
+    """Yield rule bodies that find the violations of an invariant which a call would add.
+
+    Each body binds `v0`, `v1`, ... to a violating row, for the calls that pass `guard`.
+    """
     views = before.views
     parts = [views]
     if before.service.service.partition is not None and not views.cycle(invariant):
@@ -37,7 +40,10 @@ def new_violations(
 
 
 class _Violations:
-    """An invariant after the calls of one operation, for the calls that pass `guard`."""
+    """Finds the rows that an invariant gains through the calls of one operation.
+
+    Only the calls that pass `guard` count.
+    """
 
     def __init__(self, before: Reader, after: Reader, *guard: ir.Literal) -> None:
         self._before, self._after, self._guard = before, after, guard
@@ -83,7 +89,10 @@ class _Violations:
                 yield from ((rule, seed) for seed in self._seeds(literal, gains != literal.negated))
 
     def _seeds(self, literal: ir.Atom, gains: bool) -> Iterator[ir.Atom]:
-        """Yield atoms such that each row that a collection gains, or loses, matches one of them."""
+        """Yield atoms that match each row which the collection of `literal` gains.
+
+        If `gains` is False, they match each row which it loses.
+        """
         name = literal.collection
         if self._views.is_view(name):
             places = [] if self._views.cycle(name) else self._views.identity(name)
@@ -120,7 +129,7 @@ class _Violations:
     def _changes_of(
         self, view: str, places: list[int], directions: tuple[bool, ...]
     ) -> Iterator[tuple[list[ir.HeadArg], list[ir.Literal], ir.Rule | None]]:
-        """Yield the values, the body and the source of each rule that finds changed rows."""
+        """Yield `(head values, body, user's rule)` for each rule that finds changed rows."""
         if not places:
             for table in sorted(self._service.tables_below(view) & self._after.changes.keys()):
                 changes = self._after.changes[table]

@@ -28,7 +28,7 @@ from bloomish.programs.serving.functions import (
 
 START, LAST = ir.Var("start__"), ir.Var("last__")
 PAGE = (ir.Column(START.name, ANY), ir.Column(LAST.name, ANY))
-"""The parameters that a query with pages gets."""
+"""The two parameters that are added to a paged query: see the top of this file."""
 PAGING = (page_row_is_beyond, page_prefix_between, page_row_follows)
 """The functions that pages need.  A replica may still run older rules that call the last
 function."""

@@ -40,7 +40,7 @@ def _timed(expr: ir.Expr) -> ir.Expr | None:
 
 
 def _with_known(literal: ir.Literal, known: set[str]) -> ir.Literal:
-    """Return an atom with `_` for each expression that has no value yet."""
+    """Return an atom with `_` for each computed argument that needs a variable not in `known`."""
     if not is_positive(literal):
         return literal
     args = (
@@ -56,7 +56,10 @@ def head_of(rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
 
 
 def _within_a_call(arg: ir.HeadArg) -> ir.HeadArg:
-    """Let `index` rank the rows of each call apart.  For other aggregates, the head does that."""
+    """Make an `index` aggregate rank the rows of each call separately.
+
+    Other aggregates need no change, because the call's id in the head already groups them.
+    """
     if not isinstance(arg, ir.Aggregate) or arg.name != "index":
         return arg
     if arg.by is None:
@@ -155,7 +158,10 @@ class Reader:
         )
 
     def _given(self, literal: ir.Atom, before: list[ir.Literal], known: set[str]) -> list[int]:
-        """Return the columns of an atom whose values select the rows to compute."""
+        """Return the columns of an atom whose values are known before it is read.
+
+        Only the rows with these values need to be computed.
+        """
         name = literal.collection
         columns = self.service.collections[name].columns
         if self.views.is_view(name):
@@ -210,7 +216,10 @@ class Reader:
         return copies[view]
 
     def _demand(self, wanted: Scratch, args: Sequence[ir.HeadArg]) -> ir.Atom:
-        """Return an atom that gives the wanted values to some arguments, also inside tuples."""
+        """Return an atom that binds `args` to the values in the scratch `wanted`.
+
+        If an argument is a tuple, each of its items is bound.
+        """
         if not any(isinstance(arg, ir.TupleExpr) for arg in args):
             return wanted(CALL, *args)
         row, columns = fresh("v", len(args)), self.out.collections[wanted.name].columns[1:]

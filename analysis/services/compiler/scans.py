@@ -48,7 +48,11 @@ def lost_ties(service: Written, operation: ir.Operation) -> Iterator[str]:
 
 
 def _skipping_ties(service: Written, operation: ir.Operation, rule: ir.Rule) -> ir.Expr | None:
-    """Return the test by which an `answer` rule begins after a value that several rows may have."""
+    """Return the test in an `answer` rule that makes its pages skip tied rows, or None.
+
+    An example is `time > after`, if `after` is an argument and several rows may have the same
+    `time`.
+    """
     by = rule.args[[one.name for one in service.collections[rule.head].columns].index(operation.by)]
     if one_row_per_key(service, replace(rule, args=(by, *rule.args)), 1):
         return None

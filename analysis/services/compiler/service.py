@@ -120,7 +120,7 @@ class _Compiler:
         )
 
     def scan(self, name: str) -> None:
-        """Let the leader find the rows of a timer or a task that are due in the base."""
+        """Add the rule with which the leader finds the due rows of a timer or a task."""
         due = part(name, DUE)
         row, body = all_rows(self.reader(self.base, f"scan.{name}", LOCAL), due, due)
         self.out.rule(atom(serving("due"), ir.Const(name), row), *body)
@@ -134,7 +134,10 @@ class _Compiler:
 
 
 def all_rows(reader: Reader, call: str, name: str) -> tuple[ir.TupleExpr, list[ir.Literal]]:
-    """Return a row of a view, and a body that binds it for a call of the protocol."""
+    """Return a tuple of variables, and a rule body that binds it to each row of the view `name`.
+
+    The body runs when the protocol makes the internal call `call`.
+    """
     row = fresh("v", len(reader.service.collections[name].columns))
     start = atom(f"{LOCAL}.call", CALL, ir.Const(call), WILD)
     return ir.TupleExpr(row), reader.body(ir.Rule("", "", (), "<=", (atom(name, *row),)), start)

@@ -55,7 +55,7 @@ class Changes:
 
 
 def packed_write(table: str, kind: Write, values: Sequence[ir.Expr]) -> ir.TupleExpr:
-    """Return a write as a pending call keeps it.
+    """Return the tuple in which a pending call stores one write.
 
     A drop has only the key.  A set has the key, the place of one column, and its value.
     """
@@ -99,9 +99,10 @@ def replaces_rows(rules: Iterable[ir.Rule], table: str) -> bool:
 def with_cells(
     out: Builder, path: str, tag: ir.Expr, rows: Scratch, size: int, cells: Mapping[int, Scratch]
 ) -> Scratch:
-    """Return the rows with new values in some columns.
+    """Return a scratch that has `rows` with some of their columns set to new values.
 
-    All rows begin with the `tag`.  In `cells`, a key and the column's new value follow it.
+    `cells` maps the index of a column to a scratch of `(tag, *key, new value)` rows.  Each of
+    `rows` begins with `tag` too, and its key has `size` columns.
     """
     columns = out.collections[rows.name].columns
     row = fresh("v", len(columns) - 1)
@@ -122,7 +123,7 @@ def folded(
     path: str,
     marks: bool = False,
 ) -> Changes:
-    """Return what the numbered writes in the collection `writes` do to a table.
+    """Return the net changes that the numbered writes in the collection `writes` make to a table.
 
     With `marks`, the sets in the writes are marked: see `untyped.py`.
     """

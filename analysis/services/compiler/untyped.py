@@ -22,7 +22,7 @@ _MARK, _UNMARK, _AS_SENT = "with_set_marks", "without_set_marks", "as_log_receiv
 
 @once_per_program
 def may_store_untyped_sets(program: ir.Program) -> bool:
-    """Return whether a service has a source of sets, and a column of type `Any` in a table."""
+    """Return whether a service can produce a set, and has a table with a column of type `Any`."""
     tables = (one for one in program.collections if one.kind == "table")
     return may_have_sets(program) and any(
         ANY in leaves(column.type) for one in tables for column in one.columns
@@ -31,7 +31,7 @@ def may_store_untyped_sets(program: ir.Program) -> bool:
 
 @once_per_program
 def may_have_sets(program: ir.Program) -> bool:
-    """Return whether a service has a source of sets."""
+    """Return whether a service can produce a set anywhere."""
     types = [column.type for one in program.collections for column in one.columns]
     return bool(
         any(isinstance(leaf, ir.Lattice) for type_ in types for leaf in leaves(type_))
@@ -59,7 +59,7 @@ def marked(row: Sequence[ir.Expr], columns: Sequence[ir.Column]) -> tuple[ir.Exp
 
 
 def unmarked(whole: ir.Expr, columns: Sequence[ir.Column], start: int) -> tuple[ir.Expr, ...]:
-    """Return the row that `marked` was given, from the items of a tuple."""
+    """Undo `marked`: return the row that the tuple `whole` holds from index `start` on."""
 
     def restored(item: ir.Field) -> ir.Expr:
         return _typed(ir.Call(_UNMARK, (ir.Field(whole, item.place, ANY),)), item.type)

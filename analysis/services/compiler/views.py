@@ -42,7 +42,7 @@ def aggregates_of(rule: ir.Rule) -> set[str]:
 def comparisons(
     rule: ir.Rule, ops: Container[str] = ("<", "<=", ">", ">=")
 ) -> Iterator[tuple[ir.Expr, ir.Expr, ir.Expr]]:
-    """Yield each comparison that a rule requires: its lesser side, its greater side, and itself."""
+    """Yield `(lesser side, greater side, comparison)` for each comparison that a rule requires."""
     tests = (one.test for one in rule.body if isinstance(one, ir.Condition))
     for one in (one for whole in tests for one in conjuncts(whole)):
         if isinstance(one, ir.Binary) and one.op in ops:
@@ -79,7 +79,7 @@ class Views:
         self._rules = service.views
 
     def with_only(self, rule: ir.Rule) -> Views:
-        """Return the views in which the head of a rule has no other rule."""
+        """Return a copy of these views in which `rule` is the only rule for its head."""
         other = copy(self)
         other._rules, other._safe = self._rules | {rule.head: [rule]}, {}
         return other

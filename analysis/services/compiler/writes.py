@@ -38,8 +38,8 @@ from bloomish.programs.serving.functions import has_an_untyped_set
 
 Body = list[ir.Literal]
 LARGEST = 1 << 62
-"""No call moves a counter further beyond this bound, so the additions of free calls never
-overflow."""
+"""A call fails if it would move a counter beyond this bound, or further beyond it.  That leaves
+room, so that the additions of free calls never overflow."""
 LARGEST_EARLY_ADD = 1 << 31
 _EXCLUSIVE = (
     ("add", "drop"),
@@ -49,7 +49,7 @@ _EXCLUSIVE = (
     ("set", "put"),
     ("set", "insert"),
 )
-"""The writes that a call cannot both do to one key."""
+"""The pairs of writes that a call must not both make to the same key."""
 
 
 def beyond(value: ir.Expr, limit: int) -> ir.Condition:
@@ -102,7 +102,8 @@ class Writes:
         self.key = self._row[: self._size]
         self._made: dict[str, Scratch] = {}
         self._cells: dict[int, Scratch] = {}
-        """For the place of each column that is set: the keys, each with its new value."""
+        """Maps the index of each column that is set to a scratch with the keys and their new
+        values."""
         coming = [rule for rule in rules if rule.op != "<-"]
         self._has_one_value = len(coming) == 1 and _has_one_value(self._service, coming[0])
         for number, rule in enumerate(rules):
@@ -279,7 +280,7 @@ class Writes:
         return ir.Unary("-", amount), left, [added, test("<", amount, ir.Const(0)), sums]
 
     def packed(self, marks: bool) -> Iterator[tuple[ir.Expr, Body]]:
-        """Yield each write as a pending call keeps it, with the body that derives it.
+        """Yield each write as the tuple that a pending call stores, with the body that derives it.
 
         With `marks`, the sets in columns of `Any` survive a message.
         """

@@ -90,7 +90,7 @@ def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, l
 
 
 def _placed(rule: ir.Rule) -> ir.Rule:
-    """Where a rule's location or the receiver of its rows is unknown, let it be any node."""
+    """Bind a rule's location and its receiver to every node, if the body leaves them unbound."""
     bound = frozenset().union(*map(ranged, rule.body))
     first = next(one for one in rule.body if isinstance(one, ir.Atom))
     ends = (*first.args[:1], *(rule.args[:1] if rule.op == "<~" else ()))

@@ -20,7 +20,7 @@ from bloomish.readers.pydatalog.literals import ORIGIN, is_function, is_query, u
 from bloomish.readers.pydatalog.overriding import cycles_of, overriding
 
 Needed = Mapping[str, tuple[int, ...]]
-"""The columns of a relation whose values its callers must give."""
+"""Maps each relation to the columns whose values its callers must give."""
 
 
 def with_demand(
@@ -68,7 +68,7 @@ def with_demand(
 
 
 def _called(relation: str, args: Sequence[ir.Expr], span: ir.Span) -> list[ir.Literal]:
-    """Return the literals that read the calls of a relation into the arguments of a head."""
+    """Return literals that bind `args` to the values for which `relation` is called."""
     given = [ir.Var(f"given_{n}") if isinstance(x, ir.TupleExpr) else x for n, x in enumerate(args)]
     patterns = ((arg, whole) for arg, whole in zip(args, given, strict=True) if arg is not whole)
     tests = (one for arg, whole in patterns for one in unpacked(arg, whole, span))
@@ -88,7 +88,9 @@ def _runnable(body: Sequence[ir.Literal]) -> tuple[ir.Literal, ...]:
 
 
 def _loosen(rules: list[ir.Rule], calls: Iterable[int]) -> None:
-    """Make the `calls` that close a cycle through a negation ask for more values, to break it.
+    """Break each cycle through a negation by dropping atoms from the rules at the indices `calls`.
+
+    These rules then ask for more values than are needed.
 
     All calls of a relation share its rows. So in `f[X] + f[Y]` the second call would wait for the
     first, which waits for all calls if `f` negates something. `calls` has no recursive calls.
@@ -140,7 +142,10 @@ def _needed(rules: Sequence[ir.Rule]) -> Needed:
 
 
 def _offers(rules: Sequence[ir.Rule]) -> dict[tuple[str, int], int]:
-    """Say for each column whether all callers give a value (2), might (1), or do not (0)."""
+    """Map each `(relation, column)` to how surely its callers give it a value.
+
+    The result is 2 if all callers do, 1 if they might, and 0 if some caller does not.
+    """
     found: dict[tuple[str, int], int] = {}
     for rule in rules:
         bound = set[str]()

@@ -88,20 +88,23 @@ def no_value(line: int, keys: Any) -> bool:
 
 @function
 def running(rows: Any) -> frozenset[Any]:
-    """Return the keys and totals of `running_sum_`, whose rows end with keys and a value."""
+    """Compute `running_sum_`: pair the keys of each row with the sum of the values so far.
+
+    The last two items of a row are its keys and its value.
+    """
     totals = accumulate(row[-1] for row in rows)
     return frozenset(zip((row[-2] for row in rows), totals, strict=True))
 
 
 @function
 def last_items(rows: Any) -> Any:
-    """Return the value of `tuple_`, whose rows begin with what orders them."""
+    """Compute `tuple_`: the last item of each row.  The earlier items only order the rows."""
     return tuple(row[-1] for row in rows)
 
 
 @function
 def joined(rows: Any, separator: str) -> str:
-    """Return the value of `concat_`, whose rows begin with what orders them."""
+    """Compute `concat_`: join the last item of each row.  The earlier items only order the rows."""
     return separator.join(row[-1] for row in rows)
 
 

@@ -24,13 +24,14 @@ Body = tuple[ir.Literal, ...]
 
 @dataclass
 class Overriding:
-    """What the clauses of functions need, so that only one gives a value for a key."""
+    """The guards and helper rules which ensure that only one clause gives a function's value."""
 
     guards: dict[int, list[ir.Literal]] = field(default_factory=dict)
     """The guards to add to each rule, by the rule's index among all rules."""
     helpers: list[ir.Rule] = field(default_factory=list)
     alarms: list[tuple[ir.Atom, ir.Rule]] = field(default_factory=list)
-    """Rules that fail for a key, each with its function and that key."""
+    """The rules that make a tick fail where pyDatalog would fall back to an earlier clause.  Each
+    comes with an atom that names the function and the key."""
 
 
 def cycles_of(rules: Sequence[ir.Rule]) -> dict[str, set[str]]:
@@ -94,7 +95,7 @@ class _Applies:
         return reduce(lambda a, b: ir.Binary("and", a, b), tests) if tests else ir.Const(True)
 
     def at(self, keys: Sequence[ir.HeadArg], negated: bool) -> ir.Literal:
-        """Return the test for some keys."""
+        """Return a literal that holds if the clause applies to `keys`; with `negated`, if not."""
         given = tuple(one for one in keys if not isinstance(one, ir.Aggregate))
         if self.condition is None:
             assert self.helper is not None

@@ -56,26 +56,26 @@ class Builder:
     ctes: dict[str, SqlRelation] = field(default_factory=dict)
     taken: set[str] = field(default_factory=set)
     keys: dict[str, list[tuple[int, ...]]] = field(default_factory=dict)
-    """By collection: places of columns that identify a row."""
+    """Maps each collection to its keys, each as the indices of its columns."""
     clauses: dict[str, Clause] = field(default_factory=dict)
-    """By collection: the clause that it was made for."""
+    """Maps a helper collection to the SQL clause that it was made for."""
     choices: dict[str, Choice] = field(default_factory=dict)
     notes: dict[str, tuple[Clause, ...]] = field(default_factory=dict)
-    """By rule: the clauses whose result depends on chance or on a clock."""
+    """Maps each rule to its clauses whose result depends on chance or on a clock."""
     gaps: list[Clause] = field(default_factory=list)
     functions: dict[str, None] = field(default_factory=dict)
     """Functions that nothing is known about."""
     lookups: set[str] = field(default_factory=set)
-    """Collections that have exactly one row for each row that reads them. An atom on one is needed
-    only if its last column is used."""
+    """The collections in which each lookup finds exactly one row.  So an atom on such a collection
+    can be dropped unless its last column is used."""
     beliefs: set[str] = field(default_factory=set)
     """The names of helper atoms that only assert that some values identify a row.  They are removed
     from the final rules."""
     partitions: dict[str, int] = field(default_factory=dict)
-    """By the collection of a window: how many leading columns name the window's partition."""
+    """Maps the collection of a window to the number of leading columns that name its partition."""
     rules_of: dict[str, list[ir.Rule]] = field(default_factory=dict)
     labels: dict[ir.HeadArg, str] = field(default_factory=dict)
-    """By variable or computed column: its name in SQL."""
+    """Maps each variable or computed column to its name in SQL."""
     view: str = "query"
     span: ir.Span = field(default_factory=ir.Span)
     _ordinals: Counter[str] = field(default_factory=Counter)
@@ -87,7 +87,7 @@ class Builder:
         return replace(self, places=places, span=span, view=self.name(name), ctes={}, gaps=[])
 
     def table(self, name: str, node: exp.Expr) -> SqlRelation:
-        """Return what FROM means by a name: a query of WITH, a table or a view."""
+        """Return the relation that a name in FROM refers to: a WITH query, a table or a view."""
         return self.ctes.get(name) or self.find(name, node, self)
 
     # ---------------------------------------------------------------- refusals
@@ -97,7 +97,7 @@ class Builder:
         return refusal(self.places.of(node, *words), what, fix)
 
     def judged_only(self, node: exp.Expr, what: str, *words: str) -> None:
-        """Raise an error for a clause that has no rules, if the rules must be exact.
+        """Raise an error if the rules must be `exact`, because this clause cannot be translated.
 
         In `what`, {} stands for the text of the clause.
         """
@@ -248,7 +248,10 @@ class Builder:
             self.notes[rule.name] += tuple(dict.fromkeys(ties))
 
     def missing(self, given: Sequence[ir.HeadArg], needed: list[ir.Expr], body: Body) -> list[str]:
-        """Return the columns that would make an order unique, or nothing if no key says so."""
+        """Return the names of the columns to add to the order `given` so that it has no ties.
+
+        The result is empty if these columns cannot be named.
+        """
         added: list[ir.Expr] = []
         for atom in body:
             keys = self.keys.get(atom.collection, ()) if isinstance(atom, ir.Atom) else ()
@@ -267,7 +270,10 @@ class Builder:
         return self.labels.get(expr, "")
 
     def shown(self, exprs: Iterable[ir.Expr]) -> list[str]:
-        """Return the columns that some variables stand for, or nothing if one is no column."""
+        """Return the SQL column names of `exprs`, for a message.
+
+        Return [] if one of them is no column, or if there are more than three.
+        """
         labels = list(dict.fromkeys(map(self.label, exprs)))
         return labels if "" not in labels and len(labels) < 4 else []
 
@@ -314,7 +320,7 @@ class Builder:
         outer: Frame | None = None,
         kind: ir.Kind = "scratch",
     ) -> SqlRelation:
-        """Add a collection with the rows of a relation, and return how to read it."""
+        """Store the rows of a relation in a new collection, and return a relation that reads it."""
         cells = zip(*(row.values for row in relation.rows), strict=True)
         values = tuple(map(self._any_of, relation.names, cells))
         columns = [(n, one.column_type) for n, one in zip(relation.names, values, strict=True)]
@@ -361,7 +367,7 @@ class Builder:
         return found
 
     def read(self, relation: SqlRelation, alias: str, outer: Frame | None) -> list[Frame]:
-        """Return a frame with new variables for each way in which a relation gives a row."""
+        """Return a frame for each `Row` of a relation, with its variables renamed to new ones."""
         frames = []
         around = variables_in(outer.around()) if outer else frozenset()
         for row in relation.rows:
@@ -386,7 +392,7 @@ class Builder:
         return frames
 
     def one_frame(self, frames: Sequence[Frame], what: str) -> Frame:
-        """Return one frame that stands for several."""
+        """Merge several frames into one, which reads their rows from a new helper collection."""
         first = frames[0]
         if len(frames) == 1:
             return first

@@ -1,4 +1,4 @@
-"""Translates WHERE, ON and HAVING: the ways in which a condition is true.
+"""Translates the conditions in WHERE, ON and HAVING into literals of rules.
 
 `NOT` moves inwards first. So EXISTS and IN become literals, which the analysis can judge.
 """
@@ -34,7 +34,7 @@ def filtered(frames: Iterable[Frame], clause: exp.Expr | None, builder: Builder)
 
 
 def holds(node: exp.Expr, frame: Frame, builder: Builder, want: bool = True) -> list[Frame]:
-    """Return the frames in which a condition is true, or false as wanted. NULL is neither."""
+    """Return the frames in which a condition has the truth value `want`.  NULL has neither."""
     while isinstance(node, exp.Paren):
         node = node.this
     match node:
@@ -86,7 +86,10 @@ def _test(node: exp.Expr, frame: Frame, builder: Builder) -> ir.Expr:
 
 
 def equal(left: Value, right: Value, builder: Builder) -> ir.Expr | None:
-    """Return the test `left = right`, through which rules can join, or None if it needs more."""
+    """Return SQL's `left = right` as a test that rules can join on.
+
+    Return None if the rules must be exact and the two types differ.
+    """
     if NULL in (left.expr, right.expr):
         return ir.Const(False)
     if builder.exact and left.type != right.type and "Any" not in (left.type, right.type):

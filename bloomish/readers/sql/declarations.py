@@ -64,7 +64,10 @@ class Table:
 
 
 def created(found: Words) -> tuple[str, Words] | None:
-    """Return the name and the further words of CREATE TABLE with columns and without a query."""
+    """Split a CREATE TABLE with a column list into the table's name and the remaining words.
+
+    Return None for any other statement, such as CREATE TABLE ... AS SELECT.
+    """
     rest = after(without(after(found, "CREATE") or (), *_MODIFIERS), "TABLE", "SOURCE", "STREAM")
     name, rest = named(without(rest or (), *IF))
     starts = ("AS WITH", "AS (", "AS VALUES", "AS FROM", "SELECT")
@@ -76,7 +79,10 @@ def created(found: Words) -> tuple[str, Words] | None:
 
 
 def changed(found: Words) -> tuple[str, Words] | None:
-    """Return the name and the further words of ALTER TABLE, or the table of a unique index."""
+    """Split ALTER TABLE or CREATE UNIQUE INDEX into the table's name and the words after it.
+
+    Return None for other statements.
+    """
     if (rest := after(found, "ALTER TABLE", "ALTER VIEW", "ALTER MATERIALIZED VIEW")) is not None:
         return named(without(rest, *IF))
     if after(found, "CREATE UNIQUE") is not None and (on := position(found, "ON")):

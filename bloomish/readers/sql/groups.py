@@ -107,7 +107,7 @@ class Groups:
         return [len(one.body) for one in kept] == [len(self.rows.body)]
 
     def add(self, asked: Asked, clause: Clause | None, whole: bool) -> None:
-        """Let the frame read an aggregate over each group."""
+        """Add a collection that computes an aggregate for each group, and let the frame read it."""
         builder, shown = self.builder, self.shown.values()
         rows, ties = [], []
         type_: ir.PlainName = "Any"
@@ -162,7 +162,11 @@ def _within(asked: Asked, frame: Frame, builder: Builder) -> list[Frame]:
 def _aggregate(
     asked: Asked, keys: Sequence[ir.HeadArg], frame: Frame, builder: Builder
 ) -> tuple[ir.Aggregate, ir.PlainName, Clause | None]:
-    """Return an aggregate of our rules, its type, and what is nondeterministic about it."""
+    """Translate a SQL aggregate.
+
+    Return the `ir.Aggregate`, its type, and a clause that describes its ties, or None if ties
+    cannot change the result.
+    """
     if asked.argument is None or (asked.how == "count" and not asked.distinct):
         return ir.Aggregate("count"), "int", None
     argument, tie = value(asked.argument, frame, builder), None

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 TEMPLATE_SECONDS = 5
-"""Processor time for one template."""
+"""The limit on the processor time for rendering one template."""
 TEMPLATE_MEMORY = 1500 * 2**20
-"""Bytes for the process that renders templates."""
+"""The limit on the memory, in bytes, of the process that renders templates."""
 TEMPLATE_SIZE = 1_000_000
-"""Characters of SQL that one template gives."""
+"""The maximum number of characters of SQL that one template may produce."""
 BRACKETS = 100
 """The deepest nesting of brackets."""
 DEPTH = 500

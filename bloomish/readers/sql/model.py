@@ -45,7 +45,7 @@ class Value:
 
 @dataclass(frozen=True)
 class Row:
-    """One way in which a query gives rows."""
+    """One branch of a query, such as a side of a UNION: a rule body, and the values it gives."""
 
     body: Body
     values: tuple[Value, ...]
@@ -83,7 +83,7 @@ class SqlRelation:
 
 @dataclass
 class Frame:
-    """One way in which FROM gives a row, and what is known about that row so far.
+    """One branch of a FROM clause: the literals that give a row, and the row's columns so far.
 
     `known` has the values of groups, aggregates and windows by their expressions. `merged` columns
     (USING) have no name of their own. A subquery sees the frame of the query around it.

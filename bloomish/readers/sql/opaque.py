@@ -56,7 +56,9 @@ def _over_all(
     arguments: Sequence[exp.Expr] = (),
     numbers: bool = False,
 ) -> list[Value]:
-    """Return a value for each frame that depends on all rows with the same values of `by`.
+    """Model a window or a LIMIT as an aggregate, and return its value for each frame.
+
+    The value depends on all rows with the same values of `by`.
 
     With `numbers`, the value is a row number, so it identifies one of these rows.
     """

@@ -74,7 +74,7 @@ def _among(value: Any, *values: Any) -> bool | None:
 
 
 def _settled(decisive: bool) -> Callable[[Any, Any], bool | None]:
-    """Return OR or AND: one decisive value settles it, otherwise NULL makes it NULL."""
+    """Return SQL's three-valued OR if `decisive` is True, and its AND if it is False."""
 
     def settle(left: Any, right: Any) -> bool | None:
         if decisive in (left, right):

@@ -50,7 +50,7 @@ def known_clauses(node: exp.Expr, builder: Builder) -> None:
 
 
 def from_clause(select: exp.Select, outer: Frame | None, builder: Builder) -> list[Frame]:
-    """Return the ways in which FROM and its joins give a row."""
+    """Translate FROM and its joins into frames, one for each alternative source of rows."""
     frames, from_ = [Frame(outer=outer)], select.args.get("from_")
     for node in (*([from_.this] if from_ else ()), *(select.args.get("laterals") or ())):
         frames = _join(frames, node, exp.Join(), builder)
@@ -65,7 +65,7 @@ def from_clause(select: exp.Select, outer: Frame | None, builder: Builder) -> li
 
 
 def source(node: exp.Expr, left: Frame, builder: Builder) -> list[Frame]:
-    """Return the ways in which one item of FROM gives a row.
+    """Translate one item of FROM into frames, one for each alternative source of rows.
 
     A LATERAL item sees the frame `left`.
     """
@@ -87,7 +87,7 @@ def source(node: exp.Expr, left: Frame, builder: Builder) -> list[Frame]:
 def _rows(
     node: exp.Expr, alias: str, names: list[str], left: Frame, builder: Builder
 ) -> list[Frame]:
-    """Return the ways in which a table, subquery or function gives a row."""
+    """Translate a table, a subquery or a table function into frames."""
     known_clauses(node, builder)
     outer = left.outer
     match node:
@@ -189,7 +189,7 @@ def _merged(left: Frame, right: Frame, hidden: frozenset[Slot] = frozenset()) ->
 
 
 def _join(lefts: list[Frame], node: exp.Expr, join: exp.Join, builder: Builder) -> list[Frame]:
-    """Return the ways in which rows and another source give a row together."""
+    """Join the frames `lefts` with the source `node`, and return the joined frames."""
     side, kind, method = (join.text(part).upper() for part in ("side", "kind", "method"))
     side = "" if kind in ("SEMI", "ANTI") else side
     side = "LEFT" if node.args.get("cross_apply") is False else side  # OUTER APPLY

@@ -56,7 +56,7 @@ def plain(text: str) -> str:
 
 
 def _over(word: str, found: re.Match[str]) -> str:
-    """Return a word, and blanks that fill the place of a match."""
+    """Return `word`, padded with blanks to the length of the match that it replaces."""
     return word + re.sub(r"\S", " ", found[0][len(word) :])
 
 
@@ -91,7 +91,7 @@ def closes(select: exp.Select) -> bool:
 
 
 def bounds(key: exp.Expr) -> list[exp.Expr]:
-    """Return what GROUP BY TUMBLE(...) also determines, such as TUMBLE_START(...)."""
+    """Return the expressions, such as TUMBLE_START(...), that GROUP BY TUMBLE(...) determines."""
     if not isinstance(key, exp.Anonymous) or key.name.lower() not in WINDOWS:
         return []
     names = (f"{name}_{one}" for name in (key.name, "session") for one in _BOUNDS)

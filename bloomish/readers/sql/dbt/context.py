@@ -24,7 +24,7 @@ COMPILE = "run `dbt compile`; the check then takes this from target/manifest.jso
 _PARENTS = {"redshift": "postgres", "databricks": "spark", "materialize": "postgres"}
 """Adapters that inherit the macros of another one."""
 _OPEN = "graph selected_resources invocation_args_dict dbt_metadata_envs context results schemas"
-"""Names of dbt whose values only a run knows."""
+"""The names in dbt's templates whose values are known only while dbt runs."""
 _RESERVED = "order group user table select from all case end to references default check values"
 _EXPRESSION = re.compile(r"\s*\{\{((?:(?!\}\}).)*)\}\}\s*", re.S)
 

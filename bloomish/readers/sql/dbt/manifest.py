@@ -44,9 +44,9 @@ class Manifest:
         disabled = (x for one in mapping(data.get("disabled")).values() for x in listed(one))
         self._models: dict[Path, dict[str, Any]] = {}
         self.macros: defaultdict[str, dict[str, str]] = defaultdict(dict)
-        """By package: the source of each macro."""
+        """Maps each package to its macros, and each macro to its source."""
         self.tests: defaultdict[str, list[tuple[str, dict[str, Any]]]] = defaultdict(list)
-        """By model: the name of each test, with its arguments and settings."""
+        """Maps each model to its tests, each as a name and its arguments and settings."""
         for node in (*map(mapping, disabled), *self._all.values()):
             if "macro_sql" in node:
                 self.macros[str(node.get("package_name"))][str(node.get("name"))] = str(

@@ -16,11 +16,11 @@ class Storage:
     strategy: str = ""
     key: list[str] = field(default_factory=list)
     coarse: bool = False
-    """A partition holds several values of its column."""
+    """Whether a partition holds several values of its column, such as all times of a day."""
     some_columns: bool = False
-    """A merge leaves some columns as they are."""
+    """Whether a merge updates only some columns."""
     some_rows: bool = False
-    """Predicates limit the stored rows that a run replaces."""
+    """Whether predicates limit the stored rows that a run replaces."""
 
 
 @dataclass
@@ -35,10 +35,10 @@ class Model:
     dialect: str = ""
     enabled: bool = True
     in_project: bool = False
-    """The file is a model of a project, so it must be one query."""
+    """Whether the file is a model of a dbt project, and so must be one query."""
     storage: Storage = field(default_factory=Storage)
     keys: dict[str, list[list[str]]] = field(default_factory=dict)
-    """By table: columns that tests declare unique."""
+    """Maps each table to the lists of columns that tests declare unique."""
     sources: list[str] = field(default_factory=list)
     needs: list[str] = field(default_factory=list)
     """Files of models that this one reads, and that nobody has asked for yet."""

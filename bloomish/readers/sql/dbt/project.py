@@ -150,7 +150,7 @@ class Project:
         self.packages[layout.name] = self.root
         self.manifest = Manifest(layout.folders("target-path"), layout.root, self.root.files)
         self.macros: defaultdict[str, dict[str, str]] = defaultdict(dict, self.manifest.macros)
-        """By package: the source of each macro."""
+        """Maps each package to its macros, and each macro to its source."""
         self.macros |= {name: one.macros for name, one in self.packages.items()}
         self.adapter = self.manifest.adapter or _adapter(layout)
 

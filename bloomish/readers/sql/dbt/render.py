@@ -44,9 +44,11 @@ class Projects:
         self._adapter = {"tsql": "sqlserver"}.get(dialect, dialect)
         self._layouts = Layouts()
         self._contexts: dict[Path | None, Context | str] = {None: Context(None, self._adapter)}
-        """By the root of a project: its context, or why it cannot be read."""
+        """Maps the root folder of each project to its context, or to the reason why it cannot be
+        read."""
         self._roots: dict[str, Path | None] = {}
-        """By file: its project. A model of a package belongs to the project that reads it."""
+        """Maps each file to the root folder of its project.  A model of a package belongs to the
+        project that reads it."""
 
     def prepare(self, file: str) -> None:
         """Read the project of a file, unless that is done."""

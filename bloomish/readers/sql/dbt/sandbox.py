@@ -83,7 +83,8 @@ class Sandbox(SandboxedEnvironment):
         self._marks: dict[Unknown, str] = {}
         self._unknowns: dict[str, Unknown] = {}
         self.postponed: list[str] | None = None
-        """While a setting is computed: the marks that have decided it."""
+        """While an argument of `config` is computed: the marks of the unknown values that it
+        depends on.  None at all other times."""
         same = dict.fromkeys(("as_text", "as_native", "as_bool"), lambda value: value)
         filters = {**self.filters, **same, "as_number": float, "_slice": _slice}
         self.filters = {name: self._passing_marks(one) for name, one in filters.items()}
@@ -110,7 +111,10 @@ class Sandbox(SandboxedEnvironment):
         return max(found & self._unknowns.keys(), key=self._unknowns.__getitem__, default="")
 
     def known(self, value: Any, decides: str = "a branch") -> Any:
-        """Return a value that decides something. Raise `Unreadable` if it cannot be known."""
+        """Return `value`, which is about to decide a branch.
+
+        Raise `Unreadable` if it is unknown.
+        """
         if mark := self.worst([value]):
             if self.postponed is None:
                 one = self._unknowns[mark]
@@ -119,13 +123,13 @@ class Sandbox(SandboxedEnvironment):
         return value
 
     def _compared(self, value: Any) -> Any:
-        """Return a value that is compared as a whole, with all its items."""
+        """Return `value`, which is about to be compared, after `known` has checked each item."""
         for one in value if isinstance(value, list | tuple | set | dict) else [value]:
             self.known(one)
         return value
 
     def _true(self, value: Any) -> Any:
-        """Return a value of which only the truth counts.
+        """Return `value`, which is about to be used as a condition, if its truth is known.
 
         A text with a known part is true even if it also has marks.
         """
