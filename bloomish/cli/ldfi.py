@@ -191,8 +191,8 @@ def _has_sequencer(cluster: SimulatedCluster) -> bool:
 def _followed(cluster: SimulatedCluster, inserts: Sequence[Insert], eot: int) -> ir.Program | None:
     """Return all nodes as one program, whose lineage tells which faults to try.
 
-    Return None if there is no lineage to follow: it covers neither lattices and functions, nor
-    `invariant` and `eventually`.
+    Return None if lineage cannot be followed.  That is so for programs with lattices or functions,
+    and for the properties `invariant` and `eventually`.
     """
     if not judged_by(cluster):
         raise BloomishError(

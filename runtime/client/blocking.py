@@ -74,7 +74,7 @@ class Blocking:
         return int(self.len())
 
     def __bool__(self) -> bool:
-        return True  # without asking for the length
+        return True  # otherwise Python would call `__len__`
 
     # -- `for`
 

@@ -297,7 +297,10 @@ class Session:
         self._connected(connection)
 
     def _send_again(self, connection: NodeConnection, taken: int | None) -> None:
-        """Send what has no answer, in the old order.  `taken` is None if the node was restarted."""
+        """Send all unanswered requests and all watches again, in their original order.
+
+        `taken` is the number of the last request that the node took, or None if it was restarted.
+        """
         stays = self._connection is None or self._connection.node == connection.node
         for number in sorted({*self._requests, *self._watches}):
             if number in self._watches:
@@ -583,7 +586,7 @@ class Session:
             self.plain.wake(at_once=not has_read_more)
 
     def _take_over(self, numbers: Sequence[int] | None = None) -> None:
-        """Take the sent requests with these numbers, or all, over from the engine."""
+        """Move sent requests from the engine to Python: those with these `numbers`, or all."""
         if self.plain is not None and self.plain.unanswered:
             self._requests |= {one.number: one for one in self.plain.requests(numbers)}
 

@@ -230,7 +230,7 @@ def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
 
 
 def _dated(read: Callable[[str], object], cell: str) -> object:
-    """Read a date or a time, also if its day is not written as in ISO 8601."""
+    """Read a date or a time.  Also accept dates such as `31.1.2030` or `1/31/2030`."""
     found = None if _ISO_DAY.match(cell) else _DATE.fullmatch(cell.strip())
     if found is None:
         return read(cell)

@@ -21,7 +21,7 @@ from bloomish.ir.order import order_key
 from bloomish.runtime.evaluate.evaluator import Row
 
 FILLING: dict[str, object] = {"bool": True, "int": 0, "float": 0.0, "str": ""}
-"""Values for the columns that do not name the part that is complete."""
+"""Placeholder values for those columns of an end input that are not its key."""
 CENTURY, FAR, LAST_TIME = timedelta(days=36_525), 1 << 40, 1 << 62
 """The last watermark is CENTURY ahead for dates.  For numbers it is at least FAR ahead, and
 LAST_TIME is the end of their range."""

@@ -310,7 +310,7 @@ class _Table:
                 yield from self._one_by_one(batch.records(), layout)
 
     def _noting_changes(self, lines: Iterator[Line]) -> Iterator[Line]:
-        """Yield the lines, and tell of those whose cells are not stored as they stand."""
+        """Yield the lines, and warn if spaces around cells are cut or a backslash is kept."""
         mark, in_quotes = self._dialect.separator, False
         before, after = f" {mark}", f"{mark} "
         for number, line in lines:

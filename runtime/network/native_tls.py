@@ -86,7 +86,7 @@ class Contexts:
         return self._native_or(self._server) if OFFER.encode() in first_message else self._server
 
     def dialing(self, native: bool) -> ssl.SSLContext:
-        """Return the settings for dialing.  `native` asks for rustls, where it can serve."""
+        """Return the settings for an outgoing connection.  With `native`, prefer rustls."""
         return self._native_or(self._client) if native else self._client
 
     def _native_or(self, usual: ssl.SSLContext) -> ssl.SSLContext:

@@ -146,7 +146,7 @@ class Outbound:
         self._silent = False
         """The peer is unreachable, but may only be busy."""
         self.congested = False
-        """The queue is over the limit, and the peer may soon take from it."""
+        """Whether the queue is over its limit while the peer still seems to work."""
         self._connection: OutboundConnection | None = None
         self._dialing: asyncio.Task[None] | None = None
         self._tries_native = True
@@ -346,7 +346,7 @@ class Outbound:
         return not self.unreachable
 
     def _progress(self) -> tuple[int, int, int]:
-        """Return numbers that stay the same only if the peer shows no sign of life."""
+        """Return a few counters.  If none of them changes, the peer shows no sign of life."""
         connection = self._connection
         if connection is None:
             return (0, 0, 0)

@@ -179,7 +179,8 @@ async def take_backup(
 async def _in_thread(work: Callable[..., Any], *arguments: object) -> Any:
     """Run `work` in another thread.
 
-    If this task is cancelled, still wait for the thread, because it uses the draft.
+    If this task is cancelled, still wait for the thread, because it uses the unfinished backup
+    file.
     """
     working = asyncio.ensure_future(asyncio.to_thread(work, *arguments))
     try:
@@ -415,7 +416,7 @@ async def _catches_up(node: RemoteNode, statuses: Mapping[RemoteNode, Mapping[st
 def require_one_moment(
     roles: Sequence[str], sources: Sequence[OpenedBackup], pause: str | None = None
 ) -> None:
-    """Refuse the stores of several groups unless they show one moment."""
+    """Raise BloomishError unless the stores of several groups form a consistent cut."""
     by_role = {
         role: cast(Tables, one.store.lazy_rows()) for role, one in zip(roles, sources, strict=True)
     }

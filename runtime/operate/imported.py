@@ -25,7 +25,7 @@ from bloomish.runtime.store.upgrade import saved_program
 
 
 def signed(lines: Iterable[str], store: Path) -> Iterator[str]:
-    """Yield the lines of an export.  The line with the disk of a replica also names the replica."""
+    """Yield the lines of an export, and add the replica's name to the line of its disk."""
     program = saved_program(store)
     disks = membership_inputs(program, DISK) if program is not None else ()
     starts = tuple(json.dumps({"table": name})[:-1] for name in disks)

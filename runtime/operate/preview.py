@@ -246,7 +246,7 @@ def _compare(found: Preview, old: ir.Program, version: Version, tables: Tables |
 
 
 def _closed_way_back(old: ir.Program, new: ir.Program) -> Iterable[str]:
-    """Return why the old version could not follow the new one."""
+    """Return the reasons why a rollback from `new` to `old` would be refused."""
     if services_of(old, new):
         return obstacles(old, new)
     try:
@@ -259,9 +259,10 @@ def _closed_way_back(old: ir.Program, new: ir.Program) -> Iterable[str]:
 def _changed_functions(
     old: ir.Program, new: Version, is_source: bool, goes_back: bool
 ) -> Iterator[str]:
-    """Yield the functions of the old rules that the new version does not have as they were."""
+    """Yield the names of the old version's functions that the new one changes or lacks."""
     present = [*new.externals.functions.values(), *new.externals.lattices.values()]
-    # The old source is loaded, too. So a function that no new rule calls is looked for by its name.
+    # The old source is loaded, too.  So look up by name, in the new source, a function that no new
+    # rule calls.
     files = {one.span.file for one in new.program.collections if "." not in one.name}
     modules = [name for name, one in sys.modules.items() if getattr(one, "__file__", "") in files]
     declared: list[ir.FunctionDecl | ir.LatticeDecl] = [*old.functions, *old.lattices]

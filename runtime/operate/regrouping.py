@@ -178,7 +178,10 @@ def _signatures(groups: Sequence[Tables], time: float) -> list[Row]:
 
 
 def _start_of_log(old: ir.Program, groups: Sequence[Tables], new: ir.Program) -> Tables:
-    """Return what a restore needs of an old log: its salt, and a position after all others."""
+    """Return the rows with which a new log starts.
+
+    They keep the old configuration, identity and salt, and the highest position of all groups.
+    """
     (was,), (log,) = log_prefixes(old), log_prefixes(new)
     start = {log + name: [*_of(groups[0], was + name)] for name in (CONFIGURATION, IDENTITY, SALT)}
     return start | {log + APPLIED: [max(row for one in groups for row in _of(one, was + APPLIED))]}

@@ -47,8 +47,9 @@ class IdleRule:
     missing: tuple[str, ...]
     """The collections that the rule reads, and that never had a row."""
     follows: bool
-    """Whether the rule had no chance, because only rules that never fired fill the missing
-    collections."""
+    """Whether this rule is idle only because other rules are: all rules that could fill the
+    `missing` collections never fired.
+    """
 
     @property
     def inserted(self) -> bool:

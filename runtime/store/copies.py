@@ -66,7 +66,7 @@ class StoreCopy:
         return map(self.piece, range(count_pieces(self.sizes)))
 
     def close(self) -> None:
-        """Let the SQLite file change again."""
+        """Close the copy.  Once all copies are closed, the SQLite file may change again."""
         if self.is_open:
             self.is_open = False
             self._rest.close()
@@ -116,7 +116,7 @@ class CopyWriter:
 
 
 def require_whole(fresh: Path, replaced: Path) -> None:
-    """Raise StoreError unless the SQLite file of a closed store has all its rows."""
+    """Raise StoreError if the closed store `fresh` still has journals or a write-ahead log."""
     if any(fresh.with_suffix(ending).exists() for ending in ENDINGS[1:-1]):
         raise StoreError(
             f"{fresh}: not all rows could be written to it, so {replaced.name} stays as it was\n"

@@ -98,7 +98,7 @@ class Content:
     digests: Mapping[str, int]
     omitted: Omitted | None
     has_next: bool
-    """Whether the file must get the tables of the NEXT program."""
+    """Whether an upgrade is unfinished: the tables are not yet those of the NEXT program."""
 
 
 def insert_rows(

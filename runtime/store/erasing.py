@@ -13,7 +13,7 @@ from pathlib import Path
 
 log = logging.getLogger("bloomish.store")
 COPIES = 3
-"""The disk must have room for this many copies of the file.  SQLite makes two."""
+"""A rewrite needs free disk space for this many copies of the file.  SQLite itself makes two."""
 
 
 def rewrite(db: sqlite3.Connection, path: Path) -> None:

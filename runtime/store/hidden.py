@@ -113,7 +113,7 @@ def _moves(
 def _problems(
     old: ir.Program, new: ir.Program, parts: Mapping[str, HiddenPart], is_rollback: bool
 ) -> Iterator[tuple[str, str]]:
-    """Yield the hidden parts that a new version can neither restore nor keep, with the reason."""
+    """Yield (table, reason) for hidden data that `new` can neither restore nor keep hidden."""
     for migration in new_migrations(old, new):
         used = {n for one in migration.collections for n in (stored_name(one.name), one.was)}
         for name in sorted(used & parts.keys()):

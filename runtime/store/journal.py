@@ -4,8 +4,8 @@ A commit appends one record, and syncs the file.  When a journal is full, the ne
 another one.  Meanwhile, all changes in the full one go to SQLite together, and then it is empty.
 Most rows have changed again by then, or are gone, so SQLite never sees them.
 
-Each record has a checksum of itself and of all commits before it.  So a record that an earlier use
-of the file has left behind fits nowhere.
+Each record has a checksum of itself and of all commits before it.  So a leftover record from an
+earlier use of the file is never mistaken for a new commit.
 
 A journal holds a long value once, however many changes refer to it (`changes.py`).
 """
@@ -31,8 +31,8 @@ if ENGINE:
 ROOM = 1 << 23
 """A journal with this many bytes is full, although its last commit may go beyond that."""
 LIGHT = 16
-"""Long texts and bytes count towards `ROOM` with their size divided by this number.  They stay on
-disk, and few of them reach SQLite.
+"""A long text or bytes value counts towards `ROOM` with only 1/LIGHT of its size.  Such values stay
+on disk, and few of them reach SQLite.
 """
 STEP = 1 << 16
 """The file grows in steps of this many bytes, because a sync takes longer if the size has

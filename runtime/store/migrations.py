@@ -54,14 +54,14 @@ _KEPT, _AMOUNTS = "kept rows of ", "amounts for "
 def needs_trial(old: ir.Program, new: ir.Program) -> bool:
     """Return whether an upgrade can fail because of the rows, so that it must be tried first.
 
-    The log closes for that trial.
+    The service takes no calls during that trial.
     """
     may_round = any(any(widened(*pair)) for pair in kept_tables(old, new))
     return bool(new_migrations(old, new)) or (may_round and CLOSING in durable_tables(old))
 
 
 def rounded_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
-    """Yield the columns of which a new program would change a value."""
+    """Yield a problem for each column in which the program `new` would round a stored value."""
     for before, after in kept_tables(old, new):
         yield from rounded(before, after, tables.get(before.name, ()))
 
@@ -159,7 +159,7 @@ def misleading_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
 
 def has_run(name: str) -> str:
-    """Return the refusal of a migration that has the name of an earlier one."""
+    """Return the error text for a migration whose name an earlier migration already had."""
     return (
         f"another migration with the name `{name}` has run already, so this one would not\n"
         "  help: to run it, give it a new name. Otherwise keep it as it was, or retire it"
@@ -280,7 +280,7 @@ class _Migrating:
         return old_name(replace(table, name=stored_name(table.name)), self.shapes)
 
     def _declared(self, migration: ir.Migration, table: ir.Collection) -> Iterable[Row]:
-        """Return the rows of a table whose old shape a migration declares."""
+        """Return the stored rows of a table that a migration declares in its old shape."""
         name = stored_name(table.name)
         stored = self.shapes.get(name)
         if stored is None:

@@ -40,7 +40,8 @@ from bloomish.runtime.store.tables import DIGESTS, ENGINE, StoredTable, quoted
 def commit_of(program: str, last: CommitId) -> CommitId:
     """Return the id of the commit that switches a store to another program.
 
-    It depends on the program, so no later journal fits the old tables.
+    The id depends on the program.  So a journal that is written after the switch can never be
+    replayed onto the old tables.
     """
     return next_commit(last, program.encode())
 
@@ -86,8 +87,9 @@ class RewritableDatabase(Database):
     ) -> None:
         """Give the file the tables of another program, in one transaction.
 
-        A table stays if it gets its own `lazy_rows`.  With an `address`, the file is that node's
-        from now on, and loses its old notes.  After a failure, only `close` may follow.
+        A table is not rewritten if `rows` has this file's own `lazy_rows` for it.  With an
+        `address`, the file belongs to that node from now on, and loses its old notes.  After a
+        failure, only `close` may follow.
         """
         old, digests, run = self.tables, self._digests, self._db.execute
         self._describe(address or self._meta["node"], program, values, own)

@@ -148,7 +148,7 @@ def kept_tables(old: ir.Program, new: ir.Program) -> Iterator[tuple[ir.Collectio
 
 
 def widened(old: ir.Collection, new: ir.Collection) -> Iterator[tuple[int, ir.Column]]:
-    """Yield the columns that get another kind of number, each with its old place."""
+    """Yield (old position, new column) for each column whose number type changes."""
     for column, source in zip(new.columns, _sources(old, new), strict=True):
         if source and fits(source.type, column.type) and converts(source.type, column.type):
             yield old.columns.index(source), column

@@ -332,9 +332,9 @@ class Store:
         self._make_room(weight)
 
     def _count(self, commit: CommitId, content: bytes, seconds: float) -> int:
-        """Record a synced commit as the last one, before the marker names it.
+        """Record a synced commit as the last one.  The commit marker is written afterwards.
 
-        Return its weight.
+        Return how much room the commit uses in the journal.
         """
         self._slow_syncs = (self._slow_syncs << 1 | (seconds > SLOW_SYNC)) & 0xFF
         self._last, self._has_unsynced = commit, False

@@ -98,8 +98,8 @@ def import_rows(
 ) -> int:
     """Replace the content of a store by the rows of a text.  Return how many there are.
 
-    `changes` has a function for each table whose rows must not stay as they are.  The escrow rights
-    of a backup are not checked, because a restore ends them.
+    `changes` maps a table to a function that changes each of its rows.  The escrow rights of a
+    backup are not checked, because a restore ends them.
     """
     values = _values(program)
     rows, digests = _parse({table.name: table for table in _tables(program, own)}, values, lines)

@@ -334,8 +334,9 @@ def check_upgrade(
 ) -> None:
     """Raise UpgradeRefused if the old program may write rows that do not fit the new one.
 
-    A replica goes on with the old program for a while.  After that, it is too late to refuse.
-    Only the `tables` tell whether the new program has run before, so that this may be a rollback.
+    This is checked in advance, because a replica runs the old program until the log switches, and
+    then it is too late to refuse.  `tables` tell whether the new program has run before, which may
+    make this a rollback.
     """
     tables = tables or {}
     try:

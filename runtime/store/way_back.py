@@ -47,14 +47,14 @@ def is_rollback(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
 
 
 def with_tables_of(earlier: ir.Program, later: ir.Program) -> ir.Program:
-    """Return the protocol of a later version, with the tables and calls of an earlier one."""
+    """Return the program `later`, with the user's tables and calls of `earlier` instead."""
     others = (one for one in later.collections if one.name not in user_tables(later))
     collections = (*user_tables(earlier).values(), *others)
     return replace(later, collections=collections, service=earlier.service)
 
 
 def obstacles(earlier: ir.Program, later: ir.Program) -> Iterator[str]:
-    """Yield what closes the way back from a later version, one line each."""
+    """Yield one line for each reason why `later` cannot be rolled back to `earlier`."""
     if (services := services_of(earlier, later)) is None:
         yield "only a service hides what an earlier version does not know"
         return
@@ -110,7 +110,10 @@ def _retyped(pairs: Sequence[tuple[ir.Column, ir.Column]], kind: str, owner: str
 
 
 def _of_references(before: Written, after: Written) -> Iterator[str]:
-    """Yield the new references.  The earlier version would delete rows that these need."""
+    """Yield a problem for each reference (a foreign key invariant) that only `after` has.
+
+    The earlier version might delete rows that such a reference needs.
+    """
 
     def references(service: Written) -> Iterator[tuple[str, object]]:
         for rule in (rule for name in service.invariants for rule in service.views.get(name, ())):

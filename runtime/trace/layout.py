@@ -226,7 +226,10 @@ def _add_changes(
     nodes: Mapping[str, int],
     moments: Mapping[float, int],
 ) -> None:
-    """Add the changes of tables.  `records` has events first: a node starts before it ticks."""
+    """Add the changes of tables to the diagram.
+
+    `records` must list events before ticks, so that at equal times a node starts before it ticks.
+    """
     collections: dict[str, int] = {}
     rows: dict[str, int] = {}
 

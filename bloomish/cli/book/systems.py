@@ -70,7 +70,7 @@ class System:
         return (self.folder / f"{part}.py").is_file()
 
     def target(self, part: str = "system") -> str:
-        """Return the TARGET of `system.py` or `broken.py`, for every command."""
+        """Return `system.py` or `broken.py` as a TARGET that any command accepts."""
         return f"{PACKAGE}.{self.folder.parent.name}.{self.name}.{part}"
 
     def module(self, part: str) -> ModuleType:

@@ -181,7 +181,7 @@ class Caller:
                 if attempts.problem == OUTDATED:
                     end = min(end, time() + LAST_CHANCE)
             left = round(end - time() - PAUSE, 2)
-            # An attempt without time for its reply would leave the outcome unknown.
+            # Make no attempt whose reply cannot come in time, because its outcome would be unknown.
             if left < PAUSE or session.closed:
                 if attempts.unanswered and not isinstance(problem, OutcomeUnknown):
                     raise OutcomeUnknown(f"an attempt may have taken effect; {problem}")

@@ -28,8 +28,9 @@ from bloomish.runtime.network.framing import Malformed, pack, unpack
 WHOLE_ROW, BOUNDARY = 0, 1
 """The two formats of cursors."""
 AT_THE_END = 40
-"""If no row follows a page, its cursor has at most this many characters of the last value of
-`by`."""
+"""If no row follows a page, its cursor keeps at most this many characters of the last row's value
+in the sort column `by`.
+"""
 
 
 class PageStart(NamedTuple):

@@ -33,7 +33,7 @@ class GroupSessions:
         self._tasks: dict[str, tuple[asyncio.Task[None], float]] = {}
 
     async def of(self, attempts: Attempts, seconds: float) -> Session:
-        """Return the session for a call that has this many seconds left."""
+        """Return the session that should carry a call.  The call times out in `seconds`."""
         if self._routes is None:
             await self._once("", self._fetch_routes, seconds)
             if self._routes is None:
@@ -49,7 +49,7 @@ class GroupSessions:
     async def _once(
         self, name: str, work: Callable[[], Coroutine[Any, Any, None]], seconds: float
     ) -> None:
-        """Start `work` unless it has been started.  Wait for it during its first `FIRST_WAIT`."""
+        """Start `work` in the background, once per `name`.  Wait briefly if it has just started."""
         loop = asyncio.get_running_loop()
         if name not in self._tasks and not self._main.closed:
             self._tasks[name] = loop.create_task(self._until_done(work)), loop.time() + FIRST_WAIT

@@ -52,7 +52,7 @@ class Lock:
         self.owner = owner or node.address
         """Who holds the lock, as others see it."""
         self._blocks: dict[asyncio.Task[Any] | None, AbstractAsyncContextManager[Held]] = {}
-        """The block of each task that holds the lock, or has held it until a moment ago."""
+        """The context manager of each task that holds the lock, or has just released it."""
 
     async def __aenter__(self) -> Held:
         block = self._hold()

@@ -120,8 +120,8 @@ class View:
     async def _filtered(self, since: object) -> Changes:
         """Yield the changes `since` a cursor; without one, the current rows come first.
 
-        A node that was restarted, or another one, does not know what has changed meanwhile.  Then
-        the rows are read again, and compared with a copy.
+        A restarted node, or another replica, does not know what has changed since the cursor.  Then
+        the rows are read again, and compared with a local copy.
         """
         rows = await self._patiently(self._read, COPIED if since else None, True, False)
         cursor, whole = rows.pop()

@@ -21,7 +21,7 @@ from bloomish.runtime.inspect.query.scopes import Columns, Walker, merges_column
 
 
 class Kind(IntEnum):
-    """What an expression gives.  A later kind wins over an earlier one."""
+    """The kind of number that an expression gives.  Where kinds are mixed, the highest wins."""
 
     OTHER = 0
     FRACTION = 1
@@ -305,7 +305,7 @@ class _Exact(Walker[Kind]):
         return self._call(f"{call.name.removeprefix('decimal_')}_of", node, Kind.DECIMAL)
 
     def _check_frame(self, node: exp.Window) -> None:
-        """Refuse the frames that need a distance between Decimals."""
+        """Refuse a window whose RANGE frame has an offset, if it is ordered by Decimals."""
         frame, order = node.args.get("spec"), node.args.get("order")
         if frame and frame.text("kind").upper() == "RANGE" and frame.find(exp.Literal):
             keys: Iterable[exp.Expr] = order.expressions if order else ()

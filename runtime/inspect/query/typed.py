@@ -55,7 +55,7 @@ _RESULTS = {
     "count": "int", "length": "int", "unixepoch": "int", "julianday": "float",
 }  # fmt: skip
 _PREFIX = re.compile(r"\d{4}(-(\d\d(-(\d\d[T ])?)?)?)?")
-"""The beginning of a date.  It is less than all dates that begin with it."""
+"""Matches a prefix of a date, such as `2030-01`.  It sorts before all dates that begin with it."""
 
 
 class Typing(Walker[Typed | None]):
@@ -132,7 +132,7 @@ class Typing(Walker[Typed | None]):
         return node if name in ("alias", "paren", "distinct") else self._collate(node)
 
     def _collate(self, node: exp.Expr, by: str = "") -> exp.Expr:
-        """Let a computed value compare as its type does."""
+        """Add a COLLATE clause, so that a computed value is compared in the order of its type."""
         typed = self._of(node)
         is_part = node.arg_key == "this" and isinstance(node.parent, (exp.Window, exp.Filter))
         if typed is None or typed.name not in _COLLATED or is_part:

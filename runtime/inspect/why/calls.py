@@ -211,9 +211,9 @@ class After(State):
             self._write(table, key, writes)
 
     def _blind_drops(self) -> Iterator[Way]:
-        """Yield the call's drops of keys that have no row.
+        """Yield the call's deletions by key for which the table has no row.
 
-        An add or a merge conflicts with those.
+        They still matter, because an add or a merge to the same key conflicts with them.
         """
         call, service = self._call, Written(self.rules.program)
         for one in call.own:

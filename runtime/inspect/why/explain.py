@@ -167,7 +167,7 @@ class Explainer:
     def attempt(
         self, matcher: Matcher, states: Sequence[State], pattern: Pattern, is_cause: bool = False
     ) -> Step:
-        """Return how far a rule gets, in the state in which it gets furthest.
+        """Return a step that shows how far a rule gets towards `pattern`, in its best state.
 
         `is_cause` says that this step explains a failed call.  It then does not repeat that call.
         """

@@ -240,7 +240,7 @@ class Tick(State):
         return self if change is None else self.timeline.ticks[change[0]]
 
     def _persists(self, name: str) -> bool:
-        """Return whether rows stay from tick to tick, and the trace says since when."""
+        """Return whether a collection keeps its rows across ticks, and the trace records them."""
         keeps = any(map(_keeps, self.rules.writers(name, "<+")))
         return self.rules.kind(name) == "table" or (keeps and self.source.has(name))
 

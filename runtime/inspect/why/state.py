@@ -89,7 +89,7 @@ class State:
                 yield from ((self.rules.schemas[name].row(row), facts.span) for row in facts.rows)
 
     def _computed(self, name: str, pattern: Pattern) -> Iterable[Row]:
-        """Return at least the rows that match a pattern."""
+        """Compute the rows that match `pattern`.  The result may have further rows."""
         schema = self.rules.schemas[name]
         wide = only(pattern, schema.key_places) if schema.merged else pattern
         goal, cycle = (name, key_of(wide)), self.rules.cycles.get(name)
@@ -177,7 +177,7 @@ class _Recursion:
         self._current: dict[Goal, Pattern] = {}
 
     def rows(self, name: str, pattern: Pattern) -> list[Row]:
-        """Return the rows that are known so far.  The reader runs again when there are more."""
+        """Return the rows found so far.  The current goal is evaluated again if more are found."""
         goal = name, key_of(pattern)
         if goal not in self._rows:
             self._rows[goal], self._readers[goal], self._work[goal] = {}, {}, pattern

@@ -43,7 +43,10 @@ def _hashable(value: Any) -> Any:
 
 
 def recorded_row(schema: CollectionSchema, row: Sequence[object], node: str) -> Row:
-    """Return a row of a trace in the form of its columns.  `ldfi` leaves out the node."""
+    """Convert a row of a trace to its column types.
+
+    A trace of `ldfi` omits the first column, the node, so that is added.
+    """
     cells = (node, *row) if len(row) == len(schema.types) - 1 else row
     try:
         return schema.row([typed_json(*pair) for pair in zip(cells, schema.types, strict=True)])

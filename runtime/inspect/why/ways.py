@@ -152,11 +152,12 @@ def _premises(fact: Fact, way: Way) -> Iterator[Fact]:
 
 
 def _ways(fact: Fact) -> Iterator[Way]:
-    """Yield the ways to derive a row, or a part of its lattice values or of its count."""
+    """Yield each derivation of a row, or of a contribution to its lattice or counter value."""
     state, name, row = fact
     rules, merges = state.rules, bool(state.rules.schemas[name].merged)
     wanted = only(row, rules.key_places(name)) if merges or name in rules.counters else row
-    # A view with only one rule gets all its rows from that rule, so its totals need no test.
+    # A view with a single rule gets all its rows from that rule, so its aggregates need not be
+    # recomputed.
     sure = rules.kind(name) != "table" and len(rules.writers(name, "<=", "<+", "<~")) == 1
     chains = any(getattr(one, "name", "") in ("Max", "Min") for one in rules.schemas[name].types)
     for exactly in (True, False) if chains else (False,):

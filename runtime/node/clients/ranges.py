@@ -131,7 +131,7 @@ class _Followed:
         self.used = time.monotonic()
         self.questions: list[_WaitingQuestion] = []
         self.last = 0
-        """The number of the last tick that has changed the object, counting only such ticks."""
+        """How many ticks have changed the object since it was first followed."""
         self._history: deque[_Tick] = deque()
         self._size = 0
         self.rows: SortedRows | None = None

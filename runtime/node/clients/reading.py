@@ -109,7 +109,7 @@ class Reading:
 
     @asynccontextmanager
     async def _place(self, client: ClientConnection) -> AsyncIterator[None]:
-        """Hold one of the `AT_ONCE` places for long answers during a block.
+        """Limit the long answers that are under way to `AT_ONCE`, like a semaphore.
 
         First wait while the client has much left to read.
         """

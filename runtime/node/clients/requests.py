@@ -530,7 +530,7 @@ class ClientRequests:
         self.replies.reply_later(client, request, send())
 
     def _decided(self, client: ClientConnection, request: int) -> None:
-        """Reply when all that this node has sent to logs so far has been decided."""
+        """Reply once all commands that this node has sent to logs so far are decided."""
         if not self._core.logs.sends_commands:
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"

@@ -15,7 +15,7 @@ from bloomish.programs.serving.records import Call
 from bloomish.runtime.node.replica.log_rules import INT, WILD, LogRules, compared
 
 SHORTAGE = "-shortage"
-"""The input that receives the reason why no rows may be added from now on, or ""."""
+"""An input with the reason why no rows may be added from now on. "" ends the shortage."""
 NO_MEMORY = "no memory"
 """The outcome of a call that is refused for lack of memory.  Clients raise `NodeUnavailable` for
 any outcome that they do not know."""

@@ -125,8 +125,9 @@ class Checksums:
         self._logs = log_prefixes(program)
         self._pauses = any(one.name.endswith(AIM) for one in evaluator.program.collections)
         self.signals = [log + PAUSED for log in self._logs if self._pauses]
-        """`serve` has work only while one of these collections has rows, and once more
-        afterwards."""
+        """The node need only call `serve` while one of these collections has rows, and once more
+        after they are empty again.
+        """
         self.sums: dict[str, Sums] = {}
         """The checksums of this replica, by position in the log, the oldest first."""
         self.differences: dict[str, list[str]] = {}
@@ -206,8 +207,9 @@ class Checksums:
 
         This inserts rows, so the node must tick afterwards.
 
-        With a `goal`, the logs go on to these rounds first, and the replica takes its checksum
-        there.  Raise ValueError if the goal does not fit the logs, or if these need no meeting.
+        With a `goal`, the logs first advance to these rounds, and the replica takes its checksum
+        there.  Raise ValueError if the goal does not fit the logs, or if the node has no logs that
+        pause together.
         """
         if not self._pauses or len(self._logs) < 2:
             raise ValueError("this node has no logs that pause together")

@@ -61,7 +61,10 @@ _OF_THE_LOG = (MADE, REPAIR, SHUNNED, "best", "idle", "ended", "finished", "whol
 
 
 def taking_files(program: ir.Program) -> ir.Program:
-    """Add these rules to the result of `giving_in_steps`, if a store has all of its snapshots."""
+    """Add the rules for snapshots by file to the result of `giving_in_steps`.
+
+    This applies only to a service with one log, whose store holds all parts of a snapshot.
+    """
     logs = log_prefixes(program)
     if program.service is None or len(logs) != 1:
         return program
@@ -100,7 +103,9 @@ def taking_files(program: ir.Program) -> ir.Program:
 
 
 def _settling(new: LogRules) -> None:
-    """Add rules by which a restarted taker ignores offers while members send it log entries.
+    """Add rules with which a replica ignores snapshot offers just after it has installed one.
+
+    It ignores them for as long as members send it log entries.
 
     Old offers may still be on their way, and one member may lack the entries that others keep. A
     replica that stalls or is being repaired cannot use entries, so it still accepts offers.
@@ -183,7 +188,7 @@ class FileSnapshots:
         self._evaluator.insert(self.log + SETTLE, [(True,)])
 
     def outdate(self) -> None:
-        """Let a giver drop its snapshot, so that the next taker gets a new one."""
+        """Drop the snapshot that this replica offers, so that the next receiver gets a new one."""
         self._evaluator.insert(self.log + OUTDATE, [(True,)])
 
     def insert(self, theirs: Mapping[str, Iterable[Row]]) -> None:

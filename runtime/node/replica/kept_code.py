@@ -86,7 +86,7 @@ def _project(name: str) -> tuple[Path | None, str]:
 
 
 def _imported(module: ModuleType, text: str) -> Iterator[str]:
-    """Yield the names that may be modules which a source imports."""
+    """Yield each name that the source `text` imports.  Some may not be modules."""
     for node in ast.walk(ast.parse(text)):
         if isinstance(node, ast.Import):
             yield from (one.name for one in node.names)

@@ -33,10 +33,13 @@ from bloomish.programs.log.interface import (
 KEPT = "-kept"
 """A view with the number of commands that the log still holds.  It is empty if there are none."""
 OFFERS, WAITED, AWAY = "-offers", "-waited", "-away"
-"""Three collections: how many offers have come at this position, whether they are enough, and
-whether a member is down."""
+"""Three collections.  OFFERS counts the snapshot offers at the current log position.  WAITED says
+that there were enough offers to accept one.  AWAY says that a member is down.
+"""
 PATIENCE = 20
-"""After this many offers at one position, a replica concludes that nobody has its next command."""
+"""After this many snapshot offers at one position, a replica concludes that no member has the next
+command.
+"""
 
 INT, WILD = ir.Plain("int"), ir.Wild()
 
@@ -54,7 +57,7 @@ def keeping_commands(program: ir.Program) -> ir.Program:
 
 
 def copied_own_tables(program: ir.Program) -> list[str]:
-    """Return the tables of one node that releases up to 0.6.0 replaced by another node's."""
+    """Return the per-node tables that a snapshot overwrote in releases up to 0.6.0."""
     return sorted({table for behind in behind_logs(program).values() for table in behind.copied})
 
 

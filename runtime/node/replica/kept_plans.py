@@ -76,7 +76,7 @@ def _commands(program: ir.Program) -> set[str]:
 
 
 def _was_made_of(coordinated: ir.Program, source: ir.Program) -> bool:
-    """Return whether two programs differ only in how their messages travel."""
+    """Return whether `coordinated` is `source` with only its messaging changed."""
     own = {c.name for c in source.collections if c.kind not in ("channel", "roster")}
     durable = {c.name for c in source.collections if c.durable}
 

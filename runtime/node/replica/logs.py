@@ -119,7 +119,7 @@ class LogState:
     kept_commands: int = 0
     """How many commands the log keeps because of `kept_for`."""
     own_tables: tuple[str, ...] = ()
-    """The tables behind the log that no other replica can give back."""
+    """The tables that depend on the log, but that no other replica's snapshot can restore."""
     copied_tables: tuple[str, ...] = ()
     """The tables of `own_tables` that an earlier release may have replaced by another replica's."""
 
@@ -311,7 +311,7 @@ def why_not_ready(logs: Iterable[LogState]) -> str:
 def demanded_version(
     switches: Sequence[str], ticks: Iterable[Tick], evaluator: Evaluator
 ) -> tuple[str, bool]:
-    """Return the version that a node should run instead, or "", and whether it can do so now.
+    """Return the version that a log demands, or "", and whether the node can switch now.
 
     `switches` are the outputs named `SWITCH`.  A node with several logs waits until none of them
     has commands for the version that it runs.

@@ -69,8 +69,9 @@ class Repairs:
             one.removesuffix(REPAIR_FROM) for one in present_in_logs(program, REPAIR_FROM)
         ]
         self.signals = [log + REPAIR for log in self._logs]
-        """`serve` has work only while one of these collections has rows, and once more
-        afterwards."""
+        """The node need only call `serve` while one of these collections has rows, and once more
+        after they are empty again.
+        """
         self._before: _Before | None = None
         self._tries = 0
 

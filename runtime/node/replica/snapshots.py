@@ -46,13 +46,15 @@ numbers of that block's rows."""
 SOURCE = "-source"
 """The prefix of the inputs for rows of the copy.  The name of the rows' table follows it."""
 ASKED, MADE = "-asked", "-made"
-"""The blocks that takers wait for, and the parts that were made of this tick's rows."""
+"""Two collections.  ASKED has the blocks that receivers of a snapshot wait for.  MADE has the
+snapshot parts that were made from this tick's rows.
+"""
 NO_PART = ("",)
-"""Stands for a row that a condition of its rule leaves out.  Takers ignore it."""
+"""A placeholder part, for a row that a condition of its rule leaves out.  Receivers ignore it."""
 
 
 def giving_in_steps(program: ir.Program) -> ir.Program:
-    """Return the program with which a replica gives snapshots with the help of `Snapshots`."""
+    """Rewrite the snapshot rules of a program, so that `Snapshots` sends them in blocks."""
     declared = {one.name: one for one in program.collections}
     for log in log_prefixes(program):
         # In earlier releases, a taker could not tell two copies of the same state apart.
@@ -210,8 +212,9 @@ class Snapshots:
         self._taking, self._was_taking = present_in_logs(evaluator.program, TAKING), False
         giving = [log + name for log in self._sources for name in (COPYING, GIVING)]
         self.signals = giving + self._taking
-        """The methods have work only while one of these collections has rows, and once more
-        afterwards."""
+        """The node need only call the methods while one of these collections has rows, and once
+        more after they are empty again.
+        """
 
     def has_stopped_taking(self) -> bool:
         """Return whether the node has finished a snapshot since the last call, or given it up."""

@@ -67,7 +67,10 @@ class Transfers:
 
     @staticmethod
     def of(node: Node, values: Values, has_installed: bool) -> Transfers | None:
-        """Let a node give and take files, if it can.  The caller must `install` what arrives."""
+        """Enable snapshots by file for a node; return None if it cannot use them.
+
+        The caller must `install` a store that arrives.
+        """
         store = node.upkeep.store
         if store is None or (files := FileSnapshots.of(node.evaluator)) is None:
             return None
@@ -116,7 +119,10 @@ class Transfers:
     def _open_snapshot(
         self, client: ClientConnection, request: int, taker: str, position: int, slot: int
     ) -> None:
-        """Reply with the copy, with None if rows must travel, or with False if it is outdated."""
+        """Reply with a copy of the store for the requested snapshot.
+
+        The reply is None if the snapshot must be sent as rows, and False if it is outdated.
+        """
         node, given = self._node, self._given
         if node.core.snapshots.offered(self._files.log) != (position, slot):
             reply(client, request, False)
@@ -257,7 +263,10 @@ class Transfers:
         self._remove_folders()
 
     def _merge(self, arrived: Store, own: Store) -> bool:
-        """Take the last tick.  If it installs the snapshot, give the copy this node's tables."""
+        """Take a last tick to install the snapshot, and return whether it was installed.
+
+        If so, write this node's own tables into the store that has `arrived`.
+        """
         node, files, theirs = self._node, self._files, arrived.lazy_rows()
         own.empty_journals()
         writes = node.core.last_tick(node.loop.now(), partial(files.insert, theirs))

@@ -63,7 +63,9 @@ from bloomish.version import __version__
 log = logging.getLogger("bloomish.store")
 Declared = ir.FunctionDecl | ir.LatticeDecl
 FUNCTIONS = "functions"
-"""The note with the digests of bloomish's own functions, by which they are found if they move."""
+"""The name of a note in the store with the digests of bloomish's own functions.  A function that
+moves to another module is found by its digest.
+"""
 OURS = "bloomish."
 """The prefix of bloomish's own functions.  Their results never change, so a new release does not
 make a new version of them."""
@@ -252,7 +254,7 @@ def _check_successor(
     """
     tables = store.lazy_rows()
     check_upgrade(old, new, store.path, tables)
-    check_history(old, new, store)  # an offer made before a migration is void after it
+    check_history(old, new, store)  # a version that ran before a migration may not run after it
     if lost is not None and not has_run(old, new, tables):
         raise lost
 
@@ -265,7 +267,7 @@ def _is_blank(old: ir.Program, new: ir.Program, store: Store) -> bool:
 
 
 def _begun_anew(store: Store, address: str, old: Version, newest: Version) -> Store:
-    """Give a blank replica another version.
+    """Rewrite the store of a replica that has never had any state for the `newest` version.
 
     The replica keeps only what its log knows about its disk.
     """
@@ -284,10 +286,10 @@ def _begun_anew(store: Store, address: str, old: Version, newest: Version) -> St
 def switch_store(
     store: Store, old: ir.Program, evaluator: Evaluator, newest: Version, migrate: Migrate
 ) -> None:
-    """Do to an open store what `open_version` does when the log demands the newest version.
+    """Switch an open store to the `newest` version, as `open_version` does for a closed one.
 
-    The store then gives the rows that the old evaluator has, until its first commit.  That
-    evaluator frees all other rows now.
+    Until its first commit, the store serves its rows from the memory of the old `evaluator`.  That
+    evaluator frees the rows that are no longer needed.
     """
     convert = converter(old, newest.program, newest.values, migrate, store.path)
 
@@ -310,7 +312,7 @@ def saved_version(path: Path, program: ir.Program, newest: Version) -> Version:
 
 
 def adopt(version: Version) -> dict[str, Callable[[Row], Row]]:
-    """Return the changes of a replica's tables that make its log demand this version."""
+    """Return row-changing functions, by table, that make a replica's log demand `version`."""
 
     def change(row: Row) -> Row:
         known = Configuration(*cast("Any", row[0]))

@@ -47,8 +47,8 @@ Statuses = Mapping[str, Mapping[str, Any]]
 def inserted_clocks(program: ir.Program) -> list[str]:
     """Return the tables in which inserted logs keep their agreed time.
 
-    Such a table takes the stamps that a log delivers.  That also holds in a printed program, and in
-    one that an earlier release has stored.
+    Such a table is recognised by its columns, and by the log's timestamps that it reads.  That also
+    works in a printed program, and in one that an earlier release has stored.
     """
     columns = {one.name: one.columns for one in program.collections}
 

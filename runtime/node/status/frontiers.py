@@ -13,9 +13,10 @@ LATE = "stream_late.rows_in_all"
 
 
 def frontiers(program: ir.Program, evaluator: Evaluator) -> list[dict[str, Any]]:
-    """Return each frontier as text and as a number, or None, with the producers that hold it.
+    """Return each frontier with its time, and with the producers that hold it back.
 
-    No producer holds the frontier of a watermark input, because the node's own clients do.
+    The time is given as text and as a number, or is None.  A watermark input lists no producers,
+    because only the node's own clients can hold it back.
     """
     found = []
     for name in (one.name for one in program.collections):

@@ -274,7 +274,7 @@ def _of_repairs(up: Mapping[str, Status]) -> Iterator[Finding]:
 
 
 def newest_backup(statuses: Statuses) -> Status | None:
-    """Return what the best informed replica knows of a continuous backup."""
+    """Return the age of the continuous backup, from the replica with the newest report."""
     known = (one.get("backup") for one in statuses.values() if not isinstance(one, str))
     return min(filter(None, known), key=lambda one: one["age_seconds"], default=None)
 
@@ -535,7 +535,10 @@ def _of_logs(statuses: Statuses) -> tuple[list[Finding], set[str]]:
 
 
 def _unknown_of(role: str, statuses: Statuses) -> list[str]:
-    """Return the replicas that have not answered.  Each may know later members than the others."""
+    """Return the replicas of `role` that have not answered, but may be running.
+
+    Each of them may know a newer membership than the others do.
+    """
     return [name for name, one in statuses.items() if role_name(name) == role and is_unknown(one)]
 
 

@@ -91,7 +91,7 @@ class Commits:
         return self._is_due
 
     def leave(self, send: Callable[[], None]) -> None:
-        """Send something when the disk has all that it may depend on."""
+        """Call `send` now, or once the commit that it may depend on is on disk."""
         if self.is_holding:
             self._held.append((self._needed, send))
         else:

@@ -396,11 +396,11 @@ class Core:
         return not (self.needs_python or self.delivery.waiting or self.delivery.has_early)
 
     def unsaved(self) -> Unsaved:
-        """Return the flags and the writes with which the native core goes on."""
+        """Return the unsynced writes and their flags, to hand them to the native core."""
         return Unsaved(self.must_sync, self._unsynced, self._has_voted, self._writes)
 
     def go_on_after(self, number: int, unsaved: Unsaved, saved: int, waiting: Waiting) -> None:
-        """Go on from the native core's last tick.
+        """Take the state back from the native core, whose last tick has this `number`.
 
         `unsaved` has all new writes of the native core.  `saved` says how many writes, old and new,
         that core has committed.
@@ -498,7 +498,7 @@ class Core:
         return done
 
     def _may_take_more(self) -> bool:
-        """Return whether messages of FIFO channels may join a series that has come to rest."""
+        """Return whether waiting FIFO messages may extend the current series of ticks."""
         if not (self._has_fifo and self.delivery.waiting):
             return False
         return not any(map(self.evaluator.count, self._signals))
@@ -555,8 +555,8 @@ class Core:
             if not self._recoverable.issuperset(done.packed):
                 self.must_sync = True
                 self._has_voted |= not self._votes.isdisjoint(done.packed)
-            # A replica that has answered a command must remember that after a crash, or it could
-            # later give the command up.
+            # A replica that has answered a command must remember that after a crash.  Otherwise it
+            # might later agree to give that command up.
             self.must_sync |= has_called
 
     def _follow(self, packed: Mapping[str, bytes]) -> None:

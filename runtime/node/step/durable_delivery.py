@@ -424,7 +424,7 @@ class DurableDelivery:
 
 
 def _with_number(taken: Taken, first: int, number: int) -> Taken:
-    """Add a number to those that were taken.  All numbers under `first` were taken before."""
+    """Return `taken` with message `number` added.  All numbers below `first` count as taken."""
     below = max(taken[0], first - 1)
     beyond = {other for other in (*taken[1], number) if other > below}
     while below + 1 in beyond:

@@ -100,7 +100,7 @@ class Lender:
         return None if connection is None else connection.socket
 
     def take_older(self, names: Sequence[str]) -> list[Question | None]:
-        """Hand over the questions with these names that came before this run."""
+        """Give the native loop the questions with these `names` that Python took before the run."""
         asked, found = self._clients.questions.asked, list[Question | None]()
         for name in names:
             if name not in asked:

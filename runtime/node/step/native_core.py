@@ -28,7 +28,8 @@ class Step(NamedTuple):
     unsaved: tuple[bool, bool, bool, Writes]
     waiting: tuple[Frames, Frames, int]
     is_urgent: tuple[bool, bool] | None
-    """Whether the disk must sync first, for two cases: no client sees the ticks, or one does.
+    """Whether the disk must sync before anything leaves, as a pair: if no client sees these ticks,
+    and if some client does.
 
     None if the step is unusual, so that Python decides.
     """

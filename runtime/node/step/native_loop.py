@@ -159,7 +159,10 @@ class NativeLoop:
         return select(timeout)
 
     def _plan(self, timeout: float | None) -> tuple[Times, Awaited] | None:
-        """Return the terms of the next run, or None if Python must take the steps."""
+        """Return the time limits and the clients' needs for the next run of the native loop.
+
+        Return None if Python must take the steps.
+        """
         if self._rest:
             self._rest -= 1
             return None

@@ -148,7 +148,7 @@ def recover(
     skipping = remedies.find()
     of_logs = remedies.skipped, remedies.stalled, remedies.skipped_alone
     if stalls:
-        stalls.watch.let_run()  # a function that no command has called may take any time
+        stalls.watch.let_run()  # only functions that a command calls have a time limit
     if skipping or has_met_fault or not arrivals:  # a function may have failed only once
         evaluator.set_arrivals([*skipping, *arrivals])
         try:
@@ -227,7 +227,7 @@ def is_too_large(failure: TickFailed) -> bool:
 
 
 def _explained(failure: TickFailed) -> TickFailed:
-    """Return a failure in plain words, if it only says that a suspended view was needed."""
+    """Reword a failure that was caused on purpose because a rule needs a suspended view."""
     rule, needs, view = failure.rule.partition(NEEDS)
     message = f"it needs {view}, which is suspended because it fails on the stored rows"
     return TickFailed(rule, (), message, failure.span) if needs else failure
@@ -291,7 +291,7 @@ class _Remedies:
         return [row for row in self._suspend(failure, last_resort) if row not in self._suspending]
 
     def _fault(self, failure: TickFailed | None) -> TickFailed | None:
-        """Return the fault of this machine behind a failure, if there is one."""
+        """Return the local fault, such as lack of memory, that has caused a failure, if any."""
         if failure is None or self._stalls is None:
             return None
         if NEEDS in failure.rule:

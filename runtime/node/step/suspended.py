@@ -190,7 +190,7 @@ class _Graph:
         return self.declared[name].kind in VIEWS
 
     def is_passing(self, rule: ir.Rule) -> bool:
-        """Return whether a rule needs an event, and so fails for one tick only."""
+        """Return whether a rule reads an event.  Such a rule can fail for one tick only."""
         return bool(_events(rule, self._ephemeral))
 
     def may_fail_later(self, rule: ir.Rule) -> bool:

@@ -116,7 +116,7 @@ class Resend:
         if standing != self._seen:
             self._seen, self._wait = standing, self._first()
         elif now < self._due - 0.001:
-            # `sent_something` made this look early and nothing new was found: keep waiting.
+            # `sent_something` caused this early check, and nothing new was found: keep waiting.
             self._ring_at(self._due)
             return
         self._send()

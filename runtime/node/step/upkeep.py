@@ -30,8 +30,8 @@ WRITES = 3
 class Upkeep:
     """Holds the store of a node, if it has one, until the node is closed.
 
-    A file beside the store has the removals of a service that wait for their erasure.  Its first
-    line names the last commit, if the node has stopped in order and has left nothing to erase.
+    For a service, a file beside the store lists the deletions whose bytes are not erased yet.  Its
+    first line names the last commit if the node has stopped cleanly with nothing left to erase.
     """
 
     def __init__(

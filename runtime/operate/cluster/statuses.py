@@ -107,7 +107,7 @@ async def ready_replicas(file: ClusterFile) -> dict[str, dict[str, Any]]:
 
 
 def _as_told(message: str, cure: str) -> NoAnswer:
-    """Split the error message of a node into the reason and the cure.  `cure` is the default."""
+    """Split a node's error message into its reason and its help.  `cure` is the default help."""
     why, _, own = message.partition(HELP)
     return NoAnswer(why, own or cure)
 

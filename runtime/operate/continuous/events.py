@@ -24,7 +24,7 @@ from bloomish.runtime.operate.continuous.folder import Event, Segment
 _SIGNS = (EDIT.encode(), SET_BACK.encode())
 """An entry without these bytes has no command of an operator."""
 INSTANT = 0.001
-"""An edit is listed this many seconds before the timestamp of its command."""
+"""The time of an edit's event is this many seconds before the timestamp of its command."""
 
 
 def rounds_in(batch: Any) -> Iterator[tuple[int, list[Command]]]:
@@ -35,7 +35,7 @@ def rounds_in(batch: Any) -> Iterator[tuple[int, list[Command]]]:
 
 
 def version_in(batch: Any) -> str | None:
-    """Return the version of the epoch that an entry begins, if it begins one."""
+    """If a log entry starts a new epoch, return the program version of that epoch."""
     size, content = batch
     begins = not size and content and not isinstance(content[0], str)
     return str(content[1]) if begins else None

@@ -99,16 +99,19 @@ class Moment:
         return f"all that the log had by {time_text(reach if self.until == inf else self.until)}"
 
     def entries(self, log_time: float, setback: float) -> Iterator[Entry]:
-        """Yield the entries to apply to the copy, given its log's time and its setback.
+        """Yield the log entries to apply to the full copy.
+
+        `log_time` is the time of the copy's log.  `setback` is how many seconds `reset-time` has
+        taken off that time.
 
         Raise BloomishError if the chain is damaged, or ends before the moment.
         """
         index, start = self.folder.index, (self.copy.slot, self.copy.rank)
         events = [one for one in index.events if one.cluster == self.copy.cluster]
-        # After an agreed time that was ahead is set back, the log passes some times twice.
+        # After `reset-time`, the log passes some times a second time.  So find the last reset.
         resets = (one for one in events if one.kind == "reset-time" and one.time <= self.until)
         last_reset = max(((one.slot, one.rank) for one in resets), default=start)
-        # An upgrade has no clock of its own.
+        # An upgrade has no timestamp in the log, so use the time of its event.
         upgrades = (one for one in events if one.kind == "upgrade" and one.time >= self.until)
         ends = (one for one in (*upgrades, self.before) if one and index.leads_to(self.copy, one))
         end = min(((one.slot, one.rank) for one in ends), default=(inf, 0))

@@ -63,7 +63,7 @@ def advance(
 ) -> None:
     """Bring the store at `path`, a private duplicate of the full copy, up to a moment.
 
-    `newest` is the version of the new cluster.  It lends its Python functions to earlier ones.
+    `newest` is the version of the new cluster.  Earlier versions use its Python functions.
     """
     if not moment.copy.slot:
         return
@@ -98,7 +98,7 @@ def _value(tables: Mapping[str, Iterable[Row]], name: str, default: Any = None) 
 
 
 def _program_of(name: str, moment: Moment, newest: Version) -> ir.Program:
-    """Return the program of a version that has begun after the copy.  A later copy has it."""
+    """Return the program of the version `name`: `newest`, or else the one in a full copy."""
     if name == newest.name:
         return newest.program
     for copy in (one for one in moment.folder.index.copies if one.version == name):

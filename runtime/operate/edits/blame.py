@@ -40,7 +40,7 @@ def _below(
 
 
 def curing_tables(service: Written, invariant: str) -> set[str]:
-    """Return the tables in which a new row may end a violation."""
+    """Return the tables in which a new row may resolve a violation of `invariant`."""
     return {
         table
         for rule in service.rules_below([invariant])

@@ -122,7 +122,7 @@ class Draft:
     # -- the result
 
     def pairs(self) -> dict[str, list[Pair]]:
-        """Return the keys that change in each table, in their order."""
+        """Return the (old row, new row) pairs of each changed table, sorted by key."""
         found = {
             table: [
                 (old, new)

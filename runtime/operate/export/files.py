@@ -18,10 +18,10 @@ from bloomish.targets.load import load
 
 
 def program_files(target: str) -> tuple[str, dict[str, str]]:
-    """Return how another machine names a target that is loaded here, and the text of its files.
+    """Return a target's name on another machine, and the files to copy there, by name.
 
-    These are the program and the modules beside it that it has imported, and the plans of its
-    services. A module that is installed keeps its name and needs no files.
+    The files are the program, the modules beside it that it has imported, and the plans of its
+    services.  An installed module keeps its name and needs no files.
     """
     path, colon, name = target.rpartition(":") if ":" in target else (target, "", "")
     program = Path(path)

@@ -145,7 +145,7 @@ class Judge:
     def follow(
         self, state: State | None, steps: Iterable[Ticked | Crashed | None]
     ) -> tuple[State | None, list[tuple[str, Row]]]:
-        """Return the state after some steps, and the rows of invariants that are new in them.
+        """Return the state after `steps`, and the invariant violations that these steps add.
 
         A step that is None stands for the start of the run.  The returned state is None if the run
         has broken an assumption.  The claims say nothing about such a run.

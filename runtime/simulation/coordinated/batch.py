@@ -63,7 +63,7 @@ class Batch:
 
     @cached_property
     def _waiting(self) -> set[tuple[str, str]]:
-        """The rules, each with its role, that hand on the results of an inserted wait."""
+        """The (role, rule name) of each rule that reads the result of an inserted wait."""
         return {
             (role, rule.name)
             for role, program in self.after.items()
@@ -86,7 +86,7 @@ class Batch:
 
     @cached_property
     def promised(self) -> set[Place]:
-        """The waiting collections, and all that feed them.
+        """The collections in `final`, and all collections that they depend on.
 
         No crash may lose a row of any of them.
         """
@@ -105,7 +105,7 @@ class Batch:
 
     @cached_property
     def unknown(self) -> set[Place]:
-        """The collections that no batch can know, because ticks, clocks or chance decide them."""
+        """The collections that depend on ticks, clocks or randomness.  No batch predicts them."""
         heads = [self.place(role, r.head) for role, r in self._rules if self._is_timed(role, r)]
         return _reached([*heads, *self._places(lambda one: one.kind == "periodic")], self._edges)
 
@@ -210,7 +210,7 @@ class Batch:
     def _leaving(
         self, node: str, evaluator: Evaluator, roles: Mapping[str, str]
     ) -> Iterator[tuple[tuple[str, str], Row]]:
-        """Yield each row that a tick sends or stores, with its next node and collection."""
+        """Yield ((node, collection), row) for each row that a tick sends or stores for later."""
         for one in self._at_once[roles[node]].collections:
             if one.name.startswith(STAGED):
                 stored = (node, STORED + one.name.removeprefix(STAGED))

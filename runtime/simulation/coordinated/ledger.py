@@ -200,7 +200,7 @@ class Ledger:
         return parts
 
     def _partly_aborted(self, sender: Shadow) -> Iterator[Objection]:
-        """Yield the messages that were aborted without the others that the same row has caused."""
+        """Yield an objection for each transaction with one part committed and one aborted."""
         role, aborted = sender.role, self._counts["aborted"]
         indirect = {
             wire_of(channel)

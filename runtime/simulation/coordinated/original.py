@@ -100,7 +100,7 @@ class ChangedRole:
 
     @cached_property
     def logs(self) -> list[str]:
-        """The logs and the local orders."""
+        """The name prefixes of the inserted modules that order commands, shared or local."""
         return self._modules(DUE, DELIVER)
 
     @cached_property
@@ -148,7 +148,7 @@ class ChangedRole:
 
     @cached_property
     def _read_instead(self) -> Mapping[str, set[str]]:
-        """For each channel, input and timer: the collections that the new rules read instead."""
+        """Map each channel, input and timer to the collections that replace it in the rules."""
         found = {name: set[str]() for rule in self.before.rules for name in _reads(rule)}
         for old, new in self._pairs:
             for one, other in zip(self._atoms(old), self._atoms(new), strict=False):
@@ -222,7 +222,7 @@ class ChangedRole:
 
     @cached_property
     def _seals(self) -> Mapping[str, str]:
-        """Maps each inserted collection of sealed rows to the collection of its complete parts."""
+        """Maps each inserted collection of sealed rows to the one that lists its complete parts."""
         return {rows: complete for guard in self._guards for rows, complete in guard.sealed}
 
     @cached_property
@@ -237,7 +237,7 @@ class ChangedRole:
 
     @cached_property
     def ends(self) -> Mapping[str, str]:
-        """The inputs with which a client ends a part.  Each is its own stand-in."""
+        """Maps the name of each end-of-input collection to itself, in the form of `stand_ins`."""
         return {
             one.collection: one.collection for one in self.after.assumptions if one.kind == "ends"
         }
@@ -314,12 +314,12 @@ class ChangedRole:
 
     @cached_property
     def in_step(self) -> ir.Program:
-        """The original without the rules of `left_out`.
+        """The original program, without the rules that derive the collections in `left_out`.
 
         It has the durable tables of the real node.
 
-        A table that only the coordinated program stores survives, as it may in the original if the
-        node only pauses.
+        So a table that is durable only in the coordinated program survives a crash here, too.  The
+        original allows that outcome, because its node might only have paused.
         """
         collections = (
             replace(one, durable=True) if name in self.stored else one
@@ -377,7 +377,7 @@ class ChangedRole:
 
     @cached_property
     def events(self) -> Set[str]:
-        """The outputs that hand out events.  With an agreed time, an output may become a view."""
+        """The outputs that have events in both programs.  An agreed time can make one a view."""
         both = ephemeral_collections(self.before) & ephemeral_collections(self.after)
         return {name for name in both if self.declared[name].kind == "output"}
 

@@ -15,7 +15,10 @@ EQUAL = ("monotone", "eventual", "convergent", "ordered")
 
 
 def skipped_events(shadow: Shadow) -> Iterator[Objection]:
-    """Yield the events that a node must not have lost to a snapshot.  A crash may lose any."""
+    """Yield an objection for each event that a snapshot has skipped, but must not skip.
+
+    A node that has crashed may lose any event, so it gets no objections.
+    """
     for (name, row), is_answer in shadow.missed if shadow.node.incarnation == 1 else ():
         promise = shadow.role.promises.get(name)
         if is_answer:
@@ -61,7 +64,7 @@ def unequal_replicas(
 
 
 def _cannot_be_lost(role: ChangedRole, sources: set[str]) -> bool:
-    """Return whether the messages behind a collection arrive, whatever the network loses."""
+    """Return whether all channels among `sources` deliver, even if the network loses rows."""
     safe = role.through(role.shared_logs) | role.never_lost
     return role.has_own_log or all(
         name in safe for name in sources if role.declared[name].kind == "channel"

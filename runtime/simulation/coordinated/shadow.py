@@ -213,7 +213,7 @@ class Shadow:
         return any(one.what == "given" and one.message in messages for one in self.journal.entries)
 
     def _decoded(self, commands: Iterable[tuple[str, Row]]) -> dict[str, list[Row]]:
-        """Return the rows into which this node decodes some commands.  Each comes with its log."""
+        """Decode (log, command) pairs into the rows that the user's rules get, by collection."""
         role = self.role
         if self._decoder is None:
             self._decoder = self.make(role.decoder, role.externals_after)
@@ -223,7 +223,7 @@ class Shadow:
         return self._contents(self._decoder, role.of_logs)
 
     def _catch_up(self, log: str, position: int, now: float) -> None:
-        """Take the rounds before a position, which a snapshot has replaced at the node."""
+        """Apply the rounds before `position` that the real node has skipped by a snapshot."""
         self._is_ahead = True
         for number in range(self.applied.get(log, -1) + 1, position):
             if (round_ := self._rounds.get((log, number))) is None:

@@ -104,7 +104,10 @@ class _Follower:
 
 
 def _covered(end: EndInput, refusing: dict[str, str]) -> dict[str, int | None]:
-    """Return the inputs that refuse rows after an end, each with the index of its time column."""
+    """Return the inputs that refuse late rows after the end-of-input collection `end`.
+
+    Each maps to the index of its time column, or to None if `end` is no watermark.
+    """
     if end.watermark is None:
         return {} if end.key else dict.fromkeys(refusing)
     return {name: place for name, place in end.watermark.covered.items() if name in refusing}

@@ -72,7 +72,8 @@ def calls_alone(program: ir.Program) -> ir.Program:
 
     Planning all rules would take long.
 
-    The events that the protocol gives them become inputs, so their plans stay the same.
+    The events that these rules get from the protocol become inputs, so that the join plans stay the
+    same.
     """
     assert program.service is not None and program.service.source is not None
     kept = {one.name for one in program.service.source.collections if one.kind != "table"}

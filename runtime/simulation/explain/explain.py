@@ -104,7 +104,7 @@ class Explainer:
         return replace(self._classes, operations=tuple(found.values()))
 
     def _ordered(self) -> list[str]:
-        """Return the operations that are ordered, and that a change might free."""
+        """Return the ordered operations that a change of the service might make free."""
         operations = self.prover.written.operations
         ordered = (name for name, one in self.plan.decisions.items() if one.word == "ordered")
         return [

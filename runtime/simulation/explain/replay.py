@@ -147,5 +147,5 @@ def _no(outcome: Outcome) -> str:
 
 
 def _only(mine: list[str], others: list[str]) -> str:
-    """Return the first texts that the others lack."""
+    """Return up to two texts of `mine` that are not in `others`, separated by a comma."""
     return ", ".join(sorted(set(mine) - set(others))[:2])

@@ -51,9 +51,10 @@ def _emptied(machine: Machine, example: Example) -> Example:
 
 
 def _roomy(example: Example) -> Example:
-    """Return an example whose ints are small, positive and in the same order.
+    """Replace the ints of an example by small positive ones, and keep their order.
 
-    The solver may not know a total, and then picks a capacity that no row fits into.
+    The solver may not model a sum or a count.  It may then pick a limit that leaves room for no
+    row.
     """
     ints = sorted(one for one in _values(_flat(example)) if type(one) is int)
     for number in ints:  # two passes, so that no new number collides with an old one
@@ -83,7 +84,7 @@ def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
             new = f"{value}{n}" if isinstance(value, str) else 1000 + n
             args = (*call.args[:place], new, *call.args[place + 1 :])
             this = Invocation(call.operation, args, f"{call.id}.{n}", call.time)
-            # The new value gets the rows that the old one has, such as its account.
+            # Copy the rows of the old value, such as its account, for the new value.
             rows, before = (
                 {
                     t: (*one[t], *(_with(r, value, new) for r in start[t] if value in r))

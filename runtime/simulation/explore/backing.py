@@ -27,7 +27,10 @@ TWO = ("node-0", "node-1")
 
 @dataclass(frozen=True)
 class Backed:
-    """What was explored for one point of order, or (`point` is "") for all other verdicts."""
+    """The result of exploring one point of order.
+
+    If `point` is "", the result is about all verdicts that have no point of order.
+    """
 
     point: str
     text: str

@@ -186,7 +186,10 @@ class Experiment:
     verdicts: dict[str, Verdict]
 
     def run(self, states: int, refuted: dict[str, Counterexample]) -> int:
-        """Try schedules, add the verdicts that they refute, and return how many states it took."""
+        """Explore up to `states` states, and add the refuted verdicts to `refuted`.
+
+        Return how many states were explored.
+        """
         nodes = explored_nodes(self.cluster)
         taken = 0
         for workload in small_workloads(self.cluster):

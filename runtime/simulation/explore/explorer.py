@@ -344,9 +344,10 @@ class Explorer:
         return found
 
     def _by_receiver(self, repeated: tuple[int, ...]) -> Sequence[frozenset[int]]:
-        """Return the timers and standing sends of each node."""
+        """Split the timers and standing sends in `repeated` by the node that receives them."""
         if repeated not in self._repeated_to:
-            # A trusted message has been on its way once.  Taking it again changes nothing.
+            # A trusted message (see `trust.py`) was already sent once.  A repetition of it changes
+            # nothing.
             wanted = [one for one in repeated if one in self.timers or not self._trusts(one)]
             self._repeated_to[repeated] = [
                 frozenset(one for one in wanted if self.messages[one].receiver == node.index)
@@ -397,7 +398,8 @@ class Explorer:
     def _is_independent(self, state: GlobalState, node: int, available: Available) -> bool:
         """Return whether a node may go first.
 
-        It may if no other node can bring it a message, and it takes no message away from them.
+        It may if no other node can send it a new message meanwhile, and if its own tick cannot
+        remove a message that another node could take.
         """
         causes: list[Cause] = []
         active: set[int] = set()
@@ -428,8 +430,8 @@ class Explorer:
     ) -> bool:
         """Return whether some tick of a node can take a message away from another node.
 
-        The tick may end a standing send.  Or it may send a message that is `expected` anyway, and
-        then the two become one.
+        The tick may end a standing send.  Or it may send a message that is also in `expected`;
+        equal messages merge, so the receiver then gets one instead of two.
         """
         node = self.space.nodes[index]
         standing = set(self._local(state, index).standing)

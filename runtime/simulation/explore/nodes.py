@@ -294,7 +294,10 @@ class ExploredNode:
             )
 
     def _name(self, rejected: str, row: Row, failure: TickFailed) -> str:
-        """Return the name for a rejected row: its collection after `REJECTED` or `FAILING`."""
+        """Return the name under which a rejected row is recorded.
+
+        That is its collection with the prefix `REJECTED` after a key conflict, or else `FAILING`.
+        """
         match failure.rows:
             case [(first, there), (second, new)] if first == second and there != new:
                 keys = [n for n, column in enumerate(self.columns[first]) if column.key]
@@ -399,7 +402,7 @@ class ExploredNode:
         return self.evaluator.contents(collection)
 
     def filled(self, state: int) -> frozenset[str]:
-        """Return the collections that have rows in a state, or have handed some over."""
+        """Return the collections that have rows in a state, or have output rows before it."""
         if state not in self._filled:
             local = self.states[state]
             self.evaluator.restore(local.snapshot)

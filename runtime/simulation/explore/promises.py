@@ -45,7 +45,7 @@ def can_keep_promises(cluster: SimulatedCluster) -> bool:
 
 
 def honest(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> list[Insert]:
-    """Leave out rows whose key another row has: a key is a promise of the clients."""
+    """Drop each row whose key an earlier, different row has.  Clients promise unique keys."""
     kept: list[Insert] = []
     known: dict[Any, Any] = {}
     for insert in inserts:

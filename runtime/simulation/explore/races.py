@@ -241,14 +241,14 @@ class RaceSearch:
         return [race if race.points else better.get(race.collection, race) for race in races]
 
     def timeouts(self, ticks: int) -> list[Race]:
-        """Return the races between a run in which all is timely, and one with a long silence."""
+        """Return races between a run without delays, and a run in which timeouts expire."""
         styles = (Style("oldest", silence=0), Style("oldest", silence=SILENCE))
         inputs = (meeting_inserts(self.part, seed, size) for seed, size in enumerate(SIZES))
         trials = (Trial(one, styles) for one in chain([Variations(self.part).inserts()], inputs))
         return [*self._tried([*self._of_verdicts], trials, ticks)]
 
     def _goal_of(self, point: Point) -> Goal:
-        """Return the goal to find two runs in which a point's rule derives different rows."""
+        """Return a search goal: two runs in which the rule of `point` derives different rows."""
         heads = list(heads_of(point, self.part))
         wanted = receivers({c.wire or c.name for _, c in heads if c.kind == "channel"}, self.part)
         wanted = wanted or frozenset((node, head.name) for node, head in heads)

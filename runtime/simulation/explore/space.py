@@ -109,7 +109,7 @@ class StateSpace:
     def test_claims(
         self, claimed: State | None, steps: Sequence[Ticked | Crashed | None]
     ) -> tuple[State | None, tuple[ReachedViolation, ...]]:
-        """Return what the claims see after some steps, and what these violate."""
+        """Return the state of the claims after `steps`, and the violations that these cause."""
         if self.cluster.judge is None:
             return None, ()
         claimed, found = self.cluster.judge.follow(claimed, steps)

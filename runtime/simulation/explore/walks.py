@@ -47,7 +47,9 @@ class Style:
     is_impatient: bool = False
     """Whether the timers of a node fire after each row from outside."""
     silence: int | None = None
-    """After the first rest, each node hears nothing for this many ticks, and its timers fire."""
+    """Once the cluster is first at rest, each node takes this many ticks without any message, and
+    then its timers fire.
+    """
 
 
 @dataclass(frozen=True, slots=True)

@@ -85,7 +85,7 @@ class WitnessTick:
         return line
 
     def _some(self, rows: Sequence[tuple[str, Row]]) -> str:
-        """Name some of the rows that the node receives."""
+        """Return `rows` as text, or "it" if they are the only row that this tick takes."""
         return "it" if len(self.taken) == 1 and [*rows] == [*self.taken] else _rows_text(rows)
 
 
@@ -99,9 +99,10 @@ class WitnessSchedule:
     """The nodes that cannot go on at the end."""
 
     def before(self, ends: Collection[str], inserts: Sequence[Insert] = ()) -> WitnessSchedule:
-        """Leave out the ticks and messages that cannot have had an effect on the nodes `ends`.
+        """Return the schedule with only the ticks and messages that can affect the nodes `ends`.
 
-        The ticks that take one of the `inserts` stay.  So does a crash: it can end repetitions.
+        Ticks that take one of the `inserts` are kept, too.  So are crashes, because a crash can end
+        a standing send.
         """
         inputs = {(one.node, one.collection, row) for one in inserts for row in one.rows}
         nodes = {*ends}

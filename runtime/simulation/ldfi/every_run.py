@@ -280,7 +280,7 @@ class EveryRun:
     # -------------------------------------------------------------- recursion
 
     def _closure(self, stratum: Stratum, tick: Tick) -> dict[Fact, list[int]]:
-        """Return what rules derive that depend on each other within a tick."""
+        """Return the formula of each row that the recursive rules of a stratum derive."""
         heads = frozenset(rule.rule.head for rule in stratum.rules)
         derivations = self._derivations(stratum, tick, heads)
         graph: nx.DiGraph[Fact] = nx.DiGraph()

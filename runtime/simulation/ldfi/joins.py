@@ -296,7 +296,7 @@ class _Writer:
 
 
 def most_matches() -> int:
-    """Return how many matches a rule may have.  Each keeps the rows that it used."""
+    """Return the limit on a rule's matches.  It is low, because each match keeps its rows."""
     return limits.tick_matches() // 4
 
 

@@ -75,7 +75,7 @@ class AttackResult:
     counterexample: Counterexample | None = None
     runs: int = 0
     steps: int = 0
-    """How often the solver had to take back a choice."""
+    """How often the solver had to backtrack."""
     complete: bool = True
     untested: str = ""
     """Why no fault can break the specification, or ""."""

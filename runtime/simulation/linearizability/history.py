@@ -210,7 +210,7 @@ def _injects_faults(fields: Mapping[str, Any], clients: Container[int | str]) ->
 
 
 def with_keys(events: list[tuple[int, HistoryEvent]]) -> list[tuple[int, HistoryEvent]]:
-    """Return events whose values are pairs [KEY, VALUE] with the keys where they belong.
+    """If all events have [KEY, VALUE] pairs as values, move each KEY to the field `key`.
 
     Jepsen writes a history of several objects like this.  A read asks for no value, so its pair
     begins with the key and ends with null.

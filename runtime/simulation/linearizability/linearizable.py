@@ -226,8 +226,8 @@ class OrderSearch:
     ) -> None:
         """Prepare the search.
 
-        `until` limits it to the lines of the history before this one.  Operations that are answered
-        later are then of unknown outcome.  The answer of `doubted` is not used to rule out states.
+        With `until`, only the history before that line counts.  Operations that are answered later
+        then have an unknown outcome.  The answer of `doubted` is not used to rule out states.
         """
         begun = [one for one in operations if until is None or one.begin < until]
         known = [(one, effect) for one in begun if (effect := model.effect(one)) is not None]

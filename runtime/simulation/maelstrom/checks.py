@@ -111,7 +111,10 @@ def linearizable_registers(run: Run) -> Iterator[str]:
 
 
 def _on_register(operation: ClientOperation) -> ClientOperation:
-    """Return an operation as the model has it: there, a `cas` that does not fit is an answer."""
+    """Convert an operation of Maelstrom to one of the register model.
+
+    Maelstrom reports a failed `cas` as an error.  In the model, it is an answer of false.
+    """
     asked, answer = operation.value, operation.answer or {}
     refused = answer.get("code") in (NO_SUCH_KEY, OTHER_VALUE)
     if refused:

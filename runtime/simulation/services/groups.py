@@ -21,7 +21,7 @@ UNFINISHED = ("locks", "queue", "debts")
 
 
 def call_of(machine: Machine, row: Sequence[Any], time: float) -> Call | None:
-    """Return the call in a row of an evaluation; None for one of the protocol."""
+    """Convert an (id, name, arguments) row to a `Call`; None for a call of the protocol."""
     id, name, arguments = row
     name = name.removesuffix(COMMIT)
     if name not in machine.declared:
@@ -116,7 +116,7 @@ class Groups(Replicas):
     def finish(self, at_rest: bool) -> None:
         for exchange in self.history.exchanges:
             if exchange.answer and exchange.answer.reason == TOO_LARGE:
-                exchange.answer = None  # one machine has no such limit
+                exchange.answer = None  # a single machine has no such size limit
         if at_rest:
             groups = [{node: self._tables(node) for node in self._running(g)} for g in self.groups]
             end, self.history.rested = len(self.history.log), self.event()

@@ -51,12 +51,12 @@ class Inventor:
         self._earlier.update(_plain_values(tuple(rows)))
 
     def call(self, state: State, time: float) -> Call | None:
-        """Return a call for a client that believes in this state; None if clients have none."""
+        """Invent a call that is likely to succeed in `state`; None if none can be invented."""
         kinds = ["query"] if self._chance.random() < SHARE_OF_QUERIES else ["operation"]
         names = self._named(kinds) or self._named(["operation", "query"])
         self._chance.shuffle(names)
         blindly = self._chance.random() < SHARE_OF_ANY
-        if not blindly:  # an operation that waited for the right rows gets its turn at once
+        if not blindly:  # prefer the operations that have succeeded least often
             names.sort(key=lambda name: self._invented[name] + 2 * self._chance.random())
         known, call = _known(state), None
         run = cache(partial(self._machine.run, state))  # there are few values, so tries repeat

@@ -96,7 +96,7 @@ def verdict_of(
     decided: bool,
     done: Iterable[str],
 ) -> Verdict:
-    """Return a verdict.  `done` has operations that have succeeded, even if no client knows."""
+    """Return a verdict.  `done` has operations that have succeeded, perhaps without an answer."""
     answered = (one for one in history.exchanges if one.answer and one.answer.kind == "ok")
     succeeded = frozenset((*done, *(one.call.operation for one in answered)))
     calls = tuple(map(str, history.exchanges))
@@ -190,7 +190,7 @@ class _Replay:
             self._found("an early answer was wrong", text)
 
     def _may_be_forgotten(self, entry: Entry) -> bool:
-        """Return whether somebody still tried a call after the service could forget its id."""
+        """Return whether a client still retried a call when the service could forget its id."""
         service = self.machine.program.service
         assert service is not None
         end = entry.agreed + min(service.hours * 3600, MADE_UP_SECONDS)

@@ -201,7 +201,10 @@ class Machine:
         return State({s.name: Relation(s, map(s.row, rows.get(s.name, ()))) for s in schemas})
 
     def call_of(self, name: str, arguments: Row, id: str, time: float) -> Call:
-        """Return a call as a replica holds it.  Two more arguments may say where a page begins."""
+        """Convert a call from the form in which a replica stores it.
+
+        A query with pages may have two extra arguments that say where its page begins.
+        """
         if name == EDIT:
             changes = Edit(*DatedEdit(*cast("Any", arguments)).edit).changes
             read = edited_rows.__wrapped__
@@ -331,7 +334,7 @@ class Machine:
         return self._checked(state, State(tables), writes, call.time)
 
     def _checked(self, state: State, after: State, writes: Writes, time: float) -> Outcome:
-        """Return the outcome of writes without a conflict: they must add no row to an invariant."""
+        """Return the outcome of conflict-free writes: refused if they violate an invariant anew."""
         later = _Reading(self, after, time)
         before = _Reading(self, state, time)
         broken = [

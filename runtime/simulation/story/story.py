@@ -102,7 +102,7 @@ class Story:
     def told(self) -> frozenset[str]:
         """The collections whose expected rows the story itself states.
 
-        A story may want an invariant to be violated, or something never to come.
+        A story may expect that an invariant is violated, or that some row never appears.
         """
         return frozenset(step.collection for step in self.steps if step.verb)
 
@@ -205,7 +205,7 @@ def parse_row(text: str) -> tuple[str, Sequence[Any]]:
 
 
 def _lacks_request(member: ClusterMember, name: str, values: Sequence[Any]) -> bool:
-    """Return whether a row leaves out the name of its request, as a client of `ask` does."""
+    """Return whether `values` omit the first column `request`, as a caller of `ask` does."""
     columns = next((one.columns for one in member.program.collections if one.name == name), ())
     first = columns[0] if len(columns) == len(values) + 1 else None
     return first is not None and (first.name, first.type) == ("request", ir.Plain("str"))

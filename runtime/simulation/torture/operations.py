@@ -77,7 +77,7 @@ class RowPattern:
     """The answer that such a row gives, if no column holds it."""
 
     def answer_in(self, row: Row, values: Mapping[str, Any]) -> tuple[Any] | None:
-        """Return the answer of a row in a tuple; None if the row does not answer this operation.
+        """Return `(answer,)` if `row` answers this operation, or else None.
 
         `values` are the values of the placeholders.
         """

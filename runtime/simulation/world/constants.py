@@ -19,8 +19,9 @@ Place = tuple[str, str, object]
 """Either a column, as (program, collection, position), or a variable, as (program, rule, name)."""
 
 BESIDE = {"<": (-1, 0), "<=": (0, 1), ">": (1, 0), ">=": (0, -1)}
-"""For each comparison with a constant: the offset of a number that passes, and of a number that
-fails."""
+"""For `x < c` and similar tests: two offsets from `c`.  The first gives a number that passes the
+test, and the second a number that fails it.
+"""
 MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 

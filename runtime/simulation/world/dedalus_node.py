@@ -73,7 +73,7 @@ def _cells(rule: ir.Rule) -> Iterator[tuple[Place, ir.HeadArg]]:
 
 
 def _copied(cells: Sequence[tuple[Place, ir.HeadArg]], places: Set[Place]) -> Iterator[Place]:
-    """Yield the columns that share a variable with these places."""
+    """Yield the columns that hold the same variable as one of the columns `places`."""
     nodes = {arg for place, arg in cells if place in places and isinstance(arg, ir.Var)}
     return (place for place, arg in cells if arg in nodes)
 

@@ -258,7 +258,10 @@ class World:
             self._tick_soon(node)
 
     def _note_suspended(self, node: SimulatedNode) -> None:
-        """Plan the next try of the suspended views.  A suspended invariant hides violations."""
+        """Schedule a retry of a node's suspended views.
+
+        A suspended invariant counts as a violation, because it could hide real ones.
+        """
         if (node.name, node.incarnation) not in self._retrying:
             self._retrying.add((node.name, node.incarnation))
             self.at(self.now + round(RETRY * SECOND), self._retry_suspended, node, node.incarnation)
@@ -497,7 +500,7 @@ class World:
             program = node.member.program
             node.crash()
             node.restart(self.now, disk_lost=False)
-            # Only the disk has what was installed in the last tick.
+            # Read this after the restart, because only the disk has what the last tick installed.
             newest = [self.rows(node.name, name) for name in membership_inputs(program, NEWEST)]
             for name in membership_inputs(program, RUNS):
                 node.evaluator.insert(name, [(version,)])

@@ -56,7 +56,7 @@ async def until_one_ends(*works: Awaitable[object]) -> None:
 
 
 class _Body:
-    """The body of a stream.  Its first event sends the status."""
+    """The body of an event stream.  The HTTP status is sent together with the first event."""
 
     def __init__(self, send: Send) -> None:
         self._send, self._turn = send, asyncio.Lock()

@@ -114,8 +114,8 @@ class StrictRequest(Request):
     def token(self, in_url: str | None) -> Token:
         """Return the session token.
 
-        A browser's EventSource can set no header, so it may be in the URL.  When that reconnects,
-        it sends the id of its last event, which is a later token.
+        A browser's EventSource cannot set headers, so the token may be in the URL.  When an
+        EventSource reconnects, it sends the id of its last event, which is a later token.
         """
         text = self.headers.get("last-event-id") or self.headers.get(SESSION) or in_url
         try:
