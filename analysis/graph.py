@@ -1,4 +1,4 @@
-"""The questions that a check asks of the graph of a deployment (`wiring`).
+"""The graph of a deployment (`wiring`), with the queries that `check` needs.
 
 `System` says which collections depend on each other, which ones messages reach, and which ones get
 a verdict.

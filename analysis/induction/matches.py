@@ -216,7 +216,11 @@ class Matches:
     def _row(
         self, atom: ir.Atom, variables: list[Term]
     ) -> tuple[Term, list[tuple[ir.Expr, Value]]]:
-        """Return the formula that an atom has a row, and the arguments that must still match."""
+        """Return the formula that an atom's collection has a row, and a list of pairs.
+
+        Each pair has an argument of the atom, and the value of that row which it must still be
+        matched with.
+        """
         if atom.at is not None:
             raise Untranslatable("`at`")
         relation = self._read(atom.collection)

@@ -36,7 +36,7 @@ def every(variables: Sequence[Term], body: Term, asked: Sequence[Term] = ()) -> 
 
 
 def _premises(tree: Tree, holds: bool = False) -> Iterator[Tree]:
-    """Yield the parts of a formula that must all hold for it to have this truth value."""
+    """Yield the subformulas that must all be true if `tree` is to have the truth value `holds`."""
     match tree:
         case ["not", part]:
             yield from _premises(part, not holds)

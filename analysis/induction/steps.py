@@ -167,7 +167,7 @@ class Transition:
         return relation
 
     def _at_tick_start(self, collection: ir.Collection) -> SymbolicRows | None:
-        """Return the rows of a table, or the rows that arrive."""
+        """Return the rows of a collection when the tick begins: stored rows, or arrivals."""
         part, name = self.system.roles[self.step.role], collection.name
         observed = part.observed.get(name)
         if collection.kind == "table" or part.is_staged(name):

@@ -111,12 +111,15 @@ class StepTheory(Theory):
     def defined(
         self, like: Sequence[Term], cases: Sequence[Case], remote: bool, lazy: bool = False
     ) -> Function:
-        """Return a new predicate that holds in exactly these cases.  `like` are new variables.
+        """Define a new predicate that holds in exactly the given `cases`.
 
-        Each case implies the predicate.  The converse makes the solver invent a row for each `_`.
-        That is useless for a row that the solver has just derived, and may never end.  So a second
-        predicate with the same meaning gets the converse, and stands wherever a formula needs the
-        first to be true.
+        `like` has a new variable for each of its arguments.
+
+        The definition has two directions.  "Each case implies the predicate" is harmless.  The
+        converse makes the solver invent a row for each `_`, which is useless for a row that it has
+        just derived, and may never end.  So the converse is stated for a *twin*: a second predicate
+        with the same meaning.  The twin replaces the predicate wherever a formula needs the
+        predicate to be true.
 
         A focused question derives a `lazy` predicate only for the terms that it asks about.
         """
@@ -138,7 +141,10 @@ class StepTheory(Theory):
         return has
 
     def _demanding(self, formula: Term, holds: bool) -> Term:
-        """Replace each predicate by its twin where the truth value `holds` needs it to be true."""
+        """Replace each predicate that must be true by its twin: see `defined`.
+
+        "Must be true" means: in order for `formula` to have the truth value `holds`.
+        """
         return with_demanded(formula, holds, self._demanded)
 
     def over(self, arguments: Sequence[Term], result: Sort = "Bool") -> Function:
@@ -215,7 +221,8 @@ class StepTheory(Theory):
     def question(self, goal: Term, premises: Sequence[Term], focused: bool) -> list[Term]:
         """Return a goal and its premises, with the axioms that they may need.
 
-        To leave out an axiom only loses proofs.  Most definitions are needed in one direction.
+        Leaving out an axiom can lose a proof, but never gives a wrong one.  Most questions need
+        only one direction of a definition.
         """
         goal, *premises = (self._demanding(one, True) for one in (goal, *premises))
         axioms = self.known

@@ -194,7 +194,10 @@ class Values:
         return self.opaque.as_any(value)
 
     def same(self, left: Value, right: Value) -> Term:
-        """Return `equal`, extended to compare an `Any` with a value that needs no conversion."""
+        """Return the formula that two values are the same.
+
+        Unlike `equal`, this also compares an `Any` with a typed value, if that needs no conversion.
+        """
         if self.is_any(left) != self.is_any(right):
             if self._is_exact(left) and self._is_exact(right):
                 return equal(*terms_in(self.fit([left, right], [self.sorts.any] * 2)))

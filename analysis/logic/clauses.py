@@ -559,9 +559,9 @@ class Encoder:
     def bound_count(
         self, rule: ir.Rule, place: int, counted: Clause, size: Term, limits: Sequence[Clause]
     ) -> None:
-        """Let a subclass bound the `size` of a group.
+        """Add axioms that bound `size`, the count of a group.  This is a hook for subclasses.
 
-        `limits` has the group's ints that may be bounds.
+        `limits` has the ints of the group that may be such bounds.
         """
 
 

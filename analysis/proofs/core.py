@@ -79,9 +79,10 @@ def _shape(role: Role, rule: ir.Rule) -> Shape:
 
 
 def _rises(role: Role, rule: ir.Rule, changing: list[ir.Atom], promises: set[Promise]) -> bool:
-    """Raise Falls unless a rule is monotone in the lattice values and groups of `changing`.
+    """Check that a rule is monotone in the atoms `changing`, or raise Falls.
 
-    Return whether two one-tick rows give the same result in separate ticks as in the same tick.
+    This covers their lattice values, and the aggregates over them.  Return whether two one-tick
+    rows give the same result in separate ticks as in the same tick.
     """
     checker, head = role.checker, role.places[rule.head].collection
     read = lattice_positions(checker.schema, rule, {atom.collection for atom in changing})

@@ -54,7 +54,7 @@ def skipped(place: Place) -> Premises:
 
 
 def ordered_rules(place: Place) -> list[tuple[Place, ir.Rule]]:
-    """Return the rules that feed a place which follows from one log.
+    """Return `(head, rule)` for each rule that feeds `place`, which must follow from one log.
 
     The rules that restore a snapshot are left out.
     """
@@ -242,10 +242,10 @@ class _Calm:
         return adds and constants and all(one.constant or only_grows(one) for one in negated)
 
     def _previews(self, rule: ir.Rule) -> Iterator[str]:
-        """Yield the views that show, in this tick, the rows that a rule stages for the next tick.
+        """Yield the *previews* of a rule: views with the rows that it will write in the next tick.
 
-        If the rule uses `<+`, a view may merge these rows with those of the rule's head, as the
-        next tick does.
+        If the rule uses `<+`, a preview may also have the present rows of the rule's head, merged
+        as the next tick will merge them.
         """
         head = self.role.places[rule.head]
         for name, rules in [*self.makers.items()]:

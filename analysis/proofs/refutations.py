@@ -46,7 +46,7 @@ def is_refuted(place: Place, assumption: ir.Assume) -> bool:
 
 
 def _first_rows(node: Node, place: Place, arriving: list[Place]) -> Iterator[Clause]:
-    """Yield the rows of a place in the first ticks, if one row arrives in each of these sources."""
+    """Yield the rows of `place` in the first ticks, if one row arrives in each of `arriving`."""
     tick = Tick(node, cache(node.start), node.one_row(arriving, TRUE))
     for _ in range(1 + search.delay(place)):
         yield node.question.rows(place.collection, tick.content(place))

@@ -113,7 +113,7 @@ def _follows_one_sender(queued: Place) -> bool:
 
 
 def _stalls_alike(log: Place) -> Premises:
-    """Yield the premises that show that no replica waits forever for a command that others apply.
+    """Yield premises which show that no replica stalls at a command that the others apply.
 
     A node wakes up for its log only if a table changes.  So `busy` must keep the node awake, or be
     a view of tables.  Such a view must end empty, or have the same rows at every replica when a

@@ -74,7 +74,7 @@ def _seal_of(entry: Place) -> tuple[ir.Guard, str]:
 
 
 def _lists(place: Place, role: Role, depth: int = 3) -> bool:
-    """Return whether a constant place has all nodes of a role."""
+    """Return whether the constant `place` lists all nodes of `role`."""
     if place.kind == "roster":
         return place.collection.role == role.name
     nodes = role.normal.nodes.get(role.name)
@@ -118,7 +118,10 @@ class _End:
 
     @cached_property
     def _own_rows(self) -> list[Place]:
-        """The rows of a seal that detects termination.  They may make a node send more."""
+        """The collections with the seal's own rows, if it detects termination; otherwise none.
+
+        Such rows may make a node send further rows.
+        """
         cyclic = under(self.guard, PEERS) in self.role.places
         return [self.role.places[rows] for rows, _ in self.guard.sealed if cyclic]
 

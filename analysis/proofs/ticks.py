@@ -119,7 +119,7 @@ class Node:
             slot, others = sender.slot(logs), sender.batch()
 
             def arrivals(place: Place) -> Sequence[SymbolicRelation]:
-                """Return the arrivals of the sender, and note the promise of each log."""
+                """Return the rows that arrive at the sender, and record the logs' promises."""
                 if place not in logs:
                     return others(place)
                 question.promises.update(filter(None, [place.promise]))
@@ -148,7 +148,10 @@ def bases(role: Role, rule: ir.Rule) -> tuple[Place, ...]:
 
 
 def _is_inlined(place: Place) -> bool:
-    """Return whether a place is a view without recursion, or only selects sealed rows."""
+    """Return whether a formula can replace a place by its rules.
+
+    That holds for a view without recursion, and for a table that only selects sealed rows.
+    """
     if place.is_view:
         return place not in reach(place.reads(), lambda one: one.reads() if one.is_view else ())
     sealed = [rows for rows, _, _ in place.role.seals if rows.given and not rows.cells]

@@ -115,7 +115,10 @@ class Footprints:
             tables |= self.tables(found)
 
     def required_by(self, invariants: Iterable[str], tables: frozenset[str]) -> frozenset[str]:
-        """Return the tables in which invariants may demand rows, if only `tables` have rows."""
+        """Return the tables that must perhaps have rows too, if only `tables` have rows.
+
+        These are the tables that `invariants` negate, as the target of a foreign key is.
+        """
         return self.tables(
             one.collection
             for name in invariants
@@ -126,7 +129,7 @@ class Footprints:
         )
 
     def may_have_rows(self, collection: str, tables: frozenset[str]) -> bool:
-        """Return whether a collection can have rows while only these tables have some."""
+        """Return whether a collection can have rows if all tables but `tables` are empty."""
         kind = self.written.collections[collection].kind
         if kind == "table":
             return collection in tables

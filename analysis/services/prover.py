@@ -224,8 +224,8 @@ class Prover:
         result, has_totals = self._first_try(question)
         if result == "unknown" and self._refuted(question, None) is not None:
             result = "sat"
-        # In the first translation, a total sees a row with a changed column as a different match.
-        # The translation by key does not, so it may find a proof.
+        # In the default translation, a total treats a row with a changed column as a different
+        # match. The translation of `by_key.py` does not, so it may find a proof.
         replaces = not all(map(only_adds, self.footprints.of(question.other).changes.values()))
         is_open = result == "unknown" or (result == "sat" and replaces and has_totals)
         if is_open and self.is_proved_by_key(question):
@@ -245,7 +245,7 @@ class Prover:
         return all(_follows(machine.theory, given, *claim) for claim in claims)
 
     def _tolerates_all_like(self, f: str, g: str) -> bool:
-        """Return whether g only makes tables grow, and f is stable however these grow.
+        """Return whether `g` only adds to tables, and `f` is stable however these tables grow.
 
         If many operations write one table, this takes one question for each operation, instead of
         one for each pair.
@@ -311,7 +311,9 @@ class Prover:
                 yield from filter(None, [small.example(goal, SMALL * (rows - 1), other)])
 
     def _near(self, question: PairQuestion) -> frozenset[str] | None:
-        """Return the tables that two calls use or that their rows refer to, or None if all are.
+        """Return the tables that two calls use, and those that their rows refer to.
+
+        Return None if these are all tables.
 
         Most counterexamples need no other rows, and the invariants over the other tables slow the
         solver down.
@@ -344,7 +346,7 @@ class Prover:
     def _claims(
         self, machine: Machine, question: PairQuestion, lemmas: bool = False
     ) -> tuple[list[Term], list[Claim]]:
-        """Return what a canonical question assumes of two calls, and what must follow.
+        """Return the premises of a canonical question, and the claims that must follow from them.
 
         With `lemmas`, an aggregate whose matches are proved to stay is translated only once.
         """

@@ -253,9 +253,9 @@ class Machine:
         return Table(SymbolicRelation(has_row), has, columns=columns)
 
     def _new_keys(self, prefixes: Sequence[str], type_: ir.Type) -> list[Term]:
-        """Return the keys that the calls would mint.
+        """Return the new keys that the calls make from their ids, one for each prefix and call.
 
-        The keys differ because their ids and prefixes do.
+        The keys are all different, because their ids and prefixes are.
         """
         id_, keys = ir.Var("id"), []
         for prefix, call in product(prefixes, self.calls):

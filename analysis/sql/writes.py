@@ -190,7 +190,10 @@ def _tests_partners(query: exp.Expr) -> bool:
 
 
 def _picks_keys(row: Row, key: Sequence[ir.Expr], builder: Builder) -> bool:
-    """Return whether a window decides which keys there are, and not only which row each has."""
+    """Return whether a window function decides which keys appear in the result.
+
+    The harmless case is that it only picks one row for each key.
+    """
     tests = [one for one in row.body if isinstance(one, ir.Condition)]
     deciding = frozenset().union(*map(variables_of, (*tests, *key)))
     for atom in row.body:

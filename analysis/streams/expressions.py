@@ -69,9 +69,10 @@ def rise_of(
     is_constant: Callable[[ir.Atom], bool],
     type_of: Callable[[ir.Expr], ir.Type],
 ) -> Rise | None:
-    """Return a value of a rule as a non-decreasing function of the argument `time` of an atom.
+    """Express `value` as a non-decreasing function of `time`, or return None.
 
-    The value lies between the least and the greatest result of the function's choices.
+    `time` is an argument of an atom of the rule.  The function may have several choices, as in
+    `time // 60 - back`.  Then `value` lies between the least and the greatest of their results.
     """
     if mentions(time, ir.Wild):
         return None

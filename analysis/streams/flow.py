@@ -1,4 +1,4 @@
-"""The questions that the waits of streams ask of the graph of a deployment (`wiring`)."""
+"""A view of the deployment's graph (`wiring`) for the code that makes streams wait."""
 
 from __future__ import annotations
 

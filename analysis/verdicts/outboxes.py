@@ -51,7 +51,7 @@ class Outboxes:
         return [use for use in stored if variables_of(use.atom) & sent] or stored
 
     def _ends(self, use: Use) -> Iterator[Unit]:
-        """Yield the rules that take away a row of a table, or the values that an atom reads."""
+        """Yield the rules that delete a row which the atom `use` reads, or overwrite its values."""
         values = self.system.nodes[use.node].plain_values
         for unit in self.system.producers[use.node]:
             replaces = unit.op == "<+-" and any(
@@ -131,7 +131,7 @@ class Outboxes:
         )
 
     def _any_answer_will_do(self, sending: Unit, answer: Use) -> bool:
-        """Return whether a message has no effect but an answer that all receivers give alike.
+        """Return whether a message only asks for an answer, which is the same from every receiver.
 
         Then it does no harm if one receiver never gets the message.  The answers may be counted at
         the node that asks.

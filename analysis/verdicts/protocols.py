@@ -147,7 +147,7 @@ class Protocols:
         return id in self.promises and bool(gap.place.guard or not follows_a_log)
 
     def _copies_a_key(self, id: str) -> bool:
-        """Return whether a table only stores the messages of a protocol, under their own key."""
+        """Return whether a table only copies a protocol's channel, and has that channel's key."""
         nodes, units = self.system.nodes, self.system.producers[id]
         if len(units) != 1 or len(units[0].body) != 1 or units[0].op != "<=":
             return False

@@ -88,7 +88,7 @@ class Repetition:
         return change.op == "<-" or (change.op == "<+-" and replaced)
 
     def _follows(self, id: str, read: Set[str]) -> bool:
-        """Return whether these collections alone decide what a view holds."""
+        """Return whether the view `id` depends only on constants and the collections `read`."""
         node = self.system.nodes[id]
         if id in read or node.kind in ("const", "roster"):
             return True

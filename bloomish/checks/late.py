@@ -20,7 +20,9 @@ _PICKING = ("min", "max", "choose", "argmin", "argmax")
 
 
 def checks_late(rule: ir.Rule, declared: Mapping[str, ir.Collection], own: Container[str]) -> bool:
-    """Return whether a rule may meet a value that it cannot take, even if it computes nothing.
+    """Return whether a rule may fail at run time on a value of the wrong type or form.
+
+    That can happen even if the rule computes nothing.
 
     `own` has the names of the user's lattices.
     """

@@ -244,7 +244,7 @@ class _Tracer:
 
 
 def _identifying(rule: ir.Rule, columns: Sequence[ir.Column]) -> list[int]:
-    """Return the head columns by which a rule's rows can be computed independently."""
+    """Return the head columns that split a rule's rows into independently computable parts."""
     keyed = any(one.key or isinstance(one.type, ir.Lattice) for one in columns)
     return [place for place in group_of(rule.args) if columns[place].key or not keyed]
 

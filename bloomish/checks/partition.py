@@ -296,7 +296,7 @@ def moved_answers(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
 
 def _deciding_keys(reach: Reach, names: Sequence[str]) -> set[object]:
-    """Return the keys that decide the lowest group of a call; none if it is always group 0."""
+    """Return the keys that decide which group is a call's lowest; none if it is always group 0."""
 
     def by_name(route: Route) -> object:
         match route:

@@ -13,7 +13,8 @@ from bloomish.ir.walk import atoms_of
 FINISHED = f"{SERVING}.finished_migration"
 """The table with the name and the mark of each migration that the rows have been through."""
 CLOSING, OUTCOME = f"{SERVING}.migration_closing", f"{SERVING}.migration_outcome"
-"""Two tables: the attempt for which a group is closed, and the outcomes of all attempts."""
+"""The names of two tables.  `CLOSING` has the attempt at a migration for which a group is closed,
+and `OUTCOME` says how each attempt has ended."""
 VOID = f"{SERVING}.void_base"
 """The table that has a row while a replica lacks its tables, because it has missed a migration."""
 PAST, ACCEPTED = f"{SERVING}.past_version", f"{SERVING}.accepted_version"

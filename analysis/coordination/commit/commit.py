@@ -366,7 +366,10 @@ class _Work:
         return insert(deployed, role, submissions.collections, submissions.rules, ORIGIN)
 
     def _read_elsewhere(self, rule: ir.Rule, program: ir.Program) -> bool:
-        """Return whether a role outside the transaction reads the channel, so the send stays."""
+        """Return whether a role outside the transaction also reads the channel of `rule`.
+
+        The rule must then keep sending.
+        """
         wire = next(c.wire for c in program.collections if c.name == rule.head)
         for role in self.before.deployment.roles:
             names = {c.name for c in role.program.collections if c.wire == wire}

@@ -120,7 +120,10 @@ class Trial:
         return [c.name for c in self.program.collections if c.name in self.entries and is_needed]
 
     def sources(self) -> set[str]:
-        """Return the other arrivals that can change the result of the trial before the decision."""
+        """Return the other inputs, channels and timers that could change the trial's result.
+
+        Their rows might arrive between the vote and the decision.
+        """
         graph = nx.DiGraph()
         graph.add_nodes_from(self.declared)
         rules = (rule for rule in self.program.rules if rule.op != "<~")

@@ -48,7 +48,7 @@ def tables_of_the_log(inference: Inference, role: str) -> set[str]:
 
 
 def goes_on(after: Inference, role: str) -> list[Unit]:
-    """Return the rules through which a command of a log may still change a role in later ticks."""
+    """Return the rules by which a command may still change a role's state in later ticks."""
     system, units = after.system, {unit.id: unit for unit in effects(after, role)}
     logs = (log for log in after.known.lineage.logs if system.nodes[log].role == role)
     reached = system.downstream(logs, lambda unit: unit.id in units and unit.op != "<~")
@@ -60,7 +60,10 @@ def goes_on(after: Inference, role: str) -> list[Unit]:
 
 
 def takes_ticks(after: Inference, unit: Unit) -> bool:
-    """Return whether a rule acts later than a command's direct writes, which take one tick."""
+    """Return whether a rule can delay a command's effects beyond the next tick.
+
+    A rule that writes a table directly because of the command cannot.
+    """
     at_once = after.known.lineage.is_prompted(unit) and after.system.nodes[unit.head].persisted
     return unit.op in STAGED and not at_once
 

@@ -1,4 +1,4 @@
-"""The effects of a log's commands: which rules they prompt, and which values follow from them.
+"""The effects of a log's commands: the rules that they trigger, and the values that they fix.
 
 A command comes out of the log as a row.  Rules derive other rows from it in the same tick.  These
 *rows of the command* change tables, and leave the node as messages or results.
@@ -97,7 +97,7 @@ class Effects:
         )
 
     def _follow(self) -> None:
-        """Find the collections with rows that commands cause in the same tick."""
+        """Extend `kinds` to the collections that are derived from commands in the same tick."""
         again = True
         while again:
             again = False
@@ -114,7 +114,7 @@ class Effects:
         return unit.op == "<=" and not node.persisted and node.id not in self.boxes
 
     def causes(self, unit: Unit) -> frozenset[str]:
-        """Return the kinds of commands that prompt a rule."""
+        """Return the kinds of commands that trigger a rule."""
         return NONE.union(*(self.kinds.get(use.node, NONE) for use in unit.positives))
 
     def _counts(self, unit: Unit) -> bool:

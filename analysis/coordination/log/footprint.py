@@ -193,7 +193,7 @@ class _Keys:
     def _common(
         self, unit: Unit, sides: Sequence[tuple[str, Sequence[ir.HeadArg]]]
     ) -> set[ir.HeadArg]:
-        """Return the variables that can be the key in all atoms and in the head of a view."""
+        """Return the variables of a view's rule that could be the key in all atoms and the head."""
         shared = [{args[place] for place in self.places[node]} for node, args in sides]
         if self.effects.leaves(unit):
             shared.append(set(unit.rule.args))

@@ -70,7 +70,7 @@ def partition(
 
 
 def _is_single_row(system: System, stream: Stream) -> bool:
-    """Return whether each part of a stream is a single row, because all columns name the part."""
+    """Return whether a stream is divided by all its columns, so that each part is one row."""
     declared = system.nodes[stream.node]
     return len(stream.part) == len(declared.columns) - (declared.kind == "channel")
 
@@ -142,7 +142,7 @@ def _sealed_by(system: System, contracts: Contracts, rows: str) -> frozenset[str
 
 
 def _check_sealed(system: System, contracts: Contracts, stream: Stream, end: End) -> None:
-    """Raise TooFine if a stream is made of sealed rows that end in smaller parts."""
+    """Raise TooFine if a stream is derived from rows that are sealed in smaller parts."""
     for rows in end.sealed:
         names = _sealed_by(system, contracts, rows)
         asked = {column.name for column in ending_columns(stream, end)}

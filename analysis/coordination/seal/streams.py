@@ -253,7 +253,7 @@ class Survey:
         }
 
     def _check_parts(self, node: str, asked: dict[int, ir.Expr]) -> None:
-        """Raise TooFine unless a question names each column by which a sealed collection ends."""
+        """Raise TooFine unless `asked` fixes each column by which the collection is sealed."""
         contract = self.contracts.by_rows[node]
         if any(of not in asked for _, of in contract.columns):
             columns = self.system.nodes[contract.complete].columns

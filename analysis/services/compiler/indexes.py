@@ -71,7 +71,10 @@ def _single(service: Written, rule: ir.Rule, given: Set[str]) -> set[str]:
 
 
 def _tied(service: Written, rule: ir.Rule, literal: ir.Atom, given: Set[str]) -> frozenset[str]:
-    """Return the variables that joins and equalities connect with an atom's unknown variables."""
+    """Return the variables that are connected to `literal` by joins and equalities.
+
+    Variables whose values follow from `given` are left out, and connect nothing.
+    """
     known = _single(service, rule, given)
     links = [
         variables_of(one) - known

@@ -72,9 +72,10 @@ class _Violations:
         return earlier.body(excused, *found)
 
     def _starts(self, rule: ir.Rule, gains: bool) -> Iterator[tuple[ir.Rule, ir.Atom]]:
-        """Yield `(rule, start)` pairs, where `start` is an atom over changed rows.
+        """Yield the delta rules of `rule`, as pairs of a rule and an atom over changed rows.
 
-        Together they find each match that is gained, or with `gains=False`, lost.
+        Together they find each match that the rule gains.  If `gains` is False, they find each
+        match that it loses.
         """
         for place, literal in enumerate(rule.body):
             if not isinstance(literal, ir.Atom) or not self._after.is_changed(literal.collection):

@@ -51,7 +51,7 @@ def _with_known(literal: ir.Literal, known: set[str]) -> ir.Literal:
 
 
 def head_of(rule: ir.Rule) -> tuple[ir.HeadArg, ...]:
-    """Return the arguments of a head, for a body that `Reader.body` has rewritten."""
+    """Return a rule's head arguments, adapted to the body that `Reader.body` returns."""
     return tuple(_within_a_call(transform.head_arg(arg, _timed)) for arg in rule.args)
 
 

@@ -107,8 +107,8 @@ def _rows(
             relation, outer = builder.query(node.this, left, builder), left
         case _:
             relation, outer = _function(node, left, builder), left
-    # The relation's columns are unknown, so each named column gets the value that stands for all of
-    # them.
+    # The relation's columns are unknown, and one value, `OTHERS`, stands for its whole row. Give
+    # that value to each column that the alias names.
     if names and relation.names == (OTHERS,):
         rows = tuple(replace(r, values=r.values * (len(names) + 1)) for r in relation.rows)
         relation = SqlRelation((*names, OTHERS), rows)

@@ -155,7 +155,8 @@ class Sandbox(SandboxedEnvironment):
         with suppress(TypeError, ValueError, LookupError, AttributeError):
             if self.worst([result := compute()]) == mark:
                 return result
-        # If the mark was only a part of a text, the SQL around it is lost too.
+        # If the mark was embedded in a longer text, the rest of that text is lost with it. The
+        # result then stands for unknown SQL code, and not only for an unknown value.
         whole = mark in (one for one in given if isinstance(one, str))
         one = self._unknowns[mark]
         return (
