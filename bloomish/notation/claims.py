@@ -112,7 +112,10 @@ def assumption(*args: Any, **columns: Any) -> Collection:
 
 @dataclass(frozen=True)
 class Observed:
-    """What `across` shows under a name.  `sources` has the collection's name in each role."""
+    """A collection that the claims see through `across`.
+
+    `sources` maps each role to the name that the collection has in that role.
+    """
 
     name: str
     kind: ir.Kind
@@ -121,7 +124,7 @@ class Observed:
     sources: Mapping[str, str]
     view: View
     is_input: bool
-    """Do its rows come from outside the cluster?"""
+    """Whether the collection's rows come from outside the cluster."""
 
     @property
     def is_twin(self) -> bool:
@@ -160,7 +163,7 @@ class CompiledClaims:
 
 
 def claims_about(claims: Any, roles: Mapping[str, type[Program]]) -> CompiledClaims:
-    """Return a `Claims` class as data, with the roles that have what it observes."""
+    """Return a `Claims` class as data, and find the roles that have each observed collection."""
     if not (isinstance(claims, type) and issubclass(claims, Claims)):
         fail(
             "CLA01",

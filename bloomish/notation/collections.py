@@ -234,7 +234,7 @@ class Collection(Declared, Operand):
         )
 
     def facts_at(self, tick: int) -> FactsAt:
-        """Return what `at(3, link) <= [...]` gives its facts to."""
+        """Return the left side of `at(3, link) <= [...]`, which takes the facts for one tick."""
         return FactsAt(self, tick)
 
     def _needs_name(self) -> None:

@@ -331,7 +331,7 @@ def lattice_classes(written: Any) -> frozenset[type[Any]]:
         return frozenset({written})
     inside = written if isinstance(written, tuple) else getattr(written, "__ir_args__", ())
     if typing.get_origin(written) is tuple and Ellipsis in typing.get_args(written):
-        return frozenset()  # its items are no lattices, but may be the record itself
+        return frozenset()  # the items cannot be lattices, and may be the enclosing record
     if isinstance(written, types.GenericAlias) or typing.get_origin(written) is tuple:
         inside = written.__args__
     elif is_record(written):

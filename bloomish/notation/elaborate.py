@@ -69,7 +69,7 @@ def _doc(cls: type[Any]) -> str:
 
 
 def _of_class(owner: type[Any], statements: Sequence[Statement]) -> Sequence[Statement]:
-    """Return statements whose spans name their class, if that class declares a protocol."""
+    """If `owner` declares a protocol, record that class in the span of each statement."""
     scope = scope_of(owner)
     if not any(isinstance(one.value, ir.Guard) for one in scope.statements.boundaries):
         return statements
@@ -260,7 +260,8 @@ class _Builder:
             self.assumptions.append(boundary.value)
             return
         (guard,) = _of_class(owner, [boundary.value])
-        # The class extends a module's promise to its own rules.
+        # The class repeats a module's `protocol(...)`, so that the promise covers its own rules
+        # too.
         if guard.scope and guard in self.guards:
             known = self.guards[place := self.guards.index(guard)]
             classes = (*known.span.protocols, *guard.span.protocols)
@@ -292,9 +293,10 @@ def _contents(embedding: Embedding) -> ir.Program:
 
 
 def _lifted(expr: ir.Expr, type_: ir.Type) -> ir.Expr:
-    """Turn `(version, value)` into the antichain with this one element, where a column wants one.
+    """Turn `(version, value)` into a one-element antichain, if the column is an `Antichain`.
 
-    The user cannot write it as a set if the version is a map or a set: Python cannot hash these.
+    The user cannot write that antichain as a set if the version is a map or a set, because Python
+    cannot hash them.
     """
     if not isinstance(type_, ir.Lattice):
         return expr
@@ -396,7 +398,7 @@ def _foreign(span: ir.Span, used: Collection, cls: type[Any]) -> ProgramError:
 
 
 def scope_of(cls: type[Any]) -> Scope:
-    """Return the recorded body of this very class, without its bases."""
+    """Return the recorded body of the class itself, without its bases."""
     found = vars(cls)["_bloomish_scope"]
     assert isinstance(found, Scope)
     return found
@@ -418,7 +420,7 @@ def compiled(cls: type[Any]) -> Compiled:
 
 
 def inherited(bases: tuple[type, ...]) -> Mapping[str, str]:
-    """Return what base classes declare: name -> the class that declares it."""
+    """Map each name that the base classes declare to the class that declares it."""
     found: dict[str, str] = {}
     for base in bases:
         for cls in base.__mro__:

@@ -46,7 +46,7 @@ class Embedding:
         self._added: dict[str, Collection] = {}
 
     def _within(self, outer: Embedding) -> Embedding:
-        """Return this embedding as seen from a program that embeds its owner under `outer`."""
+        """Return this embedding as seen from one level further out, under the path of `outer`."""
         inner = Embedding(self._programs, self._span, self._roles, self._columns)
         inner._name, inner._outer, inner._root = self._name, outer, outer._root
         inner._added = self._added

@@ -54,7 +54,7 @@ def chain_carrier(type_: ir.Type) -> ir.Type | None:
 
 
 def unmerged(type_: ir.Type) -> ir.Type:
-    """Return the type of a column in a history, where rows do not merge."""
+    """Return a column's type in the history that claims see, where lattice values do not merge."""
     return (chain_carrier(type_) or ir.Plain("Any")) if isinstance(type_, ir.Lattice) else type_
 
 
@@ -64,10 +64,9 @@ class Premises(NamedTuple):
     before: tuple[str, ...] = ()
     """The invariants that are assumed to hold before the step, as the lemma itself is."""
     after: tuple[str, ...] = ()
-    """The invariants that are assumed to hold after the step, in the state about which the lemma is
-    proved."""
+    """The invariants that are assumed to hold after the step, where the lemma must be proved."""
     is_implied: bool = False
-    """Does the lemma follow from `after` in every state, whatever the step was?"""
+    """Whether the lemma follows from `after` in every state, whatever the step was."""
 
 
 class Lemma(Collection):
@@ -139,7 +138,7 @@ def calls(function: Any) -> Collection:
 
 
 def opaque(*types: Any) -> None:
-    """Let the prover take each value of these record types and set types as a whole."""
+    """Let the prover treat values of these record and set types as atomic, without their parts."""
     body = inside_claims("`opaque`")
     for type_ in map(column_type, types):
         is_set = isinstance(type_, ir.Lattice) and type_.name == "SetUnion" and not has_any(type_)
@@ -174,7 +173,7 @@ class Called(NamedTuple):
 
 @dataclass(frozen=True)
 class Guidance:
-    """All that the claims about one cluster tell the prover, as data."""
+    """The lemmas, contracts and hints that the claims about one cluster give the prover."""
 
     lemmas: Mapping[str, Premises] = field(default_factory=dict)
     contracts: tuple[str, ...] = ()
@@ -214,7 +213,7 @@ def mistakes_in(
     invariants: Sequence[str],
     behind: Callable[[str], Sequence[str]],
 ) -> Iterator[ProgramError]:
-    """Yield what is wrong with guidance.  `behind` returns all that a collection depends on."""
+    """Yield the errors in guidance.  `behind(name)` lists a collection and its dependencies."""
     collections = {one.name: one for one in program.collections}
 
     def error(name: str, what: str, fix: str) -> ProgramError:

@@ -1,7 +1,7 @@
 """Heads that name only some columns.
 
-The program as data has whole rows in its heads.  A put gets the defaults of the other columns.  A
-drop and a `set` fetch them from the table:
+In the IR, every head is a whole row.  An insertion gets the defaults of the omitted columns.  A
+deletion ("drop") and a `set` fetch those columns from the table:
 
     issues(n) <- erase(n)
     issues(n, old_title, old_state) <- erase(n) & issues(n, old_title, old_state)
@@ -51,7 +51,10 @@ def wrong_number(collection: Declared, count: int) -> NoReturn:
 def head_args(
     head: Declared, args: tuple[ir.HeadArg, ...], omitted: Container[str], op: ir.Operator
 ) -> tuple[ir.HeadArg, ...]:
-    """Return the arguments of a head, with defaults.  Only a drop has `_`, outside its key."""
+    """Return the arguments of a head, with defaults for the omitted columns.
+
+    Only a deletion (`<-`) may have `_`, and only outside the key.
+    """
     needed = key_size(head) if op == "<-" else len(args)
     filled = tuple(
         head._default(one) if one.default and one.name in omitted and op != "<-" else arg
@@ -108,7 +111,7 @@ def check_set(table: Declared, key: tuple[ir.HeadArg, ...], values: dict[str, ir
 
 
 def with_fetch(rule: ir.Rule, columns: tuple[ir.Column, ...]) -> ir.Rule:
-    """Return a drop or a `set` that fetches from its table the columns that its head lacks."""
+    """Return a deletion or a `set` rule, extended to read the omitted columns from the table."""
     if not rule.sets and ir.Wild() not in rule.args:
         return rule
     # Check the body before the fetch is added.  Otherwise the fetch could bind a mistyped variable

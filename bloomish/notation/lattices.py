@@ -284,10 +284,10 @@ def _bases(cls: type[Lattice]) -> list[type[Any]]:
 def _result(
     cls: type[Lattice], name: str, function: Callable[..., Any], kind: ir.MethodClass
 ) -> ir.Type:
-    """Return the result type of a method, which its mark or its annotation names.
+    """Return the result type of a method, as given by its decorator or its annotation.
 
-    The result of a marked method must be a lattice: the mark promises to keep its order.
-    There a plain bool stands for Bool.
+    A `@morphism` or `@monotone` method promises to preserve the order, so its result must be a
+    lattice.  For these methods, a plain bool stands for Bool.
     """
     written = getattr(function, _RESULT, None)
     if written is None:

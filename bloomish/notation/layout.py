@@ -50,10 +50,10 @@ class Part:
 
 @dataclass
 class Layout:
-    """The classes to be written, by their sources, the program's own last.
+    """The classes to be written.  `parts` has them by source, with the program's own class last.
 
-    `owners` maps each collection and `use` path to the class that rules name before it, as in
-    `Owner.name`.
+    `owners` maps each collection and `use` path to the class `Owner` through which rules refer to
+    it, as in `Owner.name`.
     """
 
     parts: dict[str, Part]
@@ -199,7 +199,11 @@ class _Placing:
             part.items = [*_in_order(part, spans), *_extended(promised, part)]
 
     def _home(self, span: ir.Span, names: Iterable[str] = ()) -> str:
-        """Return the class whose source text contains a span, if all `names` are known in it."""
+        """Return the class whose source text contains `span`.
+
+        Return the main class instead if that class neither declares nor inherits one of the
+        `names`.
+        """
         home, start = self.main, 0
         for source, part in self.layout.parts.items():
             if part.span.file == span.file and start < part.span.line <= span.line:
@@ -235,7 +239,7 @@ def path_of(name: str) -> str:
 
 
 def _in_order(part: Part, paths: Mapping[str, ir.Span]) -> list[str | Item]:
-    """Return the items by the lines of the text, each after what it names.
+    """Return the items in source order, but each after the declarations that it refers to.
 
     Inserted items may have no line. Inserted declarations then come first. Inserted rules that
     preceded all others come last.

@@ -387,7 +387,7 @@ def state(head: Atom, op: str, body_value: Any) -> Rule:
 
 
 def state_by_names(head: Declared, op: str, body: Body) -> Rule:
-    """Record a rule whose head takes its columns by name from the one literal that has them."""
+    """Record a rule whose head has no arguments, and copies its columns by name from a literal."""
     source = _source_of(head, body, operator(op, body._mark))
     names = [column.name for column in head.columns]
     cells = dict(zip((one.name for one in source._collection.columns), source._args, strict=True))
@@ -405,7 +405,10 @@ def state_by_names(head: Declared, op: str, body: Body) -> Rule:
 
 
 def _source_of(head: Declared, body: Body, op: ir.Operator) -> Atom:
-    """Return the only positive literal with all columns of a head that have no default."""
+    """Return the only positive literal that has every required column of `head`.
+
+    A column is required if it has no default.
+    """
     needed = {column.name for column in head.columns if not column.default}
     found = [
         part
@@ -424,7 +427,7 @@ def _source_of(head: Declared, body: Body, op: ir.Operator) -> Atom:
 
 
 def _completed(head: Atom, op: ir.Operator) -> tuple[tuple[ir.HeadArg, ...], ir.Operator]:
-    """Return the arguments of a head, and the operator that the program as data has for it."""
+    """Return the arguments of a head with its defaults, and the rule's operator in the IR."""
     if not head._sets:
         return heads.head_args(head._collection, head._args, head._omitted, op), op
     if op not in ("<+", "<+-"):

@@ -1,7 +1,7 @@
-"""Refusals that several operators share, and those that look at the source text.
+"""Error messages that several operators share, and error messages that inspect the source text.
 
-Python evaluates a rule like any expression.  A slip such as `and` instead of `&` reaches
-us as the question whether a literal is true; only the source text tells which slip it was.
+Python evaluates a rule like any expression.  For a slip such as `and` instead of `&`, Python only
+asks whether a literal is true.  Only the source text tells which slip it was.
 """
 
 from __future__ import annotations

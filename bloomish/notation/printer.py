@@ -200,7 +200,8 @@ class _File(Names):
         added = any(path_of(collection.name) == path for collection in declared)
         inside = [self.references[module.source] for module in modules]
         pairs = (pair for module in modules for pair in module.roles)
-        # Type checkers allow more collections under the path only if something is replaced.
+        # Type checkers allow added collections under the path only if `use` has a keyword argument.
+        # So in that case, unchanged roles are written too.
         roles = {old: new for old, new in pairs if old != new or added}
         inside += [f"{old}={value_text(new)}" for old, new in roles.items()]
         for name, columns in dict(pair for module in modules for pair in module.columns).items():

@@ -68,7 +68,7 @@ def protocol(
 
 
 def _collections(parameter: str, given: Any, wanted: str) -> tuple[Collection, ...]:
-    """Return the collections of a parameter: one, or several."""
+    """Return the argument `given`, which is one collection or several, as a tuple."""
     several = (given,) if isinstance(given, (Collection, str)) else tuple(given)
     for one in several:
         if not isinstance(one, Collection):

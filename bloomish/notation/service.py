@@ -198,7 +198,10 @@ class Counter(WithParts):
 
 
 class Migration(WithParts):
-    """Old tables by their names.  `split["name"]` finds one whose name is also an attribute."""
+    """The old tables of a migration, as its attributes.
+
+    `migration["name"]` finds a table whose name clashes with an existing attribute.
+    """
 
     __slots__ = ()
 
@@ -326,7 +329,7 @@ def migration(*args: Any, **tables: Any) -> Migration:
 
 
 def retire_migrations(*names: str) -> None:
-    """Say that all rows have been through these migrations, which the service declares no more."""
+    """Say that these migrations have converted all rows, and are no longer declared."""
     inside = scope.required("`retire_migrations`")
     if not names or not all(isinstance(one, str) and one.isidentifier() for one in names):
         fail(
@@ -452,7 +455,10 @@ def _is_public(declared: object) -> bool:
 
 
 def _with_whole_rows(program: ir.Program) -> ir.Program:
-    """Return a program in which `set` is the `<+-` of a whole row.  Only calls write columns."""
+    """Return a program in which each `set` is the `<+-` of a whole row.
+
+    Only the calls of a service can write single columns.
+    """
     if not any(rule.sets for rule in program.rules):
         return program
     return replace(program, rules=tuple(replace(rule, sets=()) for rule in program.rules))

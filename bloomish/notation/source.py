@@ -191,7 +191,7 @@ def enclosing(
     kinds: tuple[type[ast.AST], ...],
     suits: Callable[[ast.AST], bool] = lambda node: True,
 ) -> ast.AST | None:
-    """Return the innermost node of these kinds that contains what a frame evaluates."""
+    """Return the innermost node of these `kinds` around the expression that a frame evaluates."""
     statement = statement_at(frame)
     if statement is None:
         return None
