@@ -26,7 +26,7 @@ Types = Mapping[Place, set[ir.Type]]
 
 
 def collections_of(rules: Iterable[ir.Rule], facts: Iterable[ir.Facts]) -> dict[str, ir.Collection]:
-    """Return a scratch for each name that occurs, with as many columns as it first has."""
+    """Return a scratch for each collection name, with the column count of its first use."""
     found: dict[str, ir.Collection] = {}
     places = [(fact.collection, len(fact.rows[0]), fact.span) for fact in facts]
     for rule in rules:
@@ -156,7 +156,7 @@ def _type_of(
 
 
 def _common(types: set[ir.Type]) -> ir.Type:
-    """Return the type of a column for values of some types."""
+    """Return the column type that can hold values of all these `types`."""
     for one, other in ((ADDRESS, STR), (FLOAT, INT)):
         if one in types and types <= {one, other}:
             return one
@@ -166,7 +166,7 @@ def _common(types: set[ir.Type]) -> ir.Type:
 def _joined(
     facts: Iterable[ir.Facts], columns: Mapping[str, tuple[ir.Column, ...]]
 ) -> tuple[ir.Facts, ...]:
-    """Join the facts of each collection and tick, in the form of their columns."""
+    """Group the facts by collection and tick, and convert their values to the column types."""
     values = Values()
     rows: dict[tuple[str, int | None], dict[tuple[object, ...], ir.Span]] = {}
     for fact in facts:

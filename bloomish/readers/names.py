@@ -12,14 +12,14 @@ from bloomish import ir
 
 
 def program_name(filename: str, otherwise: str) -> str:
-    """Return the name of a file in the form of a class name, if it has one."""
+    """Return a file's name in CamelCase, or `otherwise` if that is no valid class name."""
     stem = PureWindowsPath(filename).name.split(".")[0]
     name = "".join(part.capitalize() for part in stem.replace("-", "_").split("_"))
     return name if name.isidentifier() and not keyword.iskeyword(name) else otherwise
 
 
 def unique(stem: str, taken: set[str]) -> str:
-    """Return the stem, with a number if another collection has that name, and take the name."""
+    """Return `stem`, with a number appended if it is taken.  Add the result to `taken`."""
     name, number = stem, 1
     while name in taken:
         number += 1

@@ -44,7 +44,7 @@ class Sources:
     _seen: set[Path] = field(default_factory=set)
 
     def file(self, path: Path, span: ir.Span) -> None:
-        """Read a file that something at `span` names."""
+        """Read a file. An error points at `span`, the place that names the file."""
         if path.resolve() in self._seen:
             return
         self._seen.add(path.resolve())

@@ -42,7 +42,7 @@ _PROVIDED = {
 
 
 def translate(name: str, sources: Sources, span: ir.Span) -> tuple[ir.Program, list[Warn]]:
-    """Return the whole program, and warnings for its reader."""
+    """Return the whole program, and warnings for the user."""
     for rule in sources.rules:
         check_rule_size(rule)
     warnings = list(sources.warnings)

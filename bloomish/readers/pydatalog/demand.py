@@ -90,10 +90,10 @@ def _runnable(body: Sequence[ir.Literal]) -> tuple[ir.Literal, ...]:
 def _loosen(rules: list[ir.Rule], calls: Iterable[int]) -> None:
     """Break each cycle through a negation by dropping atoms from the rules at the indices `calls`.
 
-    These rules then ask for more values than are needed.
+    Those rules then ask for more values than are needed. `calls` has no recursive calls.
 
-    All calls of a relation share its rows. So in `f[X] + f[Y]` the second call would wait for the
-    first, which waits for all calls if `f` negates something. `calls` has no recursive calls.
+    Such cycles arise because all calls of a relation share its rows. In `f[X] + f[Y]`, the second
+    call waits for the first. If `f` has a negation, the first call in turn waits for all calls.
     """
     cycles = cycles_of(rules)
     wrong = {

@@ -23,7 +23,7 @@ from bloomish.readers.pydatalog.functions import LONGEST, power
 from bloomish.readers.pydatalog.text import DEPTH, Text, conjuncts
 
 ORIGIN = "pydatalog"
-"""The origin of helper rules."""
+"""The `origin` that marks the helper rules which this reader generates."""
 _TOO_LARGE = f"it exceeds the limit of {LONGEST:,} characters, or of {DEPTH} levels"
 _ARITHMETIC: dict[type[ast.operator], tuple[str, Callable[[Any, Any], Any]]] = {
     ast.Add: ("+", operator.add), ast.Sub: ("-", operator.sub), ast.Mult: ("*", operator.mul),
@@ -57,7 +57,7 @@ def unpacked(pattern: ir.Expr, whole: ir.Expr, span: ir.Span) -> Iterator[ir.Con
 
 
 class Body:
-    """Collects the literals of one statement, and the rules that help it."""
+    """Collects the literals of one statement, and the helper rules that they need."""
 
     def __init__(self, statement: ast.AST, text: Text, constants: Mapping[str, ir.Const]) -> None:
         self.text = text
@@ -139,7 +139,7 @@ class Body:
         self.literals += [replace(atom, args=tuple(args)), *tests]
 
     def _is_pattern(self, term: ir.Expr) -> bool:
-        """Return whether a tuple may have to give values to its variables."""
+        """Return whether a term is a tuple with variables that are not bound yet."""
         return isinstance(term, ir.TupleExpr) and not variables_of(term) <= self._bound
 
     def _equal(self, left: ir.Expr, right: ir.Expr, span: ir.Span) -> None:

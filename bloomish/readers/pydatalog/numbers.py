@@ -45,7 +45,7 @@ def typed(program: ir.Program) -> ir.Program:
 
 
 def _with_columns(program: ir.Program, given: dict[Place, ir.Type]) -> tuple[ir.Program, Types]:
-    """Infer the types. A value that is computed from one of no known type may be anything."""
+    """Infer the types. A head column that is computed from an untyped variable becomes `Any`."""
     found, types = with_columns(program, given)
     unknown: dict[Place, ir.Type] = {
         (rule.head, column): ANY

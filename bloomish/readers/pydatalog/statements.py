@@ -33,8 +33,8 @@ class Source:
     """Statements that change a relation after queries: the relation, the number of earlier queries,
     and the statement."""
     defined: set[str] = field(default_factory=set)
-    """The relations that pyDatalog knows: all that occur in a fact, in a head, or without negation
-    in a clause."""
+    """The relations that pyDatalog knows: those that occur in a fact, in a head, or in a body
+    without negation."""
 
     def statement(self, node: ast.stmt) -> None:
         """Read one statement."""

@@ -41,8 +41,9 @@ Columns = Sequence[tuple[str, ir.PlainName]]
 class Builder:
     """The program so far.
 
-    If it is `exact`, the rules give what SQL gives, and a clause without such rules is an error.
-    Otherwise they only serve to judge: such a clause becomes an aggregate over all that it reads.
+    If `exact` is true, the rules must compute the same rows as SQL, and a clause that cannot be
+    translated exactly is an error. Otherwise the rules are only analysed, and never run. Such a
+    clause is then modelled as an aggregate over every row that it reads.
     """
 
     places: Clauses
@@ -107,7 +108,7 @@ class Builder:
             raise self.error(node, what, fix, *words)
 
     def gap(self, node: exp.Expr, what: str, *words: str) -> None:
-        """Record a clause that cannot even be judged."""
+        """Record a clause that can be neither translated nor analysed."""
         if self.exact:
             raise self.error(node, what, "", *words)
         gap = Clause("not analysed", what, self.places.of(node, *words))
@@ -194,13 +195,13 @@ class Builder:
         return replace(relation, rows=tuple(rows), keys=(*relation.keys, tuple(key)))
 
     def volatile(self, reason: Clause) -> ir.Expr:
-        """Return an expression that has another value each time."""
+        """Return an expression whose value differs on each evaluation."""
         found = ir.Call("sql_volatile", (ir.Const(len(self._volatile)),))
         self._volatile[found] = reason
         return found
 
     def _one(self) -> str:
-        """Return a constant with one row, for rules that read nothing."""
+        """Return a const collection with one row, for rules that read nothing."""
         for facts in self.facts:
             if facts.collection.startswith("sql_one"):
                 return facts.collection
@@ -213,7 +214,7 @@ class Builder:
     def _tie(
         self, number: int, args: tuple[ir.HeadArg, ...], body: Body, used: set[str]
     ) -> Clause | None:
-        """Return a clause that describes the tie if a literal picks rows by an ambiguous order."""
+        """If the literal `body[number]` picks rows by an order with ties, describe the tie."""
         atom = body[number]
         choice = self.choices.get(atom.collection) if isinstance(atom, ir.Atom) else None
         if choice is None or not isinstance(atom, ir.Atom) or atom.collection not in used:
@@ -232,7 +233,7 @@ class Builder:
     def _left_open(
         self, given: Iterable[ir.HeadArg], needed: Iterable[ir.HeadArg], body: Body
     ) -> list[ir.Expr]:
-        """Return the columns in the expressions `needed` that `given` does not determine."""
+        """Return the columns that the expressions `needed` use, unless `given` determines them."""
         covers, found, pending = determined(given, body, self.keys), [], [*needed]
         while pending:
             one = pending.pop(0)
@@ -347,7 +348,7 @@ class Builder:
         return Value(self.var(name), types.pop() if len(types) == 1 else type_, null)
 
     def widened(self, value: Value, type_: ir.PlainName) -> ir.Expr:
-        """Return a value for a column, because SQL turns an int among floats into a float."""
+        """Return `value` for a column of `type_`. As in SQL, an int becomes a float if needed."""
         if not self.exact or (value.type, type_) != ("int", "float"):
             return value.expr
         if isinstance(value.expr, ir.Const):
@@ -355,7 +356,7 @@ class Builder:
         return ir.Call("sql_value", (ir.Const("$1 * 1e0"), ir.TupleExpr((value.expr,))))
 
     def _keys(self, row: Row, offset: int) -> list[tuple[int, ...]]:
-        """Return the columns that identify a row, because they are a key of its source."""
+        """Return the keys of a row: the keys of its sources that determine all of its values."""
         shown = [value.expr for value in row.values]
         found = []
         for atom in row.body:

@@ -1,7 +1,8 @@
-"""What the clauses of a query do to its rows, for the reports.
+"""Describes how the clauses of a query affect its result, for the reports.
 
-Some clauses pick rows by an order, such as `ORDER BY score LIMIT n`. Among equal rows SQL picks by
-chance, and two databases may pick differently. `determined` says which values an order decides.
+Some clauses pick rows by an order, such as `ORDER BY score LIMIT n`. Among tied rows SQL picks
+arbitrarily, and two databases may pick differently. `determined` says which values follow from the
+sort keys, and so are the same for all tied rows.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ _MOMENTS = {"now", "today", "tomorrow", "yesterday"}
 
 @dataclass(frozen=True)
 class Clause:
-    """A clause that takes rows back, or that lets chance, a clock or arrival decide."""
+    """A clause that can retract rows, or that depends on chance, a clock or arrival order."""
 
     kind: str
     what: str
@@ -64,9 +65,9 @@ class Clause:
 class Choice:
     """A clause that picks rows by their order.
 
-    Its atom begins with the columns that the order compares, `order` of them, and then the
-    `arguments` of its function. It ends with the row, and whether the row is picked. `by_row` says
-    that the result shows the picked rows themselves, and not only the arguments.
+    Its atom has `order` columns with the sort keys, then `arguments` columns with the arguments of
+    the clause's function. The last two columns are the row, and whether the row is picked. `by_row`
+    says that the result shows the picked rows themselves, and not only the arguments.
     """
 
     order: int
@@ -92,9 +93,9 @@ Covers = Callable[[ir.HeadArg], bool]
 
 
 def determined(given: Iterable[ir.HeadArg], body: Iterable[ir.Literal], keys: Keys) -> Covers:
-    """Return a test whether some expressions decide the value of another one.
+    """Return a function that tells whether the expressions `given` determine an expression.
 
-    The equations of a body and the keys of its collections say what follows from what.
+    The dependencies come from the equations in `body` and the `keys` of its collections.
     """
     known = set(given)
 

@@ -135,7 +135,7 @@ class Groups:
     def _completed(
         self, atom: ir.Atom, asked: Asked, found: Value, columns: Columns
     ) -> tuple[ir.Atom, Value]:
-        """Add what SQL gives where there are no rows: a count of 0, or NULL."""
+        """Add SQL's result for the groups without rows: 0 for a count, and otherwise NULL."""
         builder, keys = self.builder, self.frame.ids
         counts = asked.how == "count"
         missing = replace(atom, args=(*atom.args[:-1], ir.Wild()), negated=True)
@@ -229,7 +229,7 @@ def _read(node: exp.Expr, builder: Builder) -> Asked:
 
 
 def _counts(node: exp.Expr | None) -> bool:
-    """Return whether a sum can only rise, as SUM(CASE WHEN ok THEN 1 ELSE 0 END)."""
+    """Return whether a sum of `node` can only rise, like SUM(CASE WHEN ok THEN 1 ELSE 0 END)."""
     if isinstance(node, exp.Case | exp.If):
         last = node.args.get("default") or node.args.get("false") or exp.Literal.number(0)
         results = [one.args["true"] for one in (node.args.get("ifs") or [node])]
@@ -260,7 +260,7 @@ def _keys(select: exp.Select, frame: Frame, builder: Builder) -> list[exp.Expr]:
 def meant(node: exp.Expr, items: Items, frame: Frame | None = None) -> exp.Expr:
     """Return the item of the SELECT list that a number or name stands for, or the node itself.
 
-    A column of the `frame` comes before such a name.
+    If the `frame` has a column with that name, the column takes precedence.
     """
     if isinstance(node, exp.Literal) and node.name.isdigit() and 0 < int(node.name) <= len(items):
         return items[int(node.name) - 1][1]
@@ -271,10 +271,10 @@ def meant(node: exp.Expr, items: Items, frame: Frame | None = None) -> exp.Expr:
 
 
 def _ungrouped(select: exp.Select, groups: Groups, builder: Builder) -> list[Asked]:
-    """Return the columns outside of GROUP BY, and the calls of unknown functions with them.
+    """Return the columns outside of GROUP BY, and the calls of unknown functions on them.
 
-    Some dialects allow such columns, and take any value of the group. A function that is called
-    with such a column must be an aggregate.
+    Some dialects allow an ungrouped column, and take any value of the group. If an unknown function
+    is called on such a column, the function is taken to be an aggregate.
     """
     rows, known = groups.rows, groups.frame.known
     found: dict[exp.Expr, Asked] = {}

@@ -37,7 +37,7 @@ def not_code(dialect: str) -> str:
 
 
 def in_code(text: str, dialect: str, change: Callable[[str], str]) -> str:
-    """Return a text in which each stretch of code is changed."""
+    """Apply `change` to the parts of a text outside literals, quoted names and comments."""
     parts, end = [], 0
     for found in re.finditer(not_code(dialect), text):
         parts += [change(text[end : found.start()]), found[0]]
@@ -51,7 +51,7 @@ def blank(text: str) -> str:
 
 
 def is_template(text: str, dialect: str) -> bool:
-    """Return whether a tag of Jinja stands in the code, or in `'{{ var('day') }}'`."""
+    """Return whether a Jinja tag occurs in the code, or in a literal like `'{{ var('day') }}'`."""
     if not _TAG.search(text):
         return False
     pattern = f"(?P<jinja>{_TAG.pattern})|{not_code(dialect)}"

@@ -33,7 +33,10 @@ _SPLIT = "move a part of it into a query of WITH"
 def parsed(
     span: Span, chunk: Sequence[Token], found: Words, places: Clauses, dialects: Sequence[str]
 ) -> tuple[exp.Expr, ProgramError | None]:
-    """Return the tree of a statement. If it has none, return a command, and perhaps an error."""
+    """Return the syntax tree of a statement, and None.
+
+    If the statement cannot be parsed, return an opaque `exp.Command`, and perhaps an error.
+    """
     start, text = chunk[0].start, places.text[chunk[0].start : chunk[-1].end + 1]
     command = exp.Command(this=chunk[0].text.upper(), expression=span.text)
     if _brackets(chunk) > BRACKETS:

@@ -57,7 +57,10 @@ class Clauses(Places):
         return self.at(self.tokens[first].start, self.tokens[last].end + 1)
 
     def _keyword(self, first: int, keywords: Sequence[str]) -> int:
-        """Return the place of the nearest keyword of one or two words, or `first`."""
+        """Return the index of the nearest of `keywords` at or before the token `first`.
+
+        A keyword has one or two words. If none is found, return `first`.
+        """
         for place in range(first, max(first - MOST_TOKENS, -1), -1):
             if self.tokens[place].text == ";":
                 break

@@ -163,7 +163,7 @@ def _items(select: exp.Select, frame: Frame, builder: Builder) -> Items:
 
 
 def _starred(star: exp.Star, table: str, frame: Frame, builder: Builder) -> Items:
-    """Return the columns of `*` or `t.*`, with what EXCEPT, REPLACE and RENAME say."""
+    """Return the columns of `*` or `t.*`, after applying EXCEPT, REPLACE and RENAME."""
     clauses = {name: star.args.get(name) or () for name in ("except_", "replace", "rename")}
     left_out = {one.name.lower() for one in clauses["except_"]}
     replaced = {one.alias.lower(): one.this for one in clauses["replace"]}

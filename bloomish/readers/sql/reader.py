@@ -248,7 +248,7 @@ class _Reader:
         return defaults
 
     def _fitting(self, column: str, place: Value, new: Value, tree: exp.Insert) -> ir.Expr:
-        """Return a new value for a column of a table, if the types allow it."""
+        """Return the value `new` for a column of a table. Raise an error if its type is wrong."""
         what = ""
         if new.null and not place.null:
             what = f"{column} is NOT NULL, but this INSERT can give NULL"

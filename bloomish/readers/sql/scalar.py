@@ -152,7 +152,7 @@ def _is_decimal(node: exp.Expr) -> bool:
 def _called(
     function: Callable[..., Any], parts: Sequence[exp.Expr], strict: bool = True
 ) -> Compute:
-    """Return a function that computes a call, which gives NULL for NULL if it is strict."""
+    """Return a function that computes a call. With `strict`, any NULL argument gives NULL."""
     given = [_compile(part) for part in parts]
 
     def run(row: tuple[Any, ...]) -> Any:

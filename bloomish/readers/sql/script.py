@@ -89,10 +89,11 @@ def read_script(
     text: str, filename: str = "", dialect: str = "", first_line: int = 1,
     model: Model | None = None, runs: bool = False,
 ) -> Script:  # fmt: skip
-    """Read a text, or the SQL of its model.
+    """Read a SQL text, or the rendered SQL of `model` if the text is a template.
 
-    A statement that is not SQL gets an error, and the others are still read. Only a script that
-    `runs` keeps long lists of rows, and has no dialect guessed for it.
+    A statement that is not SQL gets an error, and the others are still read. `runs` says that the
+    script will be run, and not only checked. Then long lists of rows are kept, and the dialect is
+    not guessed.
     """
     if model is not None and model.error:
         raise refusal(Span(filename, first_line + model.error_line - 1), model.error, model.fix)

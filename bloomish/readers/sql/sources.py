@@ -169,7 +169,7 @@ def _function(node: exp.Expr, left: Frame, builder: Builder) -> SqlRelation:
 
 
 def _as_window(node: exp.MatchRecognize) -> exp.Select:
-    """Return a query that changes as MATCH_RECOGNIZE does: like a window over rows in order."""
+    """Model MATCH_RECOGNIZE for the analysis as a window function over the ordered rows."""
     by, order = node.args.get("partition_by") or [], node.args.get("order")
     spec = exp.WindowSpec(kind="ROWS", start="UNBOUNDED", end="CURRENT ROW")
     called = exp.Anonymous(this="MATCH_RECOGNIZE")

@@ -56,7 +56,10 @@ def tidy(args: Args, body: Body, lookups: Set[str]) -> tuple[Args, Body] | None:
 
 
 def _needs_null(body: list[ir.Literal]) -> bool:
-    """Return whether a value must be NULL and equal to another one, which SQL never finds true."""
+    """Return whether the body requires a value to be NULL and also equal to another value.
+
+    In SQL, that is never true.
+    """
     tests = [one.test for one in body if isinstance(one, ir.Condition)]
     equations = [
         {one.left, one.right} for one in tests if isinstance(one, ir.Binary) and one.op == "=="

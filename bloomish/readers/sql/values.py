@@ -94,7 +94,7 @@ def _constant(found: Any) -> Value:
 
 
 def _operation(node: exp.Expr, frame: Frame, builder: Builder) -> Value | None:
-    """Return an operator of the rules, if it does the same as SQL's."""
+    """Translate `node` into an operator of the rules; None if no operator behaves as SQL's."""
     if isinstance(node, exp.Is) and isinstance(node.expression, exp.Null):
         tested = value(node.this, frame, builder).expr
         known = ir.Const(tested == NULL) if isinstance(tested, ir.Const) else None
@@ -213,7 +213,7 @@ def own_column(node: exp.Column, frame: Frame, builder: Builder) -> Value | None
 
 
 def field_of(node: exp.Column, frame: Frame, builder: Builder) -> Value | None:
-    """Return the field of a column with a structure, as in item.id or t.item.id, or None."""
+    """Return a field of a struct column, as in `item.id` or `t.item.id`, or None."""
     names = node.parts
     for size in range(1, 1 if builder.exact else min(len(names), 3)):
         table = names[0] if size == 2 else None

@@ -223,9 +223,9 @@ class Context:
     # --------------------------------------------------------------- functions
 
     def _relation(self, name: str) -> DbtRelation:
-        """Return a model.
+        """Return the relation by which SQL refers to a model.
 
-        If its name is also a keyword or a WITH query, a schema is put before it.
+        If the model's name is also a keyword or a WITH query, it is qualified with a schema.
         """
         hidden = re.search(rf"\b{re.escape(name)}\s+as\s*\(", self._text, re.I)
         name = name if self.sandbox.worst([name]) else re.sub(r"\W|^(?=\d)", "_", name)

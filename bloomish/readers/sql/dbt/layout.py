@@ -79,7 +79,7 @@ class Layout:
         return self.folders(*(one for one in _FOLDERS if one not in _MODELS))
 
     def place(self, file: Path) -> tuple[str, ...]:
-        """Return the folders and the name under which a model is configured; or nothing."""
+        """Return the folders and the name under which a model is configured; () for other files."""
         for folder in self.folders(*_MODELS):
             if file.is_relative_to(folder):
                 return file.relative_to(folder).with_suffix("").parts

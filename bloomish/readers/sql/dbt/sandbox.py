@@ -149,7 +149,7 @@ class Sandbox(SandboxedEnvironment):
         return self.worst(marks) or value
 
     def _computed(self, compute: Callable[[], Any], given: Sequence[Any]) -> Any:
-        """Return the result of an operation, or a mark if the operation has consumed one."""
+        """Return the result of an operation, or an operand's mark if the result has lost it."""
         if not (mark := self.worst(given)):
             return compute()
         with suppress(TypeError, ValueError, LookupError, AttributeError):

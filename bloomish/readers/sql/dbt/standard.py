@@ -1,7 +1,8 @@
 """Stand-ins for the macros of dbt itself, and for the most common ones of dbt_utils.
 
-They give SQL whose rows change as those of the real macros do. Most become a call of a function
-whose name begins with `dbt_`, because only their arguments matter to a verdict.
+Their SQL need not compute the same values as the real macros, but it gains and loses rows in the
+same way. Most stand-ins become a call of a function whose name begins with `dbt_`, because only
+their arguments matter to a verdict.
 """
 
 from __future__ import annotations
