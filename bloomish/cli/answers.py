@@ -100,7 +100,7 @@ class Table:
             self._right[place] = {*map(type, cells)} <= {int, float, Decimal, type(None)}
 
     def lines(self, rows: Iterable[Sequence[Any]], heading: bool) -> Iterator[str]:
-        """Yield a line for each row; with `heading`, two lines before these."""
+        """Yield a line for each row.  With `heading`, begin with the underlined column names."""
         if heading:
             yield self._line(self._names)
             yield self._line("-" * width for width in self._widths)

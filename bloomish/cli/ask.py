@@ -55,7 +55,7 @@ def ask(target: str, query: str | None, seconds: float) -> int:
 
 
 def _catalog(target: str) -> Catalog:
-    """Return what questions are about.  A service has classes instead of verdicts."""
+    """Return the relations that a question can use.  A service has classes instead of verdicts."""
     loaded = load(target)
     if (parts := parts_of(loaded)) is None:
         return Catalog(*analyse(loaded))

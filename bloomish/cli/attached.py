@@ -90,7 +90,7 @@ class Attached:
                 show(await PreparedQuery(source, line, limit=self._limit).answer(), "text")
 
     def _as_call(self, line: str) -> ast.Call | None:
-        """Return the line as a call, if it is one of an input."""
+        """Return the line as a parsed call if it calls an input; otherwise None."""
         try:
             call = ast.parse(line, mode="eval").body
         except (SyntaxError, ValueError, RecursionError, MemoryError):

@@ -116,7 +116,7 @@ def coordinate(
 
 
 def _without_refuted(coordinated: Coordinated, target: Target) -> Coordinated:
-    """Refuse a result that the schedules of `check` refute, so that both commands agree."""
+    """Refuse the result if `check` finds a counterexample for it, so that both commands agree."""
     if coordinated.after.status:
         return coordinated
     result = coordinated.deployed.deployment if coordinated.plan.insertions else target

@@ -107,7 +107,7 @@ class Commands(click.Group):
         return command
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Run a command; click itself would end with status 1 if a pipe is closed."""
+        """Run a command.  A closed pipe becomes PipeClosed, or click would exit with status 1."""
         try:
             return super().invoke(ctx)
         except BrokenPipeError:
@@ -178,7 +178,7 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
     from bloomish.cli.terminal import filter_streams
 
     filter_streams()
-    sys.setrecursionlimit(3_000)  # several calls for each level of the deepest expression
+    sys.setrecursionlimit(3_000)  # walking an expression takes several frames per level
     gc.set_threshold(50_000)  # imports create many lasting objects, so a collection finds little
     status = run(arguments)
     try:

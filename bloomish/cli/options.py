@@ -135,7 +135,7 @@ SHARDS = click.option(
 
 
 def rows(default: int) -> Decorator:
-    """Return the option for made-up rows."""
+    """Return the option `--rows`: how many rows to generate for each input."""
     return click.option(
         "--rows",
         type=Number(0),

@@ -12,7 +12,7 @@ import click
 def run_change(
     change: Coroutine[Any, Any, None], patience: float, advice: str = "see `bloomish status`"
 ) -> int:
-    """Return the exit status.  `change` raises TimeoutError when its time is over."""
+    """Run `change`, and return the exit status: 1 if it raises TimeoutError, else 0."""
     try:
         asyncio.run(change)
     except TimeoutError:

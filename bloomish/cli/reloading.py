@@ -140,7 +140,7 @@ class _Reloader:
 
 
 def _python(module: str, *arguments: str) -> subprocess.Popen[bytes]:
-    """Start a module.  Ctrl-C reaches only this process, which then ends the other one."""
+    """Run a module in a child process.  Ctrl-C reaches only the parent, which ends the child."""
     command = [sys.executable, "-m", module, *arguments]
     return subprocess.Popen(command, stdin=subprocess.DEVNULL, process_group=0)
 
@@ -160,7 +160,7 @@ def _stamps(files: Iterable[str]) -> Stamps:
     return {file: stamp(file) for file in files}
 
 
-# --- the process that looks at a version
+# --- the child process that checks a new version
 
 
 def _problem(target: TargetSpec, data: str, cluster_file: str) -> tuple[str, bool]:

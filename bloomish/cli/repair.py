@@ -69,6 +69,6 @@ async def _repair(file: ClusterFile, name: str, log: dict[str, Any], giver: str)
             )
         before = await node.contents(in_log(log, REPAIRS))
         while await node.contents(in_log(log, REPAIRS)) == before:
-            await node.insert(in_log(log, REPAIR_FROM), [(giver,)])  # again, if the giver is slow
+            await node.insert(in_log(log, REPAIR_FROM), [(giver,)])  # repeated until it is done
             await asyncio.sleep(POLL)
     click.echo(f"{name}: has the rows of {giver}")

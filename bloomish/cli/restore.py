@@ -197,7 +197,7 @@ def _one_moment(backup: Path) -> BloomishError:
 
 
 def _list_moments(path: Path) -> int:
-    """Print what a folder has.  Return 1 if one of its files is damaged."""
+    """Print the copies and events of a continuous backup.  Return 1 if a file is damaged."""
     folder = _folder(path)
     index = folder.index
     lines = [

@@ -53,7 +53,10 @@ def print_plan(parts: Parts, form: str) -> None:
 
 
 def _print_services(parts: Parts, thorough: bool, quietly: bool) -> list[Explained]:
-    """Return the reports.  Unless `quietly`, print the classes before searching for fixes."""
+    """Return a report for each service.  Unless `quietly`, also print it.
+
+    The classes are printed first, before the search for fixes begins.
+    """
     services: list[Explained] = []
     for explainer in parts.explainers(thorough):
         classes = _with_progress(explainer.classes)

@@ -95,7 +95,7 @@ def status(
         print(json.dumps({**verdict, "nodes": nodes}, indent=2))
         return 1 if problems else 0
     console = Console(file=unfiltered(sys.stdout), highlight=False, markup=False, emoji=False)
-    console.width = 10_000  # a narrow table would cut off the ends that tell names apart
+    console.width = 10_000  # otherwise long names are cut off, and may look alike
     console.print(_table(statuses))
     for held in (
         *_rights(statuses),
@@ -143,7 +143,7 @@ def _frontiers(statuses: Statuses) -> Iterator[str]:
 
 
 def _commits(statuses: Statuses) -> Iterator[str]:
-    """Yield what each group of a partitioned service has under way, as its leader knows it."""
+    """Yield each group's unfinished commits with other groups, as its leader knows them."""
     for name, service in led_services(statuses).items():
         commits = service.get("commits")
         if commits and any(commits.values()):

@@ -39,7 +39,7 @@ class _Filtered(io.TextIOWrapper):
 
 
 def filter_streams() -> None:
-    """Let everything that is printed from now on show its control characters."""
+    """Replace stdout and stderr by streams that print control characters as escapes."""
     for name in ("stdout", "stderr"):
         if type(stream := getattr(sys, name)) is io.TextIOWrapper:
             stream.reconfigure(errors="backslashreplace", write_through=True)
@@ -56,5 +56,8 @@ def write_data(text: str) -> None:
 
 
 def unfiltered(stream: TextIO) -> TextIO:
-    """Return the stream for colours and cursor movements.  Pass users' text through `visible`."""
+    """Return the stream without its filter, so that colours and cursor movements work.
+
+    The caller must then pass users' text through `visible`.
+    """
     return cast(TextIO, getattr(stream, "original", stream))

@@ -1,4 +1,4 @@
-"""What the commands that serve the console or the API share.  This file needs no extra."""
+"""Code shared by the commands that serve the console or the API.  It needs no optional package."""
 
 from __future__ import annotations
 

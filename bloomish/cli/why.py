@@ -84,8 +84,8 @@ def explain(
 ) -> int:
     """Print why a row is there or missing, and return the exit status.
 
-    `wanted` is true for `why`, and false for `why-not`.  The status is 1 if the row's presence
-    differs from it.
+    `wanted` is true for `why`, and false for `why-not`.  The status is 1 if `why` finds the row
+    missing, or if `why-not` finds it present.
     """
     is_run = trace is not None or sim is not None
     is_node = bool(place.cluster_file or place.store) if is_run else place.given

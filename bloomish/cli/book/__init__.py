@@ -131,7 +131,7 @@ def _tell(
 
 
 def _set_exercise(system: System, player: Player, page: Path | None) -> None:
-    """Show what is wrong with a program, and say what to do; or ask for its verdicts."""
+    """Print an exercise: a faulty program to repair, or a program whose verdicts to predict."""
     target = system.target("exercise")
     if system.has("solution"):
         _tell(system, target, player, page)

@@ -93,7 +93,7 @@ def cluster_of(target: str) -> SimulatedCluster:
 
 
 def systems() -> list[System]:
-    """Return all systems in the order of `order.txt`; others come last in their chapter."""
+    """Return all systems by chapter, in the order of `order.txt`, and then the unlisted ones."""
     book = Path(str(files("bloomish.programs"))) / "book"
     found = [System(page.parent) for page in book.glob("chapter?/*/README.md")]
     lines = read_text(book / "order.txt").splitlines()

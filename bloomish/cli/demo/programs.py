@@ -46,7 +46,7 @@ class _Play:
     async def _until(
         self, nodes: dict[str, RemoteNode], role: str, name: str, is_done: Callable[[Tables], bool]
     ) -> Tables:
-        """Return a collection of all nodes of a role, when it is complete or the time is over."""
+        """Return a collection's rows at each node of a role, once `is_done` or after `PATIENCE`."""
         time = asyncio.get_running_loop().time
         end = time() + PATIENCE
         while True:

@@ -18,7 +18,7 @@ REPLICAS = ("shop-0", "shop-1", "shop-2")
 CUT = LinkFault("partition", REPLICAS[:2], REPLICAS[2:], 0, 0)
 OK, NO_ANSWER = "ok", "no answer"
 PATIENCE = 2.0
-"""Seconds for which the customer on the small side of the cut waits."""
+"""Seconds for which the customer on the minority side of the partition waits."""
 
 
 @dataclass(frozen=True)
