@@ -23,7 +23,7 @@ def either(one: Direction, two: Direction) -> Direction:
 
 
 def opposite(direction: Direction) -> Direction:
-    """Return the direction of a value that falls when the other rises."""
+    """Swap UP and DOWN.  The other directions stay as they are."""
     return _OPPOSITES[direction]
 
 

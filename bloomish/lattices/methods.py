@@ -106,7 +106,7 @@ def method_of(
 
 
 def _on_structure(method: LatticeMethod) -> LatticeMethod:
-    """Return a method of a lattice's structure as a method of the lattice itself."""
+    """Adapt a method of the underlying primitive lattice to a composed one, such as GCounter."""
     return LatticeMethod(
         method.name,
         method.kind,

@@ -79,7 +79,7 @@ def _maker(type_: ir.TupleOf, near: Mapping[str, Any]) -> Naming:
 
 
 def named_tuple_of(type_: ir.Type) -> type[Any] | None:
-    """Return the class of a record if that is a NamedTuple, and none of its parts has a class."""
+    """Return a record's class if it is a NamedTuple with no record or Enum inside; else None."""
     if not (isinstance(type_, ir.TupleOf) and type_.record):
         return None
     cls = _record_class(type_, {})
@@ -104,9 +104,10 @@ def _plain_naming(type_: ir.Plain, near: Mapping[str, Any]) -> Naming | None:
 def naming(
     type_: ir.Type, lattices: Mapping[str, ir.LatticeDecl], near: Mapping[str, Any]
 ) -> Naming | None:
-    """Return the function that gives the parts of a value their classes; None if none has one.
+    """Return a function that turns plain values into their record and Enum classes.
 
-    `near` has the global names of the code that gets the value.  A class found there is preferred.
+    Return None if no part of `type_` has such a class.  `near` has the global names of the code
+    that gets the value.  A class found there is preferred.
     """
     if isinstance(type_, ir.Plain):
         return _plain_naming(type_, near)

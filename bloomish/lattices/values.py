@@ -32,7 +32,7 @@ Conform = Callable[[object], Any]
 
 
 class Misfit(ValueError):
-    """A value that its type does not have."""
+    """A value does not fit its type."""
 
 
 class Values:
@@ -53,7 +53,7 @@ class Values:
         self._conform: dict[ir.Type, Conform] = {}
 
     def with_lattices(self, declared: Iterable[ir.LatticeDecl]) -> Values:
-        """Return values that also know the lattices of another version, without their classes."""
+        """Return a copy that also knows another version's lattices, but not their classes."""
         return Values((*declared, *self.declared.values()), self._classes)
 
     def operations(self, type_: ir.Lattice) -> Operations:
