@@ -70,7 +70,7 @@ def warn(old: str, instead: str) -> None:
 
 
 def moved(package: str, name: str) -> Any:
-    """Return what a package had under this name, or raise AttributeError."""
+    """Return the object that has moved away from `package.name`, or raise AttributeError."""
     present = MOVED.get(f"{package}.{name}")
     if present is None:
         raise AttributeError(f"module {package!r} has no attribute {name!r}")
@@ -80,7 +80,7 @@ def moved(package: str, name: str) -> Any:
 
 
 def become_moved(module: str) -> None:
-    """Let the import of a program that has moved give the present module."""
+    """Warn, and make the old module name of a program an alias of its present module."""
     warn(f"`{module}`", f"use `{MODULES[module]}`")
     sys.modules[module] = import_module(MODULES[module])
 
@@ -118,7 +118,7 @@ def former_keywords(**present: str) -> Callable[[Function], Function]:
 def translating(
     translate: Callable[[list[Any], dict[str, Any]], None], *old_keywords: str
 ) -> Callable[[Function], Function]:
-    """Let `translate` change the arguments of each call.  It handles `old_keywords`."""
+    """Let `translate` rewrite the arguments of each call, including the `old_keywords`."""
 
     def decorate(function: Function) -> Function:
         @wraps(function)

@@ -15,7 +15,7 @@ SQL_WORDS = {
     "Flux": "eventual",
     "Nondet": "needs coordination",
 }
-"""What `check` would call a collection with the mode of a view."""
+"""Maps the mode of a SQL view to the verdict that `check` gives a collection with that mode."""
 
 
 def _also(data: Data, **present: str) -> Data:

@@ -10,7 +10,7 @@ from bloomish.deprecated import warn
 
 
 def with_keys(declared: ir.Collection, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
-    """Return the arguments of an atom, completed if it is `Log.propose(command)`."""
+    """Return an atom's arguments, adding the empty `keys` to an old `Log.propose(command)`."""
     if len(arguments) == 1 and [column.name for column in declared.columns] == ["command", "keys"]:
         log = import_module("bloomish.programs.log.paxos").Log
         if declared.span == log.propose._data.span:
@@ -20,7 +20,7 @@ def with_keys(declared: ir.Collection, arguments: tuple[Any, ...]) -> tuple[Any,
 
 
 def moved_collection(program: type, name: str) -> Any:
-    """Return a collection that a program of the library has passed on to another one, or None."""
+    """Return a collection that has moved from one library program to another, or None."""
     if (program.__name__, name) == ("MultiPaxos", "replicas"):
         library = import_module("bloomish.programs.log.paxos")
         if program is library.MultiPaxos:

@@ -1,4 +1,7 @@
-"""Lets programs compile with a copy of the first log, which `bloomish coordinate -o` printed."""
+"""Keeps files compiling that embed a copy of the first version of the log protocol.
+
+`bloomish coordinate -o` of earlier releases printed such files.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,7 @@ _AGAIN = "print the program again, with `bloomish coordinate -o`"
 
 
 def repaired(made: Compiled, new: Sequence[ir.Rule]) -> tuple[Compiled, Sequence[ir.Rule]]:
-    """Return a program and its new rules, changed if they have a copy of the first log."""
+    """Return a program and its `new` rules, adapted if they contain the old log protocol."""
     types = {
         (c.name, column.name): column.type for c in made.program.collections for column in c.columns
     }

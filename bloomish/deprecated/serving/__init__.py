@@ -11,4 +11,4 @@ FORMER_NAMES = {
     "schedule": "scheduled",
     "valid_right": "holding",
 }
-"""What the stored rules of earlier releases call the collections that `status` reads."""
+"""Maps each collection that `status` reads to its name in the stored rules of earlier releases."""
