@@ -96,7 +96,7 @@ def shown(type_: ir.Type, cell: Any) -> Any:
 
 @lru_cache(1 << 16)
 def value_of(type_: str, text: str) -> Any:
-    """Return the value of a text, or None.  A time without a zone is in UTC."""
+    """Parse `text` as a value of `type_`, or return None.  A time without a zone is in UTC."""
     for attempt in (text, f"{text}Z", f"{text}T00:00Z"):
         with suppress(ValueError):
             return BY_NAME[type_].read(attempt)
@@ -128,7 +128,7 @@ def _time_arithmetic(op: str, left_type: str, left: Any, right_type: str, right:
 
 
 def _time_total(name: str, durations: str) -> Any:
-    """Return the sum or the average of what `group_concat` has collected."""
+    """Return the sum or the average of `durations`, a text from SQLite's `group_concat`."""
     return _cell(total(name, [_operand("timedelta", one) for one in durations.split(",")]))
 
 

@@ -30,7 +30,7 @@ def encoded(value: Any) -> bytes | None:
 
 
 def decoded(cell: Any) -> Any:
-    """Return a value of SQLite; a Decimal if it stands for one."""
+    """Return the Decimal that an SQLite value encodes.  Return any other value unchanged."""
     if type(cell) is bytes and cell.startswith(_MARK) and len(cell) == len(_MARK) + _WIDTH:
         return _number(cell)
     return cell
@@ -92,7 +92,7 @@ class _Average(_Sum):
 
 
 def _total_of(aggregate: type[_Sum], numbers: str) -> bytes | None:
-    """Return the sum or the average of what `group_concat` has collected."""
+    """Return the sum or the average of `numbers`, a text from SQLite's `group_concat`."""
     total = aggregate()
     for number in filter(None, numbers.split(",")):
         total.step(Decimal(number))

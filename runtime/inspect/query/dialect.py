@@ -56,7 +56,7 @@ def name_quoted_expressions(tree: exp.Query) -> None:
 def text_of(tree: exp.Expr) -> str:
     """Return the text of a statement."""
     tree = tree.copy()
-    # Otherwise `DECIMAL` becomes `REAL`, and `DATE` a function.
+    # Without this, sqlglot would write a cast to `DECIMAL` as `REAL`, and one to `DATE` as a call.
     for cast in [*tree.find_all(exp.Cast)]:
         cast.set("to", exp.DataType(this=exp.DataType.Type.USERDEFINED, kind=cast.to.sql()))
     for negation in [*tree.find_all(exp.Not)]:  # `a NOT IN (1) = b` is written with NOT in front

@@ -52,9 +52,9 @@ _OF_FLOATS = {"sqrt", "pow", "exp", "ln", "log", "total", "pi", "julianday", "si
 
 
 def exact(tree: exp.Query, types: Mapping[str, Mapping[str, str]]) -> str:
-    """Return a statement for the functions of `decimals.py`.  Raise BloomishError if there is none.
+    """Rewrite a statement to call the functions of `decimals.py`, or raise BloomishError.
 
-    `types` has the name of the type of each column, by table.
+    `types` maps each table to its columns, and each column to the name of its type.
     """
     schema: dict[str, object] = {name: dict.fromkeys(one, "TEXT") for name, one in types.items()}
     tree = tree.copy()

@@ -1,6 +1,7 @@
-"""Applies the writes of free calls that a replica has answered, and that its log lacks so far.
+"""Applies pending writes: a replica has answered their calls, but they are not in its log yet.
 
-A query of the service sees them, too: `analysis/services/compiler/states.py` does this with rules.
+Only free calls, which need no coordination, have pending writes.  A query of the service sees these
+writes, too: `analysis/services/compiler/states.py` applies them with rules.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 from bloomish.runtime.evaluate.selection import AMONG, Comparison, Selection
 
 UNLOGGED = Selection(f"{SERVING}.unlogged")
-"""The pending writes: rows of a number and of (table, kind of write, values...)."""
+"""Selects the pending writes.  Each row is (number, (table, kind of write, values...))."""
 
 
 def pending_tables(service: Written) -> set[str]:
@@ -61,7 +62,7 @@ def with_pending(
     unlogged: Sequence[Any],
     values: Callable[[], Values],
 ) -> list[Row]:
-    """Return rows of a table after the writes.  A call first drops, and then puts."""
+    """Return a table's rows after the pending writes.  Each call's drops come before its puts."""
     writes = [(number, *write[1:]) for number, write in unlogged if write[0] == table]
     if not writes:
         return base

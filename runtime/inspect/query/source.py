@@ -214,7 +214,7 @@ class Source:
         return pending_tables(self._service) if self._service else set()
 
     def holds(self, name: str) -> bool:
-        """Return whether the rows of a collection are read, and not computed."""
+        """Return whether a collection's rows can be read directly, and need not be computed."""
         return self._held_name(name) in self.held
 
     def _held_name(self, name: str) -> str:
@@ -248,7 +248,7 @@ class Source:
         ]
 
     def values(self) -> Values:
-        """Return the values of the program's types, with its own lattices."""
+        """Return the `Values` that handles the program's types, including its own lattices."""
         lattices = self._externals_of(replace(self.program, functions=())).lattices
         return Values(self.program.lattices, lattices)
 
@@ -279,7 +279,7 @@ def externals_in(target: Target, name: str) -> Externals:
 
 
 def _conformed(rows: list[Row], columns: Sequence[ir.Column], values: Values) -> list[Row]:
-    """Return rows from the wire with sets where they belong."""
+    """Convert rows from the wire to their column types, which restores sets, for example."""
     if all(isinstance(column.type, ir.Plain) for column in columns):
         return rows
     forms = [values.conform(column.type) for column in columns]

@@ -45,7 +45,7 @@ from bloomish.runtime.inspect.query.views import (
 MOST_ROWS = 2_000_000
 """The most rows in an answer."""
 SELECTIONS = 250
-"""The most selections of a statement."""
+"""If a statement needs more selections than this, its tables are read whole."""
 _COMPARISONS: dict[type, str] = {
     exp.EQ: "==", exp.NEQ: "!=", exp.LT: "<", exp.LTE: "<=", exp.GT: ">", exp.GTE: ">=",
     exp.In: AMONG,

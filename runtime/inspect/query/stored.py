@@ -31,7 +31,10 @@ def stored(
     given: Callable[[], Externals] = Externals,
     rosters: Callable[[str], Mapping[str, Sequence[str]]] = lambda node: {},
 ) -> Source:
-    """Return the rows of a store, or raise BloomishError.  `rosters` gets the name of the node."""
+    """Return the rows of a store, or raise BloomishError.
+
+    `rosters` is called with the name of the stored node, and returns that node's rosters.
+    """
     node, program, tables = _read(path)
 
     async def read(selections: Sequence[Selection]) -> list[list[Row]]:

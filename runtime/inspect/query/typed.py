@@ -143,7 +143,7 @@ class Typing(Walker[Typed | None]):
         return collated
 
     def _choose(self, parts: Sequence[exp.Expr]) -> Typed | None:
-        """Return the type of an expression that gives one of these."""
+        """Return the type of an expression, such as CASE, whose result is one of `parts`."""
         typed = _common([self._of(one) for one in parts if not _is_constant(one)])
         if typed is None:
             return None
@@ -215,7 +215,7 @@ class Typing(Walker[Typed | None]):
             self._replace(part, constant, typed)
 
     def _constant(self, node: exp.Expr, typed: Typed) -> exp.Expr:
-        """Return a constant as SQLite holds the values of a type.  Raise ValueError."""
+        """Return a constant in SQLite's form of the type `typed`.  Raise ValueError."""
         name, text = typed.name, _text(node)
         is_free = not getattr(typed.type, "choices", ())
         if name in _NUMBERS and is_free and not node.is_string:

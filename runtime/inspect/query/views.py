@@ -1,7 +1,7 @@
 """Computes views from the rows that a node or a store holds.
 
-The tests of a selection are handed down through the rules, so that few rows are needed.  The views
-are then complete only where they are selected.
+The filters of a selection are pushed down through the rules, so that few rows are read.  A computed
+view is then complete only for the rows that pass the filters.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ MIRRORED = {"==": "==", "!=": "!=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 MOST_BYTES = 256 * MIB
 """The most bytes in a computed answer.  Each cell counts as 8 bytes plus the length of its text."""
 FEW = 8
-"""A collection with more different selections is read whole."""
+"""A collection that is needed with more than this many different filters is read whole."""
 
 
 class Views:
@@ -67,7 +67,7 @@ class Views:
         ]
 
     def _rules_of(self, view: str) -> list[ir.Rule]:
-        """Return the rules that derive rows while nothing arrives."""
+        """Return the rules that derive rows of `view` in a tick without messages or inputs."""
         if view not in self._rules:
             rules = self._rules[view] = [
                 rule

@@ -52,7 +52,7 @@ class Attempt:
     whole: bool = False
     """Whether all matches were tried."""
     agreement: int = -1
-    """In how many columns the closest derived row agrees with the wanted row."""
+    """The number of columns in which the closest derived row agrees with the wanted row."""
 
     @property
     def progress(self) -> tuple[int, int]:

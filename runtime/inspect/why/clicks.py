@@ -1,6 +1,7 @@
-"""The derivations that the page of a trace shows at a click.
+"""The derivations that the page of a trace shows when a row is clicked.
 
-The page has no program, so they are found when it is drawn, as far as a fixed budget goes.
+The page does not contain the program.  So the derivations are computed when the page is generated,
+up to a fixed budget.
 """
 
 from __future__ import annotations

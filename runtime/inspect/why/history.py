@@ -92,7 +92,7 @@ class Timeline:
         return [recorded_row(self.rules.schemas[name], row, self.node) for row in rows]
 
     def table(self, name: str) -> _Table:
-        """Return all that a table has held."""
+        """Return the history of a table: its rows at every tick."""
         if name not in self._tables:
             self._tables[name] = _Table(self, name)
         return self._tables[name]
@@ -254,7 +254,7 @@ class Tick(State):
         yield from super().writers(name, row)
 
     def _senders(self, name: str, row: Row) -> Iterator[Writer]:
-        """Yield the ticks that sent a row, the latest first.  The later ones may only repeat it."""
+        """Yield the ticks that sent a row, the latest first.  Later ones may be resends."""
         timeline, wire = self.timeline, self.timeline.wires[name]
         schema = self.rules.schemas[name]
         wanted = only(row, schema.key_places) if schema.merged else row

@@ -213,7 +213,7 @@ class Matcher:
 
     @cached_property
     def names_its_group(self) -> bool:
-        """Whether a head row determines its group of matches, so `start` excludes all others."""
+        """Whether a head row determines its group, so that `start` excludes all other groups."""
         return all(
             isinstance(arg, ir.Aggregate)
             or (place in self.group and isinstance(arg, ir.Const))
@@ -257,7 +257,7 @@ class Matcher:
         return tuple(match[self._spans[place]])
 
     def pattern(self, state: Reader, name: str, args: Sequence[Any], match: Match) -> Pattern:
-        """Return the arguments of an atom or a head, as far as a match decides them."""
+        """Return `args` of an atom or a head as a pattern, with the values that `match` gives."""
         pattern = []
         for arg, type_ in zip(args, self.rules.schemas[name].types, strict=True):
             value = OPEN
@@ -295,7 +295,7 @@ class Matcher:
         return self.bound(wanted)
 
     def bound(self, wanted: Iterable[tuple[ir.Expr, ir.Type, Any]]) -> Match | None:
-        """Return the match in which arguments have these values; None if they cannot."""
+        """Return a match that gives each argument in `wanted` its value; None if none can."""
         match, rest = self.unbound(), list(wanted)
         for arg, type_, value in rest:
             if value is OPEN:
@@ -321,9 +321,9 @@ class Matcher:
         stopped: Callable[[Stop], None] | None = None,
         without: AbstractSet[int] = frozenset(),
     ) -> Iterator[Match]:
-        """Yield the matches that extend `start`, and tell `stopped` of each that gets stuck.
+        """Yield the matches that extend `start`.  Call `stopped` for each partial match that fails.
 
-        The literals at the places `without` are left out, and so is all that needs them.
+        Skip the literals at the positions `without`, and the literals that depend on them.
         """
         if start is None:
             return

@@ -83,7 +83,7 @@ def _name(node: ast.expr, rules: Rules) -> str:
 
 
 def _known(name: str, rules: Rules) -> str:
-    """Return the name of a collection, given this or its name on the wire."""
+    """Return a collection's name, given either that name or its name in messages."""
     wires = {one.wire: one.name for one in rules.program.collections}
     if name in rules.schemas or name in wires:
         return name if name in rules.schemas else wires[name]

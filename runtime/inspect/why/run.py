@@ -45,7 +45,7 @@ class Run:
 
     @cached_property
     def states(self) -> dict[str, Sequence[State]]:
-        """The ticks of each node that has any, in the rules that the user wrote."""
+        """The ticks of each node that has ticks.  A service's ticks use the rules as written."""
         found: dict[str, Sequence[State]] = {}
         services: dict[Rules, tuple[Rules, list[Replica]]] = {}
         for node, timeline in self.history.nodes.items():
@@ -71,7 +71,7 @@ class Run:
         return self._answer(text, node, tick, ever=False)
 
     def at_time(self, node: str, time: float, name: str, row: Row | None) -> Sequence[Step]:
-        """Explain a row that a node got at a time.  Without a row, say why it had none."""
+        """Explain a row that a node got at `time`.  If `row` is None, say why `name` was empty."""
         ticks = [tick for tick in self.history.nodes[node].ticks if tick.record.time <= time]
         if row is None:
             anything = WhyQuestion(name, ticks[-1].rules.anything(name))

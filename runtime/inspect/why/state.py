@@ -140,7 +140,7 @@ class State:
         return [(self, one) for one in self.rules.writers(name, "<=")]
 
     def origin(self, name: str, row: Row) -> str:
-        """Say where a row comes from that no rule explains."""
+        """Say where a row comes from, if no rule explains it."""
         kind = self.rules.kind(name)
         if kind == "roster":
             return "a node of the cluster"
@@ -162,7 +162,7 @@ class State:
         return iter(())
 
     def losses(self, name: str, pattern: Pattern) -> Iterable[Loss]:
-        """Return the matching rows that were here, or that were sent here in vain."""
+        """Return the matching rows that were deleted here, or were sent here but never arrived."""
         return ()
 
 

@@ -17,7 +17,7 @@ LINES = 200
 
 @dataclass(eq=False)
 class Step:
-    """A row, a rule or a literal, and what is to say about it."""
+    """One node of an explanation: a row, a rule or a literal, with a note about it."""
 
     text: str
     note: str = ""

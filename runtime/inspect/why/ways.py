@@ -19,7 +19,7 @@ from bloomish.runtime.inspect.why.patterns import fits, key_of, only, same
 from bloomish.runtime.inspect.why.state import State
 
 MATCHES = 200
-"""The most matches of an aggregate, or parts of a lattice value, that are counted."""
+"""The limit on counting the matches of an aggregate, or the parts of a lattice value."""
 
 
 class Fact(NamedTuple):

@@ -14,7 +14,7 @@ from bloomish.runtime.inspect.why.patterns import OPEN, cell_text
 
 
 def written_rule(matcher: Matcher) -> str:
-    """Return a rule on one line: the text of its file, unless that stands for several rules."""
+    """Return a rule on one line: its source text, unless that text stands for several rules."""
     rule, program = matcher.rule, matcher.rules.program
     text = rule.span.text
     is_alone = sum(one.span == rule.span for one in program.rules) == 1
