@@ -122,7 +122,7 @@ class Api(Application):
         raise Problem("not_found", f"there is no {shortened(f'/{path}')}\n  help: try {routes}")
 
     async def _node(self, request: StrictRequest) -> RemoteNode:
-        """Return the connection for an admitted request, and learn what its node runs now."""
+        """Return the connection for an admitted request.  Refresh the routes after an upgrade."""
         try:
             node = await self._link.node()
         except BloomishError as fault:
@@ -237,6 +237,6 @@ async def _read(
         options[call.cursor_option] = given.pop(call.cursor_option)
     arguments = call.arguments(given)
     if options.get("idempotency_key") is not None:
-        with suppress(RecursionError):  # the call itself then says what is wrong
+        with suppress(RecursionError):  # the call itself will report the deep nesting
             options[SORTED] = call.arguments(in_order(given))
     return arguments, options

@@ -157,5 +157,5 @@ class Call:
 
 
 def calls_of(collections: Mapping[str, CollectionInfo]) -> dict[str, Call]:
-    """Return all that clients can call, by name."""
+    """Return the operations and queries that clients can call, by name."""
     return {name: Call(name, collections) for name in callable_inputs(collections)}

@@ -99,7 +99,7 @@ class Guard:
         return None
 
     async def keep_checking(self, request: Request, caller: str | None) -> None:
-        """Raise Problem as soon as an admitted request would not pass again, as the same caller."""
+        """Recheck a request periodically.  Raise Problem once it fails, or its caller changes."""
         while True:
             await asyncio.sleep(RECHECK)
             try:

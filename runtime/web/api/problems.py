@@ -17,7 +17,7 @@ SESSION = "Bloomish-Session"
 """The header with the session token, in both directions."""
 KEY = "Idempotency-Key"
 HEADERS = {"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff"}
-"""What every response has."""
+"""The headers of every response."""
 
 ERRORS = {
     "bad_request": (400, "The body is no JSON, or a header is malformed."),

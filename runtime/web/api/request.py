@@ -68,9 +68,9 @@ class StrictRequest(Request):
             )
 
     async def json(self) -> Any:
-        """Return the arguments: the body of a POST, or else the texts in the URL.
+        """Return the arguments: the body of a POST, or else the parameters of the URL.
 
-        So `authorize` cannot be shown other arguments than the call gets.
+        `authorize` and the call both use this method, so they always see the same arguments.
         """
         if self._arguments is not None:
             return dict(self._arguments)

@@ -1,6 +1,7 @@
-"""Runs `bloomish check` on the program of a cluster, for the reasons of classes and the picture.
+"""Runs `bloomish check` on a cluster's program, to explain its classes and draw its picture.
 
-The prover may take minutes.  In a process of its own, it holds up neither the console nor the API.
+The prover may take minutes.  It runs in its own process, so it blocks neither the console nor the
+API.
 """
 
 from __future__ import annotations

@@ -52,7 +52,8 @@ class ConsoleGuard(Guard):
     def notice(self, collections: Mapping[str, CollectionInfo]) -> None:
         """Ask for the console's own credential if a node's service reads `caller()`.
 
-        This may show only later: after an upgrade, or when a node that was down comes back.
+        The console may learn this only later: after an upgrade, or when a node that was down comes
+        back.
         """
         if has_callers(collections):
             self.expect_callers()

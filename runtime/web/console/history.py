@@ -159,6 +159,6 @@ def _changes(before: Status | str, now: Status | str) -> Iterator[str]:
 
 
 def versions_in(status: Status, key: str = "version") -> list[str]:
-    """Return the versions of the program that the logs of a node name."""
+    """Return the program versions that a node's logs report under `key`."""
     logs: Iterable[Status] = status["logs"]
     return sorted({log[key] for log in logs} - {""})

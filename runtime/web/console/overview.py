@@ -65,7 +65,7 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
 
 
 def _failed_calls(recent: Interval) -> Iterator[Finding]:
-    """Yield each operation whose calls fail.  No status shows this: the nodes are healthy."""
+    """Yield a warning for each operation with failed calls, which `status` does not report."""
     for key, reason in sorted(recent.failures.items()):
         outcomes = recent.outcomes[key]
         yield Finding(

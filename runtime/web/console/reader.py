@@ -65,7 +65,7 @@ class Reader:
     async def _opened(self, name: str) -> Source:
         if (source := self._sources.get(name)) and source.remote and not source.remote.closed:
             await source.remote.why_not_ready()
-            if source.held is source.remote.collections:  # a new connection may be a new version
+            if source.held is source.remote.collections:  # no reconnect, so the same version
                 return source
         await self._drop(name)
         file = self._file()
@@ -145,7 +145,7 @@ def _cell(value: object) -> str | None:
 
 
 def _question(table: str, row: Row, columns: Sequence[ir.Column]) -> str:
-    """Return how `why` asks about a row: by its key, because the other cells may change."""
+    """Return the question for `why` about a row.  It has only the key, as other cells change."""
     has_key = any(one.key for one in columns)
     texts = (
         value_text(value) if one.key or not (has_key or isinstance(one.type, ir.Lattice)) else "_"
