@@ -33,7 +33,10 @@ _NEGATIVE = re.compile(r"\((.*)\)|-(.*)|(.*)-", re.DOTALL)
 
 
 def _numbers_with(mark: str, group: str) -> re.Pattern[str]:
-    """Return the pattern of numbers with this decimal mark.  India has groups of two digits."""
+    """Return a pattern for numbers with this decimal mark and this thousands separator.
+
+    It also accepts groups of two digits, as written in India.
+    """
     grouped = rf"[1-9]\d{{0,2}}(?:[{group} '\u2019]\d{{2,3}})*[{group} '\u2019]\d{{3}}"
     return re.compile(rf"\+?(?=[{mark}]?\d)({grouped}|\d*)(?:[{mark}](\d*))?([eE][-+]?\d{{1,4}})?")
 
@@ -358,7 +361,7 @@ def _plain_json(value: object, name: str) -> object:
 
 
 def _whole(value: float) -> object:
-    """Return `1.0` as an int.  From 2**53 on, the float that was written may have lost digits."""
+    """Return `1.0` as an int.  From 2**53 on, keep the float, because it may have lost digits."""
     number = Decimal(getattr(value, "digits", None) or value)
     is_int = abs(value) < 2**53 and number == number.to_integral_value()
     return int(number) if is_int else float(value)

@@ -23,8 +23,10 @@ from bloomish.runtime.evaluate.evaluator import Row
 FILLING: dict[str, object] = {"bool": True, "int": 0, "float": 0.0, "str": ""}
 """Placeholder values for those columns of an end input that are not its key."""
 CENTURY, FAR, LAST_TIME = timedelta(days=36_525), 1 << 40, 1 << 62
-"""The last watermark is CENTURY ahead for dates.  For numbers it is at least FAR ahead, and
-LAST_TIME is the end of their range."""
+"""How far the final watermark lies beyond the latest time.
+
+Dates advance by CENTURY.  Numbers advance by at least FAR, but not beyond LAST_TIME.
+"""
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,7 @@ Fits = Callable[[Sequence[str], Dialect], bool]
 
 
 class Unclear(ValueError):
-    """The layout of a table is wrong or ambiguous, because of a line."""
+    """The layout of a table is wrong or ambiguous.  `line` is where the problem shows."""
 
     def __init__(self, line: int, what: str, fix: str) -> None:
         super().__init__(f"{what}\n  help: {fix}")
@@ -159,7 +159,7 @@ def _is_data(
 def _without_header(
     head: Sequence[Line], tables: dict[Dialect, list[Record]], form: str, width: int, fits: Fits
 ) -> Dialect:
-    """Return the dialect in which the most lines are rows."""
+    """Return the dialect in which the most lines parse as valid rows."""
     usual = next(iter(tables))
     if width == 1:
         return usual

@@ -67,7 +67,7 @@ def _records(lines: Iterable[bytes], is_csv: bool) -> Iterator[tuple[int, bytes]
 
 
 def _header(reader: RowReader, cells: Cells) -> Sequence[int]:
-    """Return the place of each column if the cells are their names."""
+    """Return the position of each column if the cells are a header; otherwise ()."""
     names = [cell or "" for cell in cells]
     if 2 * reader.names.hits(names) <= min(len(names), len(reader.columns)):
         return ()
@@ -107,7 +107,7 @@ def _csv_cells(text: str) -> Cells:
 
 
 def _parser(type_: ir.Type) -> Callable[[Any], object]:
-    """Return what reads a cell, or an item of an array.  NULL is None."""
+    """Return a function that parses a cell or an item of an array.  NULL becomes None."""
     kind, parts = shape(type_)
     parse: Callable[[Any], object]
     if kind == "optional":

@@ -62,7 +62,7 @@ class Dialect:
     """Whether `""` is the empty text, as in PostgreSQL.  If not, it is an empty cell."""
 
     def batches(self, lines: Iterator[Line], size: int) -> Iterator[Grid | list[Record]]:
-        """Yield what `records` yields, for about `size` lines at a time, if possible as a grid."""
+        """Yield the records of about `size` lines at a time, as a `Grid` if possible."""
         while batch := [*islice(lines, size)]:
             yield self._unquoted(batch) or _as_grid([*self.records(batch, lines)])
 

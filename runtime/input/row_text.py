@@ -141,7 +141,7 @@ class RowReader:
         form: Format = "",
         report: Callable[[BadRow], object] | None = None,
     ) -> Iterator[Batch]:
-        """Yield the same rows, several at a time if they are `for_table`."""
+        """Yield the rows of all lines in batches.  Without `for_table`, each has one row."""
         head, rest = _head(iter(lines))
         numbered = chain(head, enumerate(filter(None, rest), head[-1][0] + 1 if head else 1))
         if not head:
@@ -283,7 +283,7 @@ class _Table:
         self, layout: Layout, head: Sequence[Line], lines: Iterable[Line]
     ) -> Iterator[Batch | Row | BadRow]:
         reader = self._reader
-        # A program that puts the header in quotes also puts them around a missing value.
+        # A program that quotes the header also writes a missing value as `""`.
         quotes_all = layout.header and dict(head)[layout.start].startswith('"')
         marks = self._dialect.separator == "," and not quotes_all
         dialect = replace(self._dialect, quotes_mark_text=marks)
