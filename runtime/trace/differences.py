@@ -12,10 +12,10 @@ def lasting_differences(
     replicas: Sequence[Sequence[Any]],
     lost: Container[int],
 ) -> Iterator[tuple[int, int]]:
-    """Yield each collection whose replicas differ at the end, and since which moment they do.
+    """Yield each collection whose replicas differ at the end, with the moment they diverged.
 
     `changes` and `replicas` are those of a `Diagram`.  `lost` are the nodes that never return from
-    a crash, and cannot learn anything any more.
+    a crash.  They cannot catch up, so they are not compared.
     """
     for collection, every_node in replicas:
         nodes = {node for node in every_node if node not in lost}

@@ -84,7 +84,7 @@ class Replicas:
     collection: str
     nodes: Sequence[str]
     stated: bool = False
-    """Does the program itself say so, with `converged(collection)`?"""
+    """Whether the program itself says so, with `converged(collection)`."""
 
 
 Columns = Mapping[str, Mapping[str, Sequence[str]]]
