@@ -52,7 +52,10 @@ class Coordinated:
 
     @property
     def runs(self) -> bool:
-        """Whether `--coordinate` runs the result: all that is flagged only lacks a proof."""
+        """Whether `--coordinate` runs the result.
+
+        It does if every verdict that is still flagged merely lacks a proof, and has no known race.
+        """
         return sum(v.word == FLAGGED for v in self.after.verdicts) == len(self.plan.not_proved)
 
     @property
@@ -125,7 +128,10 @@ def _best(start: Analysed, request: Request) -> Attempt:
 
 
 def _is_racy(report: Report) -> bool:
-    """Return whether a race is left that a durable table alone would not fix."""
+    """Return whether unguarded races remain, and none of them is of the kind `FORGOTTEN`.
+
+    A durable table alone would fix a race of that kind.
+    """
     kinds = {point.kind for point in report.races.unguarded}
     return bool(kinds) and PointKind.FORGOTTEN.value not in kinds
 

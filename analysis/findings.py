@@ -38,9 +38,10 @@ current value, or it deletes.
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """The first rule on a path that may take rows back, although its inputs only grow.
+    """The first rule on a dataflow path that can take rows back while its inputs only grow.
 
-    `what` says why. `gate` has the columns of the group that must be complete to avoid this.
+    `what` is the reason. `gate` has the columns of a group: if each group were complete before the
+    rule read it, the rule would take nothing back.
     """
 
     unit: int

@@ -182,7 +182,7 @@ class System(Graph):
         return frozenset(numbers)
 
     def recursive(self, unit: Unit, use: Use) -> bool:
-        """Return whether an atom of the body depends on the head of the rule in turn."""
+        """Return whether the body atom `use` reads a collection that depends on the rule's head."""
         return self.component[use.node] == self.component[unit.head] and not self.is_own_row(
             unit, use
         )
@@ -201,8 +201,9 @@ class System(Graph):
     def sinks(self) -> list[str]:
         """The collections that get a verdict: outputs, durable tables, and unread collections.
 
-        Collections that only read each other also count as unread. Of these the persisted ones get
-        a verdict, or all if none is persisted.
+        A group of collections that only read each other also counts as unread. The group's
+        persisted collections get a verdict. If none is persisted, all collections of the group get
+        one.
         """
         judged: dict[str, None] = {}
         unread = {id for component in self.components for id in self._unread(component)}
@@ -252,9 +253,10 @@ def frame_of(rule: ir.Rule) -> tuple[ir.Atom, ...] | None:
 def frames(program: ir.Program) -> dict[str, tuple[ir.Atom, ...]]:
     """Return the collections that frame rules persist, each with the atoms that remove rows.
 
-    A collection with several frame rules, all with negations, loses only the rows that all of them
-    leave out. Such rules are treated as ordinary rules. So are those of a collection with `<+-`:
-    the copy of the old row conflicts with the new one.
+    A collection with several frame rules, all with negations, loses a row only if every frame rule
+    leaves the row out. These frame rules are treated as ordinary rules. So are the frame rules of a
+    collection that is also written with `<+-`, because the copy of the old row conflicts with the
+    new row.
     """
     by_head: dict[str, list[tuple[ir.Atom, ...]]] = {}
     for rule in program.rules:

@@ -54,9 +54,11 @@ def infer(
 ) -> Inference:
     """Infer the mode of every collection; `verbose` records each step of the derivation.
 
-    `whole` has the properties of the same system without given collections.  `prove` is asked once
-    about each collection that would have a point of order, and about each `doubted` one that would
-    take rows back.  So the rules that read a collection already see what is proved about it.
+    `whole` has the properties already found for the whole system, in which no collection is cut off
+    as `given`.  `prove` tries to prove facts about a collection.  It is called once for each
+    collection that would have a point of order, and for each collection in `doubted` that would
+    take rows back.  The rules that read a collection are evaluated afterwards, so they can use its
+    proof.
     """
     known = Known(system, whole)
     modes = Watched({id: base(known, id) for id in system.nodes})
@@ -84,7 +86,8 @@ def infer(
     for unit in system.judged:
         case = evaluation(unit, verbose)
         if case.mode is NONDET and not case.findings and unit.id in first_case:
-            # In a cycle every rule reads Nondet in the end. The cause is what was found first.
+            # In a cycle, every rule ends up reading a Nondet collection, which hides the cause. So
+            # report the findings of the first evaluation that had a point of order.
             case.findings = first_case[unit.id].findings
             case.origins = first_case[unit.id].origins
         reported = not _fills_a_log(unit, logs)
@@ -103,10 +106,11 @@ def infer(
 
 
 def _union(system: System, id: str, before: Mode, new: Mode) -> Mode:
-    """Return the mode of a collection that one more rule fills.
+    """Return the mode of the collection `id` after adding a rule that derives rows of mode `new`.
 
-    Rules that follow a log may share an output of events with rules that need no order.  Their rows
-    never meet, unless a rule reads the output, or it has a key or a lattice column.
+    An output of events may be filled both by rules that follow a log and by rules that need no
+    order.  The two kinds of rows do not affect each other, unless a rule reads the output, or the
+    output has a key or a lattice column.
     """
     node = system.nodes[id]
     if {before, new} == {SEQ, EVENT} and node.kind == "output" and id not in system.views:

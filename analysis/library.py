@@ -16,8 +16,9 @@ def in_library(file: str) -> bool:
 
 @cache
 def tested_together(rules: str, protocol: str) -> bool:
-    """Return whether the rules in one file are tested with the shipped protocol in another one.
+    """Return whether the rules in the file `rules` are tested with the shipped file `protocol`.
 
-    A module at the top of the library stands alone.  Some of these have races on purpose.
+    A module at the top level of the library counts as tested only with itself, because some of
+    these modules have races on purpose.
     """
     return in_library(rules) and (rules == protocol or Path(rules).resolve().parent != PROGRAMS)

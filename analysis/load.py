@@ -27,11 +27,11 @@ class CannotBeCoordinated(BloomishError):
 def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     """Load a target and insert the coordination that its spec asks for.
 
-    A service is always compiled.  `log` says who keeps a log of several nodes. Raise BloomishError
-    if rules still need coordination afterwards.
+    A service is always compiled.  `log` selects the protocol for a log that several nodes keep.
+    Raise BloomishError if rules still need coordination afterwards.
 
-    What must be inserted is found out only once. Every node of a cluster loads the same program,
-    each restart loads it again, and so does each simulation.
+    The coordinated program is cached, because every node of a cluster, every restart and every
+    simulation loads the same program.
     """
     if spec == SPEC and log == "paxos" and (shipped := shipped_plan()):
         return replace(target_of(spec, shipped[0]), warnings=shipped[1])

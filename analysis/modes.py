@@ -74,7 +74,7 @@ def leq(a: Mode, b: Mode) -> bool:
 
 
 def worst(modes: Iterable[Mode]) -> Mode:
-    """Return the best mode that all of these satisfy: the mode of their union."""
+    """Return the mode of a union of collections: the best mode that each of `modes` implies."""
     union = CONST
     for mode in modes:
         if leq(union, mode):

@@ -53,7 +53,10 @@ def replicated(target: Target) -> Target:
 
 
 def _runnable(one: Compiled, role: str) -> dict[str, Compiled]:
-    """Return the roles that run a program, each with what it runs."""
+    """Map each role to the program that it runs, compiling `one` if it is a service.
+
+    Only a partitioned service gives more than one role.
+    """
     if one.program.service is None or not is_source(one.program):
         return {role: one}
     from bloomish.analysis.services.plan import plan_of

@@ -45,7 +45,7 @@ class Edit:
 
     @property
     def name(self) -> str:
-        """The name of the collection or rule, or of the collection that is assumed about."""
+        """The name of the edited collection or rule.  For an assumption, that of its collection."""
         return self.part.collection if isinstance(self.part, ir.Assume) else self.part.name
 
     def __str__(self) -> str:
@@ -78,7 +78,7 @@ class Fix:
 
     @property
     def is_coordination(self) -> bool:
-        """Whether `coordinate` would insert this, so that the user need not edit a rule."""
+        """Whether `coordinate` can insert this fix, so that the user need not edit a rule."""
         return self.cost in ("delivery", "seal", "consensus", "atomic commit")
 
 
@@ -211,7 +211,7 @@ class Verdict:
     steps: tuple[ProofStep, ...] = ()
     """The proof of a green verdict, if an explanation was asked for."""
     protocol: str = ""
-    """The protocol whose inner collection this is, if that comes with bloomish."""
+    """If the collection is internal to a protocol that comes with bloomish: that protocol."""
     has_replicas: bool = True
     """For a flagged verdict: whether its nodes are replicas, unlike shards or clients."""
 

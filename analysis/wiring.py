@@ -161,7 +161,7 @@ class Graph:
     def unit(
         self, id: int, role: str, rule: ir.Rule, op: ir.Operator, body: tuple[ir.Literal, ...]
     ) -> Unit:
-        """Return a rule of a role as the analysis sees it; `rule` gives the head."""
+        """Return the `Unit` that has the head of `rule`, the operator `op`, and `body`."""
         positives: list[Use] = []
         negatives: list[Use] = []
         for index, part in enumerate(body):
@@ -208,7 +208,7 @@ class Graph:
     def upstream(self, ids: Iterable[str], past: Callable[[str], bool]) -> list[str]:
         """Return `ids` and the collections that feed them, the nearest first.
 
-        The search goes on behind a collection only if `past` accepts it.
+        The search follows the sources of a collection only if `past` returns True for it.
         """
         return reach(
             ids, lambda id: (use.node for u in self.producers[id] if past(id) for use in u.uses)

@@ -48,7 +48,7 @@ def acknowledge_whole_row(system: System, unit: Unit) -> Iterator[Fix]:
 
 @dataclass
 class _Widening:
-    """Adds columns of the rows that `sending` sends to the collections that acknowledge them."""
+    """Adds the `missing` columns to the collections that acknowledge the rule `sending`."""
 
     system: System
     sending: Unit
@@ -75,7 +75,7 @@ class _Widening:
         return any(self.widen(use.node) for use in unit.positives)
 
     def names(self, taken: Collection[str]) -> list[str]:
-        """Return names for the missing columns that are not taken."""
+        """Return a name for each missing column.  A name that is in `taken` gets an underscore."""
         names = [self.system.nodes[self.sending.head].columns[n].name for n in self.missing]
         return [f"{name}_" if name in taken else name for name in names]
 

@@ -17,7 +17,7 @@ from bloomish.analysis.result import Edit, Fix, Point
 from bloomish.ir.text import type_text
 
 RISING = {"count": "Max", "max": "Max", "min": "Min"}
-"""The lattices that hold the results of aggregates while rows only arrive."""
+"""Maps an aggregate to the lattice in which its result grows as more rows arrive."""
 Place = tuple[str, int]
 """A collection, and the number of one of its columns."""
 
@@ -102,7 +102,7 @@ def _find_rising(
 
 
 def _rising(arg: ir.HeadArg) -> str:
-    """Return the lattice for the results of an expression while rows only arrive, or ""."""
+    """Return the lattice in which the value of `arg` grows as more rows arrive, or ""."""
     if isinstance(arg, ir.Size):
         return "Max"
     return RISING.get(arg.name, "") if isinstance(arg, ir.Aggregate) else ""
@@ -122,7 +122,7 @@ def _bound_at(unit: Unit, variable: ir.HeadArg) -> Iterator[Place]:
 
 
 def _copies(system: System, places: Mapping[Place, ir.Lattice]) -> dict[Place, ir.Lattice]:
-    """Return these columns, and all plain ones to which their values are copied."""
+    """Return the columns `places`, and every plain column to which rules copy their values."""
     found = dict(places)
     queue = list(places)
     while queue:

@@ -16,7 +16,10 @@ from bloomish.ir.walk import variables_of
 
 
 def merge_all(system: System, unit: Unit) -> Iterator[Fix]:
-    """Yield the fix for a rule that keeps rows out of lattice columns, or replaces their values."""
+    """Yield the fix that lets a rule merge all its rows into lattice columns, with `<=`.
+
+    It applies if the rule uses `<+` or `<+-`, or if it negates its own head.
+    """
     node = system.nodes[unit.head]
     reads_own = any(use.node == unit.head for use in unit.positives)
     if not node.persisted or not node.lattices or node.plain_values or reads_own:
@@ -80,7 +83,7 @@ def keep_deletions(system: System, unit: Unit) -> Iterator[Fix]:
 
 
 def is_refilled(system: System, id: str) -> bool:
-    """Return whether a rule adds a row once another one is deleted, as a lock does."""
+    """Return whether a deletion from the collection `id` lets a rule add a row, as with a lock."""
     units = system.producers[id]
     guards = {guard.node for unit in units if unit.op != "<-" for guard in unit.negatives}
     views = {use.node for guard in guards for unit in system.producers[guard] for use in unit.uses}

@@ -50,9 +50,9 @@ def _is_updated(system: System, id: str) -> bool:
 
 
 def state_value(system: System, unit: Unit) -> Iterator[Fix]:
-    """Yield fixes for a rule that looks into a lattice value as if it never grew.
+    """Yield fixes for a rule that tests a lattice value as if the value never grew.
 
-    The value does not grow if its messages always carry the same value.
+    Each fix assumes that all messages with the same key carry the same value.
     """
     tests = (part for part in unit.body if not isinstance(part, ir.Atom))
     tested = frozenset[str]().union(*map(variables_of, tests))

@@ -70,7 +70,7 @@ def _without_keys(
 
     @cache
     def left(heads: tuple[str, ...]) -> set[tuple[str, str, str]]:
-        """Return the points that are left without these keys.
+        """Return the points of order that remain if the collections `heads` lose their keys.
 
         If dropping the keys adds a new point, return all the original points.
         """
@@ -106,10 +106,10 @@ def _delivers(system: System, point: Point, fix: Fix, tries: Iterator[int]) -> b
 def _found(
     system: System, point: Point, works: Callable[[Fix], bool], tries: Iterator[int]
 ) -> list[Fix]:
-    """Return the fixes that settle a point, or else the pairs of fixes that do so together.
+    """Return the fixes that settle a point.  If none does, return pairs that settle it together.
 
-    Only the first fix that relies on the data counts.  The same holds for fixes that edit the same
-    parts.
+    Of the fixes that rely on an assumption about the data, only the first is kept.  Of the fixes
+    that edit the same declarations or rules, only the first is kept too.
     """
     proposed = [*dict.fromkeys(candidates(system, point))]
     pairs = [

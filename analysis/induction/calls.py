@@ -19,7 +19,7 @@ from bloomish.notation.guidance import Called
 
 
 class Call(NamedTuple):
-    """A call of a function: its result, and the formula that it returns without an error."""
+    """A call of a function: its result, and the formula that says the call raised no error."""
 
     result: Value
     returned: Term

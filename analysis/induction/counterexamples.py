@@ -46,11 +46,10 @@ DROP_STEPS = 400_000
 
 
 class Size(NamedTuple):
-    """The bounds of one search: the number of nodes, and of values in each sort.
+    """The bounds of one search: the number of nodes, and the number of values in each sort.
 
-    Sorts with an order and sorts without one have separate bounds.
-
-    Further roles and constants raise these numbers.
+    Sorts with an order and sorts without an order have separate bounds.  The method `bounds` adds
+    room for further roles, and for the constants that rules name.
     """
 
     nodes: int

@@ -57,8 +57,8 @@ class Expressions:
         self._sizes = sizes
         self._calls = calls
         self.returned: list[Term] = []
-        """For each call with a contract that was translated so far, the formula that it has
-        returned.  Calls that a condition may skip are left out."""
+        """One formula for each translated call of a function with a contract.  The formula says
+        that the call raised no error.  Calls that a condition may skip are left out."""
         self._source = source
         self._rule = rule
         self._here = here

@@ -1,4 +1,4 @@
-"""Reads a Python function as an expression of the rules, if it only returns a simple one."""
+"""Translates a Python function to a rule expression, if it only returns a simple expression."""
 
 from __future__ import annotations
 
@@ -47,7 +47,10 @@ def body_of(declared: ir.FunctionDecl, python: Callable[..., Any]) -> tuple[list
 
 
 def _is_bare(type_: ir.Type) -> bool:
-    """Return whether Python gets the values of a type as rules have them, and not as objects."""
+    """Return whether a Python function gets values of this type without any conversion.
+
+    For example, a record or an Enum value is first converted to an object.
+    """
     if isinstance(type_, ir.TupleOf):
         return not type_.fields and all(map(_is_bare, type_.items))
     return isinstance(type_, ir.Plain) and not type_.choices and not type_.of

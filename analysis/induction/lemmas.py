@@ -52,7 +52,7 @@ class LemmaProver(Prover):
         )
 
     def failures(self) -> Iterator[InvariantResult]:
-        """Yield the invariants that are not proved, even if their premises hold."""
+        """Yield each invariant that cannot be proved, even when its premises are assumed."""
         invariants = self._claims.invariants
         for done, name in enumerate(invariants, 1):
             self._show(f"proving {name} ({done} of {len(invariants)})")

@@ -50,7 +50,7 @@ def any_relation(relations: Relations, layout: Layout) -> SymbolicRows:
 
 
 def _lacks_bottom(column: Column) -> bool:
-    """Return whether a column is a lattice whose translation leaves out its bottoms."""
+    """Return whether a column is a lattice whose translation cannot express the bottom value."""
     type_ = column.declared.type
     return isinstance(type_, ir.Lattice) and type_.name != "SetUnion" and column.form != "hidden"
 
@@ -184,7 +184,10 @@ class Matches:
         return self._values.same(given, value)
 
     def _may_be_converted(self, given: Value, column: Value) -> bool:
-        """Return whether an argument may match another value, as the Any 1.0 matches the int 1."""
+        """Return whether the argument `given` may match a different value in `column`.
+
+        For example, 1.0 of type `Any` matches the int 1.
+        """
         values = self._values
         given, column = values.opened(given), values.opened(column)
         if isinstance(given, list) and isinstance(column, list):
@@ -216,10 +219,9 @@ class Matches:
     def _row(
         self, atom: ir.Atom, variables: list[Term]
     ) -> tuple[Term, list[tuple[ir.Expr, Value]]]:
-        """Return the formula that an atom's collection has a row, and a list of pairs.
+        """Return the formula that an atom's collection has a row, and the comparisons still to do.
 
-        Each pair has an argument of the atom, and the value of that row which it must still be
-        matched with.
+        Each comparison is a pair: an argument of the atom, and the row's value in that column.
         """
         if atom.at is not None:
             raise Untranslatable("`at`")
@@ -294,7 +296,10 @@ class Matches:
         return value
 
     def _listed(self, value: Listed | ListedMap, column: Column) -> ListedMap:
-        """Return what a rule writes into a container.  A set is a map whose values are empty."""
+        """Convert a set or map literal to the sorts of a container column.
+
+        A set is treated as a map whose values are empty.
+        """
         (sort,), sorts = sorts_in(column.shape), self._theory.sorts
         keys, entries = sorts.keys(sort), sorts.entries(sort)
         pairs = value.items if isinstance(value, ListedMap) else [(one, []) for one in value.items]
@@ -353,7 +358,10 @@ class Matches:
         )
 
     def _listed_roster(self, layout: Layout) -> Rows | None:
-        """Return `collect` over a roster, which is one value at all nodes and at all times."""
+        """Translate a rule that only applies `collect` to a roster; return None for other rules.
+
+        The result is a constant, because it is the same at all nodes and at all times.
+        """
         match self._rule.args, self._rule.body:
             case [ir.Aggregate("collect", value)], [ir.Atom(name, [ir.Var() as node])]:
                 sorts, shape = self._theory.sorts, layout[0].shape

@@ -135,10 +135,11 @@ class Opaque:
         return self._size_symbol(container.sort)(container)
 
     def state_quorum_law(self, sort: Sort) -> None:
-        """State that two sets of nodes intersect if together they outnumber a list of members.
+        """State that two sets of nodes intersect if their sizes add up to more than a roster's.
 
-        The exception is that one of the sets has a node that no member names.  A member names at
-        most one node, by the item that rules read as an address.
+        Here the roster is a list of members, of type `Any`.  The law does not apply if one of the
+        sets has a node that is not in the list.  Each member names at most one node: the one in the
+        item that rules read as an address.
         """
         theory, any_ = self._theory, self._sorts.any
         for place in self._node_places:

@@ -22,7 +22,7 @@ from bloomish.ir.text import value_text
 OPEN = "_"
 """Stands for a value that the solver has not chosen."""
 BLANK = "?"
-"""Stands for an argument that is looked for."""
+"""A placeholder for an argument whose values are to be looked up in the model."""
 
 
 class PartialValues:

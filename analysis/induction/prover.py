@@ -181,11 +181,11 @@ class Prover:
     def _is_kept(
         self, question: StepGoal, held: Sequence[str], stage: Stage, implied: set[str]
     ) -> bool:
-        """Return whether it is proved that a step keeps an invariant, if it keeps all of `held`.
+        """Return whether the goal's step provably keeps its invariant, assuming those in `held`.
 
-        An invariant needs no proof for steps if the others imply it in every state.  It is then
-        added to `implied`.  No later invariant may be derived from it in this way, because that
-        reasoning could be circular.
+        An invariant needs no proof for each step if the other invariants imply it in every state.
+        Such an invariant is added to `implied`.  The invariants in `implied` are never used to
+        imply another one, because that reasoning could be circular.
         """
         name, transition = question.goal.invariant, self._transition(question.step)
         if name in implied:

@@ -154,7 +154,7 @@ class Relations:
         return every([*key, *first, *second], implies(both, all_equal(first, second)))
 
     def union(self, layout: Layout, parts: Sequence[Rows], remote: bool = False) -> SymbolicRows:
-        """Return the relation of all these rows, in which lattice columns have merged."""
+        """Return the union of `parts`.  Rows with the same key merge their lattice columns."""
         keys = [part.case(layout) for part in parts]
         has = self.theory.defined(self.key_of(layout), keys, remote)
         cells: dict[int, Cell] = {}

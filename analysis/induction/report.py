@@ -94,7 +94,7 @@ def _without(
 
 
 def assumed(claims: CompiledClaims) -> list[str]:
-    """Return all that the proofs assume."""
+    """Return a sentence for each assumption on which the proofs rest."""
     program = claims.source.program
     own = [
         f"no run has a row of `{one.name}` ({where(one.span)})"

@@ -145,9 +145,10 @@ class Sizes:
         self._state(law, [one, other], both, remote=not other_family.is_roster)
 
     def _differences(self, one: _Set, other: _Set, sorts: Sequence[Sort]) -> Iterator[Term]:
-        """Yield the laws that a larger set has an element that the smaller one lacks.
+        """Yield two laws about the sets `one` and `other`.
 
-        If it is larger by two, it has two such elements.
+        If `one` is larger, it has an element that `other` lacks.  If it is larger by two or more,
+        it has two such elements.
         """
         first, second = self._theory.variables(sorts), self._theory.variables(sorts)
 

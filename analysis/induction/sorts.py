@@ -169,7 +169,10 @@ class Sorts:
         return self._of_chain(place, type_)
 
     def _of_chain(self, place: Hashable, type_: ir.Type) -> Shape:
-        """Return the sorts of a chain.  A Lex is a pair, even if such pairs are opaque."""
+        """Return the sorts of a totally ordered lattice.
+
+        A `Lex` always has the sorts of its two parts, even if pairs of that type are opaque.
+        """
         if isinstance(type_, ir.Lattice) and type_.name == "Lex":
             return [self._of_chain((place, at), part) for at, part in enumerate(type_.args)]
         return self.shape(place, chain_carrier(type_) or type_)
@@ -224,7 +227,10 @@ class Sorts:
         return Column("hidden", [], declared, place)
 
     def _is_chain(self, type_: ir.Type) -> bool:
-        """Return whether the order of a lattice is translated.  A bare `Any` may be its bottom."""
+        """Return whether a type is a totally ordered lattice whose order can be translated.
+
+        A `Max` or `Min` of `Any` is not, because an `Any` may be the lattice's bottom value.
+        """
         match type_:
             case ir.Lattice("Max" | "Min", (inner,)):
                 return inner != ANY and self._is_comparable(inner)

@@ -56,7 +56,10 @@ def steps_of(system: System) -> list[Step]:
 
 
 def infer_sorts(system: System) -> list[Gap]:
-    """Translate all rules until the sorts are settled, and return what has no translation."""
+    """Translate all rules repeatedly, until the inferred sorts no longer change.
+
+    Return the parts of rules that have no translation.
+    """
     while True:
         version = system.sorts.version
         try:

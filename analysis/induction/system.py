@@ -48,7 +48,8 @@ class Part:
         }
         """The names of the recursive rules."""
         self.remote = {name for name in self.collections if self._is_remote(name)}
-        """The views of tables that the claims do not mention, such as a failure detector."""
+        """The views that read tables which the claims do not mention, such as the views of a
+        failure detector."""
 
     def behind(self, names: Iterable[str]) -> set[str]:
         """Return these collections, and the collections that feed them within one tick."""

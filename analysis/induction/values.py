@@ -93,7 +93,10 @@ def constant(value: object) -> Value:
 
 
 def terms_in(value: Value) -> list[Term]:
-    """Return the terms of a value that fits a shape, from left to right."""
+    """Return the terms of a value, from left to right.
+
+    The value must be a term, or nested lists of terms.
+    """
     if isinstance(value, list):
         return [term for item in value for term in terms_in(item)]
     if not isinstance(value, Term):
@@ -219,7 +222,8 @@ class Values:
                 self._order_records(sort)
                 continue
             whole, key = self.theory.variable(sort), terms_in(self.fresh(self.sorts.keys(sort)))
-            self.opaque.has(whole, key)  # a counterexample is read through these symbols
+            # This call declares the symbols through which a counterexample is read.
+            self.opaque.has(whole, key)
             if not self.opaque.entry(whole, key) and self.sorts.keys(sort) == NODE:
                 self.opaque.state_quorum_law(sort)
 

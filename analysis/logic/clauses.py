@@ -90,8 +90,9 @@ class Clause(NamedTuple):
 class Moment:
     """What the rules of a program see: the relation behind each atom, the node, and the clocks.
 
-    Moments with one `tick` share `now()`, the tick's number and random numbers.  Without a `tick`,
-    clocks and aggregates may have any value: a clause then says what a rule can ever derive.
+    Moments with the same `tick` share `now()`, the tick's number and random numbers.  If `tick` is
+    None, clocks and aggregates may have any value.  A clause then covers every row that its rule
+    can ever derive.
     """
 
     checker: RuleChecker
@@ -154,7 +155,10 @@ class Encoder:
         return self.theory.unknown(("roster", role), (), "Real")
 
     def _size(self, role: str) -> Term:
-        """Return the size of a roster.  It is a set, so that its subsets are no larger."""
+        """Return the size of a roster.
+
+        The roster is encoded as a set, so that the solver knows that no subset is larger.
+        """
         size = self.values.total("size", self._roster(role), ["Real"])
         if role in self.nodes and self.theory.first_time(("roster", role)):
             x = self.theory.variable()
@@ -226,7 +230,10 @@ class Encoder:
         xs: Sequence[Term],
         total: bool = False,
     ) -> Callable[..., Value]:
-        """Return the merged cell of each key.  With `total`, a key without a row has the bottom."""
+        """Return a function from a key to its merged lattice value.
+
+        With `total`, the function gives the lattice's bottom for a key that has no row.
+        """
         theory, values, plain = self.theory, self.values, carrier(type_)
         cells = [clause.row[place] for clause in clauses]
 
@@ -402,7 +409,7 @@ class Encoder:
                 raise Unsupported("its variables depend on each other")
 
     def each(self, scope: Scope, literal: ir.Each) -> Clause:
-        """Return the items of `each`: those of a set or a map, or else unknown ones."""
+        """Return the items over which `each` ranges.  Only those of a set or a map are known."""
         values, source, count = self.values, scope.value(literal.source), len(literal.items)
         element, entry = parts(source.type, "SetUnion"), parts(source.type, "MapUnion")
         if not element and not entry:
@@ -507,8 +514,8 @@ class Encoder:
         if not operands or arg.name in ("sum", "avg"):
             element = [*matches.variables, *element]
         if all(term.sort == "Bool" for term in element):
-            # Each real number must name a different set, so there must be infinitely many possible
-            # elements.
+            # Sets are encoded as real numbers, and different numbers must mean different sets.
+            # That needs infinitely many possible elements, so add a number to the bools.
             element.append(number(0))
         bag = theory.function((x.sort for x in xs), "Real")
         ws = theory.variables(term.sort for term in element)
@@ -561,7 +568,7 @@ class Encoder:
     ) -> None:
         """Add axioms that bound `size`, the count of a group.  This is a hook for subclasses.
 
-        `limits` has the ints of the group that may be such bounds.
+        `limits` has the group's int values that may be upper bounds of the count.
         """
 
 

@@ -110,7 +110,8 @@ class Scope:
                 optional = isinstance(declared.result, ir.Lattice)
                 optional &= is_ordered(carrier(declared.result))
                 operands = [*map(self.value, args)]
-                key: object = (self.checker, name)  # another role may mean another function
+                # two roles may have different functions of one name
+                key: object = (self.checker, name)
                 return values.unknown(key, operands, declared.result, optional)
             case ir.Field(of, place, type_):
                 whole = self.value(of)
@@ -177,7 +178,7 @@ class Scope:
         return unknown_value if unknown_value.type == ANY else unknown_value._replace(bottom=bottom)
 
     def arithmetic(self, op: str, left: Value, right: Value) -> Value | None:
-        """Return what is known of an arithmetic result, or None.
+        """Return a value for `left op right`, or None if nothing is known about the result.
 
         `+`, `-` and scaling by a constant keep the order.
         """
@@ -252,7 +253,7 @@ class Scope:
     def _rises(
         self, name: str, declared: ir.Type, own: Value, given: Sequence[Value], result: ir.Type
     ) -> bool:
-        """Return whether the table of methods says that a result grows with a set of atoms."""
+        """Return whether the method `name` is declared monotone, and that applies to this call."""
         if not isinstance(declared, ir.Lattice) or not isinstance(result, ir.Lattice):
             return False
         exact = isinstance(own.type, ir.Lattice) and own.type == carrier(declared)

@@ -75,10 +75,9 @@ class OptionalValues(Values):
 class ExampleValues(OptionalValues):
     """Values for finding examples, and never for proofs.
 
-    Values of different types may have the same number as an `Any`.
-
-    The solver finds no model for the axioms of a one-to-one function.  So here None is 0, and the
-    numbers from 0 on are shifted up to make room for it.
+    Here, values of different types may get the same number when they are converted to `Any`.  A
+    one-to-one conversion would need axioms for which the solver finds no model.  So None is 0, and
+    the numbers from 0 on are shifted up by one to make room for it.
     """
 
     def __init__(self, theory: Theory, whole: Sort) -> None:
@@ -105,7 +104,8 @@ class IntegerScope(Scope):
     def value(self, expr: ir.Expr) -> Value:
         """Return the value of an expression.
 
-        The two ways to put a prefix before a text give equal terms, and no size is negative.
+        `"p" + x` and `formatted("p{}", x)` give the same term.  The size of a value is never
+        negative.
         """
         if isinstance(expr, ir.Size) and not isinstance(expr.of, str):
             if getattr(self._type(expr.of), "name", "") in ("str", "bytes", "List", "MapUnion"):

@@ -68,7 +68,7 @@ def model(theory: Theory, goal: Term, rlimit: int) -> Model | None:
 
 
 def scalar_near(name: str, point: Fraction) -> object:
-    """Return the value of a type in `scalars.TABLE` whose number is near to one of a model."""
+    """Return the value of the scalar type `name` that is nearest to a model's number `point`."""
     scalar = BY_NAME[name]
     try:
         if scalar.cls is Decimal:

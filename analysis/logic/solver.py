@@ -20,7 +20,8 @@ from bloomish.analysis.logic.watch import watched
 
 Result = Literal["unsat", "sat", "unknown", "stuck", "no solver"]
 Search = Literal["plain", "narrow", "wide"]
-"""How z3 searches.  The last two simplify first, and "narrow" instantiates fewer quantifiers."""
+"""How z3 searches.  "narrow" and "wide" simplify the formulas first, and "narrow" instantiates
+fewer quantifiers."""
 _ANSWER = r"(?:unsat|sat|unknown|stuck) \d+"
 
 

@@ -52,7 +52,7 @@ class Unsupported(Exception):
 
 
 class Value(NamedTuple):
-    """A value of a type that `carrier` returns.  While `bottom` holds, the value is None.
+    """A value whose `type` is a result of `carrier`.  If the formula `bottom` holds, it is None.
 
     If a rule builds a set or a map, `atoms` gives its atoms.  If a rule builds a tuple or a map,
     `items` has its items.
@@ -108,10 +108,11 @@ def _inside(type_: ir.Type) -> ir.Type:
 
 
 def parts(type_: ir.Type, name: str) -> tuple[ir.Type, ...]:
-    """Return the arguments of a `SetUnion` or `MapUnion` with ordered elements or keys, or ().
+    """Return the type arguments of `type_` if it is the lattice `name`; otherwise return ().
 
-    Bools do not count.  Each real number must name a different set or map, so there must be
-    infinitely many possible elements.
+    `name` is "SetUnion" or "MapUnion".  The elements or keys must be of an ordered type other than
+    bool.  Sets and maps are encoded as real numbers, and different numbers must mean different
+    values.  That needs infinitely many possible elements.
     """
     if isinstance(type_, ir.Lattice) and type_.name == name and is_ordered(type_.args[0]):
         return type_.args if type_.args[0] != BOOL else ()
@@ -313,9 +314,10 @@ class Values:
         return name._replace(atoms=lambda x: or_(*(equal(x, one.term) for one in elements)))
 
     def total(self, name: Hashable, bag: Term, sorts: Sequence[Sort]) -> Term:
-        """Return the "size" of a finite set of tuples, or the "sum" of their last items, ints.
+        """Return a total of `bag`, which is a finite set of tuples.
 
-        Any other `name` stands for a sum with rounding.
+        If `name` is "size", the total is the number of tuples.  If it is "sum", the total is the
+        sum of their last items, which are ints.  Any other `name` stands for a sum with rounding.
         """
         theory = self.theory
         total = theory.function(["Real"], self.whole, (name, *sorts))

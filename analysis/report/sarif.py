@@ -111,7 +111,10 @@ def _is_ours(span: ir.Span) -> bool:
 
 
 def _place(report: Report, point: Point) -> ir.Span:
-    """Return the place of a point, or of the user's collection that a module's point affects."""
+    """Return the source location to report for a point of order.
+
+    If the point is in a module of bloomish, use the location of an affected user's collection.
+    """
     affected = (verdict.span for verdict in report.verdicts if point in verdict.points)
     spans = (span for span in (point.span, *affected) if span.file and not _is_ours(span))
     return next(spans, point.span) if _is_ours(point.span) else point.span

@@ -192,9 +192,9 @@ def judged(verdict: Verdict) -> str:
 
 
 def _counterexamples(report: Report, explained: bool) -> Iterator[str]:
-    """Yield the races of verdicts.
+    """Yield the lines that show the counterexample of each verdict.
 
-    By default, a race is left out if one of the verdict's points of order already shows one.
+    Without `explained`, skip a verdict if one of its points of order already shows a race.
     """
     names = {verdict.collection for verdict in report.verdicts}
     refuted = [

@@ -49,8 +49,8 @@ class KeyEncoder(IntegerEncoder):
 def one_for(theory: Theory, clause: Clause, key: list[Term]) -> tuple[Term, list[Term]]:
     """Return the formula that a clause has a row with the given key, and one such row.
 
-    Unknown functions of the key choose the match.  Such functions always exist, so this excludes no
-    call.  A clause has the same choices in all states.
+    Unknown functions of the key choose one match of the clause.  Such functions always exist, so
+    assuming them rules out no real call.  A clause uses the same functions in all states.
     """
     own, row = clause.terms(range(len(key))), [value.term for value in clause.row]
     name = "choice", clause.condition, *own

@@ -31,9 +31,9 @@ class Budget:
 
     @contextmanager
     def share(self, searches: int) -> Iterator[None]:
-        """Give a block its share of the budget, given how many searches are left.
+        """Give the `with` block an equal share of the remaining steps, among `searches` searches.
 
-        This may raise OutOfSteps.
+        A solver call in the block raises OutOfSteps once the share is used up.
         """
         given = self.steps / searches
         own = Budget(given)

@@ -89,7 +89,7 @@ class Small:
     def example(self, goal: Term, rlimit: int, other: Callable[[ir.Type], Any]) -> Example | None:
         """Return a state and two calls for which the goal holds, if the solver finds them.
 
-        `other` gives a value of a type that the logic does not look into.
+        `other` returns a sample value for a type whose values the translation treats as opaque.
         """
         theory, self._other = self.machine.theory, other
         if (found := model(theory, goal, rlimit)) is None:

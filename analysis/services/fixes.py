@@ -101,7 +101,7 @@ class Fixes:
         first = next(prover.obstacles(name), None)
         if first is None:
             return {}
-        # This condition is asked last, so all others hold.
+        # "independent" is checked last.  So if it is the first obstacle, the other conditions hold.
         if first.question.condition == "independent":
             others = [one.question.other for one in prover.obstacles(name)]
             return None if name in others else dict.fromkeys(others, False)

@@ -86,7 +86,7 @@ class Footprints:
         self._signs = cache(self._signs_of)
 
     def _below(self, collection: str) -> frozenset[str]:
-        """Return a collection and all that it is derived from."""
+        """Return `collection` and every collection that it is derived from."""
         queue = [collection]
         for name in queue:
             found = {a.collection for rule in self.rules[name] for a in atoms_of(rule)}
@@ -115,9 +115,9 @@ class Footprints:
             tables |= self.tables(found)
 
     def required_by(self, invariants: Iterable[str], tables: frozenset[str]) -> frozenset[str]:
-        """Return the tables that must perhaps have rows too, if only `tables` have rows.
+        """Return the tables that may need rows to satisfy `invariants`, if only `tables` have rows.
 
-        These are the tables that `invariants` negate, as the target of a foreign key is.
+        These are the tables that the invariants negate, such as the target of a foreign key.
         """
         return self.tables(
             one.collection

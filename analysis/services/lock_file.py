@@ -96,8 +96,8 @@ def locked(service: Compiled) -> tuple[dict[str, Decision], str] | None:
 def _was_misjudged(service: Written) -> bool:
     """Return whether an older prover may have given an operation the wrong class.
 
-    That is so if an answer has a lattice column, or if a drop that once counted as blind filters
-    its keys.
+    That is possible in two cases.  An operation's answer has a lattice column.  Or a drop relies on
+    its table to filter out invalid keys, which older provers took for a blind drop.
     """
     for name, operation in service.operations.items():
         answer = part(name, ANSWER)

@@ -108,9 +108,9 @@ class Prover:
         self._without = cache(partial(Prover, written))
 
     def with_late(self, marks: Mapping[str, bool]) -> Prover:
-        """Return the prover of the service with other `late` marks.
+        """Return a prover for the same service, with the `late` marks changed as in `marks`.
 
-        No answer depends on the marks.
+        The two provers share their cached answers, because no answer depends on the marks.
         """
         service = self.written.service
         marked = (replace(one, late=marks.get(one.name, one.late)) for one in service.operations)
@@ -120,12 +120,15 @@ class Prover:
         return other
 
     def with_escrow(self, more: Iterable[str] = ()) -> Prover:
-        """Return the prover that leaves out the bounds of counters with escrow, and of `more`."""
+        """Return a prover that ignores the lower bounds of the counters with `escrow=True`.
+
+        It also ignores the lower bounds of the counters in `more`.
+        """
         without = frozenset(bounds_of(self.written, {*asked_for(self.written), *more}))
         return self._without(without) if without else self
 
     def lowers(self, name: str, counters: Iterable[str]) -> list[str]:
-        """Return the counters among these that a call of an operation may lower."""
+        """Return those of `counters` that a call of the operation `name` may lower."""
         written = self.footprints.of(name).changes.keys() & counters
         return [one for one in sorted(written) if not self._raises(name, one)]
 
@@ -197,7 +200,10 @@ class Prover:
         return result, machine.has_totals
 
     def _refuted(self, question: PairQuestion, tables: frozenset[str] | None) -> Machine | None:
-        """Return a machine with a small counterexample, which is easier to find than any other."""
+        """Search for a counterexample with few rows, and return its `Machine`, or None.
+
+        The solver finds a small counterexample more easily than one of any size.
+        """
         small, goal = self._small(question, ROWS, tables)
         return small.machine if solve(small.machine.theory, goal, SMALL) == "sat" else None
 
@@ -297,7 +303,7 @@ class Prover:
     ) -> Iterator[Example]:
         """Yield small states and two calls that may break a condition.
 
-        `other` gives a value of a type that the logic does not look into.
+        `other` returns a sample value for a type whose values the translation treats as opaque.
         """
         question = question.canonical()
         first = (ROWS, *self._refuting.get(question, (self, None)))

@@ -1,7 +1,8 @@
 """Which calls read which tables stale.
 
-Stale rows may decide only refusals, and the log decides each refusal again.  So all that can differ
-from one machine is a call that succeeds although newer rows would refuse it.
+Stale rows may only decide whether a call is refused, and the log checks each refusal again.  So the
+only difference from a single machine is that a call may succeed although newer rows would refuse
+it.
 """
 
 from __future__ import annotations
@@ -54,11 +55,12 @@ def revocation_warnings(service: Written) -> Iterator[str]:
 
 
 def _permissions(service: Written, query: str) -> set[str]:
-    """Return the tables of permissions: those read by a query's refusals that use the caller.
+    """Return the tables that hold a query's permissions.
 
-    If a refusal reads a stale table, its age is bounded.  Its other tables then count only if the
-    refusal looks up the caller in them.  For example, a table that only gives the room of a message
-    holds no permissions.
+    These are the tables read by the query's `refuse` rules that use the caller.  If such a rule
+    reads a table that is declared stale, the age of that table is bounded.  The rule's other tables
+    then count only if the rule looks up the caller in them.  For example, a table that only gives
+    the room of a message holds no permissions.
     """
     own, found = service.rules_of(query), set[str]()
     for refusal in (rule for rule in own if rule.head == part(query, REFUSE)):

@@ -62,7 +62,8 @@ class Table:
     columns: Mapping[int, Function] = field(default_factory=dict)
     """The plain columns after the key as functions of the key, if these are known."""
     changed: Rows | None = None
-    """All rows that may differ from the first state, if these are known.  A count is left out."""
+    """All rows that may differ from the first state, if they are known.  The rows of a counter are
+    listed without their count."""
 
 
 @dataclass(frozen=True, eq=False)

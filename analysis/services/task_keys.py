@@ -1,7 +1,8 @@
-"""Warns of tasks whose keys a restored cluster would not find again.
+"""Warns of tasks whose keys would change if the cluster were restored from a backup.
 
 The key of a task comes from its `due` row.  A timer or a task that runs again after a restore gets
-another id and another time.  If one of these is in the row, the provider sees a second key.
+a new id and a new time.  If that id or time is in the `due` row, the task's provider sees a second
+key for the same work.
 """
 
 from __future__ import annotations

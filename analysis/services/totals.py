@@ -93,7 +93,8 @@ class Totals:
         for sign in "<>":
             has_sign = exists(ms, compare(sign, weight(*gs, *ms), zero))
             law(or_(not_(compare(sign, total(*gs), zero)), has_sign), total)
-        # A rule that has no match in a state has no variables there.
+        # In a state where a rule has no match, it has no variables either.  So totals are only
+        # compared if they have the same number of variables.
         known = self.known.setdefault(replace(rule, name=f"{rule.name} {len(ms)}"), [])
         new, first = _Total(total, weight), self._first.get(rule)
         if changed and first and {*map(len, changed)} == {len(ms)}:

@@ -51,8 +51,8 @@ def incremental(
         rows, write = checked(found, Upsert(tree, (), "key race", "append"), target, span, builder)
         write = _appended(write, model, span, all(denied for _, denied in tests), reads_stored)
     else:
-        # A dbt test that the table's key is unique says the same of the query only if the query
-        # gives all rows in each run.
+        # A dbt test may say that the table's key is unique. That also holds for the query's rows
+        # only if the query returns all rows in each run.
         unique = not reads and any({*one} <= {*key} for one in model.keys.get(model.name, ()))
         rivals = "overwrite" if storage.strategy == "merge" and not unique else ""
         made = Upsert(tree, key, rivals, "replace" if key else "refresh")

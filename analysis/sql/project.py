@@ -135,7 +135,7 @@ class Project:
             self.schema.names.add(name)
 
     def _refreshes(self, tree: exp.Expr) -> bool:
-        """Return whether an INSERT fills again what a DELETE has emptied."""
+        """Return whether an INSERT refills a table that a DELETE or TRUNCATE has just cleared."""
         return id(tree) in self._refreshing
 
     # --------------------------------------------------------------- relations
@@ -167,7 +167,7 @@ class Project:
         return self._relations[name]
 
     def _target(self, name: str, node: exp.Expr, builder: Builder) -> str:
-        """Return the collection of a table that a statement fills, if it has any."""
+        """Return the collection for the target table `name`, or "" if the table has none."""
         body = self.find(name, node, builder).rows[0].body
         return next((one.collection for one in body if isinstance(one, ir.Atom)), "")
 

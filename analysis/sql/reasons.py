@@ -207,9 +207,9 @@ class Reasons:
         return case.effective[use.index] not in (CONST, GROW)
 
     def _tested(self, clause: Clause, unit: Unit, use: Use, target: str) -> Clause | None:
-        """Return the clause to blame: `clause`, or the condition that only tests its value.
+        """Return the clause to blame: `clause`, or a condition that tests the value of `clause`.
 
-        Return None if the condition is not to blame, because a table loses the tested rows.
+        Return None if the real cause is a table that loses the tested rows.
         """
         result = variables_of(use.atom.args[-1])
         tests = [one for one in unit.conditions if variables_of(one) & result]
@@ -238,6 +238,6 @@ class Reasons:
         return f"add the rows that are missing: WHERE {test}"
 
     def _sources(self, collection: str) -> set[str]:
-        """Return the collections that the rules of another one read."""
+        """Return the collections that the rules for `collection` read."""
         units = self.system.producers[self._ids[collection]]
         return {use.atom.collection for unit in units for use in unit.uses}

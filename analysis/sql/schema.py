@@ -57,7 +57,7 @@ class Schema:
         self.dropped: set[str] = set()
         """The names of the tables and views that are dropped, and not created again."""
         self.replaced: set[int] = set()
-        """The ids of statements whose views later ones have replaced."""
+        """The ids of the statements that define a view which a later statement has replaced."""
         self._readers: defaultdict[str, list[tuple[exp.Table, str]]] = defaultdict(list)
         """Maps the last part of a name to its occurrences, each with the name of the view that it
         stands in, or ""."""
@@ -83,7 +83,7 @@ class Schema:
             self._rename(self.names.meant(old), named(rest[1:])[0])
 
     def is_read(self, name: str) -> bool:
-        """Return whether a statement that is no view has used a table or view."""
+        """Return whether `name` has been used by any statement other than a view's definition."""
         return any(not view for _, view in self._uses(name))
 
     # ------------------------------------------------------------- definitions

@@ -46,8 +46,9 @@ class SqlVerdict:
 class SqlReport:
     """What `check` says about some SQL texts.
 
-    `assumed` are tables that none of them declares, and `functions` those that nothing is known
-    about. `left_out` says by name why something has no verdict: it is dropped, disabled or ignored.
+    `assumed` has the tables that no text declares, and `functions` the unknown functions.
+    `left_out` pairs each name that gets no verdict with the reason: it is dropped, disabled or
+    ignored.
     """
 
     verdicts: tuple[SqlVerdict, ...]
@@ -112,7 +113,7 @@ def check_sql_texts(texts: Iterable[tuple[str, str]], dialect: str = "") -> SqlR
 
 
 def _one_query(script: Script) -> Script:
-    """Return a script. Raise an error if it is a model of a dbt project, and not one query."""
+    """Return `script` unchanged. Raise an error if it is a dbt model but not exactly one query."""
     if script.model is not None and (script.model.in_project or script.model.storage.strategy):
         for one in script.statements:
             if one.error is not None and one.said != "ignore":

@@ -31,10 +31,10 @@ _RISING = (exp.Greatest, exp.Least, exp.And, exp.Or, exp.BitwiseAnd, exp.Bitwise
 
 @dataclass(frozen=True)
 class Write:
-    """How a statement fills its table, and the problems that this causes for any query.
+    """How a statement fills its table, and the problems that this causes whatever the query is.
 
-    `keys` is a collection with the keys of the rows. `assumes` is what must be true of the data,
-    although nothing declares it.
+    `keys` names a collection with the keys of the rows. `assumes` lists undeclared facts about the
+    data on which the verdict relies.
     """
 
     how: How
@@ -141,9 +141,10 @@ def _compares_versions(node: exp.Expr | None) -> bool:
 def checked(
     found: SqlRelation, made: Upsert, target: str, span: ir.Span, builder: Builder
 ) -> tuple[SqlRelation, Write]:
-    """Judge what happens to rows with equal keys.
+    """Judge what a statement does with rows that have equal keys, and return that as a `Write`.
 
-    Also return the rows without the test that the table does not have them yet.
+    Also return the query's rows, without any test that the target table lacks them (see
+    `without_test`).
     """
     rows, clauses, assumes, keys = [], [], [], []
     how, keeps = made.how, {"window", *(() if _tests_partners(made.query) else ["outer join"])}
@@ -240,7 +241,10 @@ def _rivalry(
 
 
 def _effect(update: exp.Expr, key: tuple[str, ...]) -> str:
-    """Return what SET x = GREATEST(x, y) or SET x = x + y does to the row that is there."""
+    """Classify what an assignment in SET does to the stored row.
+
+    `x = GREATEST(x, y)` is a "merge", `x = x + y` is a "repeat", and `x = y` is an "overwrite".
+    """
     if not isinstance(update, exp.EQ):
         return "overwrite"
     changed, new = column_name(update.this), update.expression.unnest()

@@ -135,7 +135,7 @@ class Builder:
     def rewritten(self, source: ir.Rule, head: ir.Atom, body: Sequence[ir.Literal]) -> None:
         """Add the rule that derives the rows of the user's rule `source`.
 
-        Only this rule may stop early, and none of its helper rules.
+        Only this rule inherits the `stop_after` of `source`.  Its helper rules never stop early.
         """
         self.rule(head, *body, source=source)
         if ordered_places(body):  # a table that the call has changed is read from a scratch

@@ -217,7 +217,8 @@ class Calls:
             message = ir.Const(f"the counter `{one.table}` would go beyond 2**62")
             for body in one.overflows(early):
                 out.rule(self._its("failure", CALL, message), *body)
-            # A call that fails early goes through the log, which carries arguments and no writes.
+            # Fail the early attempt, so that the call goes through the log instead.  The log
+            # carries the call's arguments and not its writes, so the set keeps its type.
             for body in one.untyped_sets() if early and has_sets else ():
                 out.rule(self._its("failure", CALL, ir.Const("a set needs its type")), *body)
             if reports:

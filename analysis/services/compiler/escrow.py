@@ -14,7 +14,7 @@ from bloomish.ir.service import Written
 
 
 def with_escrow(program: ir.Program, operations: AbstractSet[str]) -> ir.Program:
-    """Return a compiled service with the facts that mark `operations` as of the class escrow."""
+    """Return a compiled service with facts that give `operations` the class escrow."""
     assert program.service is not None
     names = tuple(sorted(operations))
     facts = [ir.Facts(serving("escrowed"), tuple((name,) for name in names))] if names else []

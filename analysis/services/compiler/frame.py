@@ -116,7 +116,8 @@ def _meaning(source: ir.Program) -> ir.Program:
 def add_inputs(out: Builder, service: Written, routed: str = "") -> None:
     """Add an input for each operation, query and task, and two for the later pages of a query.
 
-    With `routed`, that collection gets each request and its call, without the other options.
+    If `routed` names a collection, it receives each request and its call, but none of the call's
+    other options.
     """
     for name, operation in service.operations.items():
         declared, answer = service.collections[name], service.collections.get(part(name, ANSWER))

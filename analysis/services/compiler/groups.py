@@ -115,7 +115,10 @@ def _of_group(program: ir.Program, partition: ir.Partition, keys: Partitioning) 
 
 
 class _Copies(State):
-    """The state that a commit reads: copies of some tables, and its own group's other tables."""
+    """The state that a commit reads.
+
+    The tables in `copies` are read from their copies, and all others from the commit's own group.
+    """
 
     def __init__(self, copies: Mapping[str, str]) -> None:
         self._copies = copies

@@ -90,9 +90,10 @@ def _tied(service: Written, rule: ir.Rule, literal: ir.Atom, given: Set[str]) ->
 def for_first(
     service: Written, operation: ir.Operation, rule: ir.Rule, by: ir.Var, start: str
 ) -> ir.Rule:
-    """Return a rule that stops after its first rows in the order of a variable, if it can.
+    """Rewrite `rule` to read rows in the order of `by`, and to stop once it has enough rows.
 
-    `start` may name the variable with the value at which a page begins.
+    Return the rule unchanged if no index fits.  `start` may name the variable that holds the value
+    at which a page begins.
     """
     after = _after(rule, filter(None, [start]))
     advice = ir.InOrder(0, after, operation.descending)
@@ -200,9 +201,10 @@ def _deadlines(low: ir.Expr, high: ir.Expr) -> Iterator[tuple[ir.Var, list[ir.Co
 
 
 def unfolded(service: Written, views: Views, rule: ir.Rule, value: ir.Var) -> ir.Rule:
-    """Return a rule with the body of a plain view in place of the atom that binds a variable.
+    """Inline a view into `rule`: replace the atom that binds `value` by the view's body.
 
-    If the rule counts its matches, each row of the view must have only one match.
+    The view may only select and join.  If `rule` counts its matches, each row of the view must also
+    come from only one match.
     """
     adds = (service.write_of(rule) or ("", ""))[1] == "add"
     counts = adds or bool(aggregates_of(rule) - {"min", "max"})

@@ -83,7 +83,9 @@ class _Violations:
             changes = self._after.changes.get(literal.collection)
             is_whole = changes is not None and not self._service.merges(literal.collection)
             if gains and not literal.negated and changes is not None and is_whole:
-                if changes.rows is not None:  # a new row needs no second look at its table
+                # A new row is known to be in its table, so the atom that reads the table is left
+                # out.
+                if changes.rows is not None:
                     rest = rule.body[:place] + rule.body[place + 1 :]
                     yield replace(rule, body=rest), changes.rows(CALL, *literal.args)
             else:

@@ -30,8 +30,8 @@ START, LAST = ir.Var("start__"), ir.Var("last__")
 PAGE = (ir.Column(START.name, ANY), ir.Column(LAST.name, ANY))
 """The two parameters that are added to a paged query: see the top of this file."""
 PAGING = (page_row_is_beyond, page_prefix_between, page_row_follows)
-"""The functions that pages need.  A replica may still run older rules that call the last
-function."""
+"""The functions that pages need.  `page_row_follows` is listed because a replica may still run
+rules of an older version that call it."""
 
 
 def has_pages(operation: ir.Operation) -> bool:
@@ -81,13 +81,14 @@ def given_by(operation: str, rule: ir.Rule) -> frozenset[str]:
 def _limited(
     service: Written, views: Views, operation: ir.Operation, rule: ir.Rule
 ) -> Iterator[ir.Rule]:
-    """Yield the rules with which an `answer` rule stops after its first rows, if it can.
+    """Yield rules that let an `answer` rule stop after its first rows, if that is possible.
 
-    A rule that aggregates cannot stop.  So a *window* first finds the first values of `by`.
+    A rule that aggregates cannot stop early.  So a helper rule, the *window*, first finds the first
+    values of the sort column `by`.
     """
     if operation.kind != "query" and views.can_fail(rule):
-        # Only the Rust engine stops early.  So it might skip a failing row that Python reaches, but
-        # in the log all replicas must fail alike.
+        # Only the Rust engine stops early, so it might skip a failing row that the Python evaluator
+        # reaches.  But a call in the log must fail at all replicas or at none.
         return
     columns = [one.name for one in service.collections[rule.head].columns]
     by, start = rule.args[columns.index(operation.by)], START.name * has_pages(operation)
@@ -114,9 +115,9 @@ def _limited(
 def _with_zeros(
     service: Written, operation: ir.Operation, rule: ir.Rule, by: ir.Var
 ) -> tuple[list[ir.Rule], ir.Rule]:
-    """Return a rule together with the rules of its `or_zero`.
+    """Return a list of `rule` and the rules that its `or_zero` has added, if there are any.
 
-    Also return a rule whose matches are all groups of these rules.
+    Also return a rule that matches every group of these rules, including the empty groups.
     """
     own = service.rules_of(operation.name)
     for zeros in own:

@@ -75,10 +75,11 @@ def of_call(rows: Scratch, literal: ir.Atom) -> ir.Atom:
 
 @dataclass(frozen=True)
 class Reader:
-    """Reads a state for the calls of one operation; with `changes`, the state after each call.
+    """Rewrites rule bodies to read `state`, for the calls of one operation.
 
-    New collections are named below `path`.  `clock` is the collection that holds `now()`.  Without
-    `keeps`, reading makes the replica keep no view.
+    With `changes`, the bodies read the state after each call.  The names of new collections begin
+    with `path`.  `clock` is the collection that holds `now()`.  If `keeps` is False, a read never
+    makes the replica keep a view up to date.
     """
 
     out: Builder
@@ -117,7 +118,9 @@ class Reader:
             before, known = self._binding(done)
             places = {one: self._given(one, before, known) for one in waiting}
             best = max(waiting, key=lambda one: (not one.negated, len(places[one])))
-            if any(map(computes, (best, *before))):  # the literals to its left guard the arguments
+            # A computation can fail, so the literals written to its left must filter its arguments
+            # first.
+            if any(map(computes, (best, *before))):
                 earlier = waiting[: waiting.index(best)]
                 best = next((one for one in earlier if variables_of(one) <= known), best)
                 before, _ = self._binding(done, guards=written_before[best])
@@ -130,10 +133,10 @@ class Reader:
     def _binding(
         self, body: Sequence[ir.Literal], guards: Sequence[ir.Literal] = ()
     ) -> tuple[list[ir.Literal], set[str]]:
-        """Return the literals that bind variables from the call's values, and these variables.
+        """Return the literals that can run from the call's values alone, and the variables bound.
 
-        Scans of whole tables are left out.  So are tests that might fail for a row which the rest
-        of the body excludes, unless they are among the `guards`.
+        Scans of whole tables are left out.  A test is left out too if it might fail on a row that
+        the rest of the body excludes, unless the test is among the `guards`.
         """
         known, found, rest = {CALL.name}, [], list(body)
         while True:

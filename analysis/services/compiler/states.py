@@ -34,7 +34,7 @@ _NUMBER, _WRITE, _LAST, _AMOUNT, _VALUE = map(
     ir.Var, ("number", "write", "last", "amount", "value")
 )
 ALL = ir.Const(0)
-"""A constant in the place of the call's id in a table's changes, so that the table needs no key."""
+"""A constant that stands in for the call's id when a table's changes belong to no single call."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,7 +27,7 @@ def may_take_long(service: Written, views: Views, name: str) -> bool:
         is_recursive = bool(views.cycle(rule.head))
         return is_recursive or mentions(rule, ir.Call) or free_joins(service, rule) > most
 
-    # An invariant begins at the written rows, which bounds one of its joins.
+    # The check of an invariant starts from the written rows, so it may have one more free join.
     return any(is_unbounded(rule, 1) for rule in (*rules, *service.rules_below(read))) or any(
         is_unbounded(rule, 2) for rule in service.rules_below(invariants)
     )

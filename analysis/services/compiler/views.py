@@ -20,7 +20,7 @@ from bloomish.ir.walk import Node, atoms_of, conjuncts, group_of, mentions, vari
 _ARITHMETIC = frozenset({"+", "-", "*", "/", "//", "div", "%", "|"})
 _INCREMENTAL = frozenset({"count", "min", "max"})
 _EXACT = tuple(map(ir.Plain, ("int", "str", "bytes", "Address", *BY_NAME)))
-"""The types of the items by which a tuple can select rows."""
+"""The types that the items of a tuple must have, so that the tuple can be used to select rows."""
 
 
 def computes(node: Node) -> bool:
@@ -163,7 +163,7 @@ class Views:
         return self._copies(rule, arg, type_)
 
     def _copies(self, rule: ir.Rule, arg: ir.HeadArg, type_: ir.Type) -> bool:
-        """Return whether a value is a constant, or comes from a column of this type."""
+        """Return whether `arg` is a constant, or a variable read from a column of type `type_`."""
         return isinstance(arg, ir.Const) or (
             isinstance(arg, ir.Var)
             and any(

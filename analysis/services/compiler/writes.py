@@ -140,7 +140,8 @@ class Writes:
         blind = blind_body(self._service, rule)
         row, body = self._matches(rule if blind is None else replace(rule, body=blind))
         if blind is None and self._stored(*row) not in body:
-            # A value may be narrower than its column, as an int for a Decimal.  A head converts it.
+            # A value may have a narrower type than its column, such as an int for a Decimal.
+            # Passing it through the head of a scratch converts it.
             variant = ir.TupleExpr(row[self._size :] if self._service.merges(self.table) else ())
             named = self._scratch("named", ir.Column("variant", ANY))
             self._out.rule(named(CALL, *row, variant), *body, source=rule)
