@@ -49,12 +49,15 @@ class BehindLog:
 
     @property
     def needs_every_command(self) -> tuple[str, ...]:
-        """All these collections.  If there is one, the log keeps commands for absent members."""
+        """The collections in `own`, `unproved`, `sends` and `answers`.
+
+        If there is any, the log keeps its commands for members that are absent.
+        """
         return (*self.own, *self.unproved, *self.sends, *self.answers)
 
     @property
     def snapshot_loses_nothing(self) -> bool:
-        """Whether a replica that has given its answers can take a snapshot, and lose no row."""
+        """Whether a replica loses no row by installing a snapshot, once it has sent its answers."""
         return not (self.own or self.unproved or self.sends)
 
 

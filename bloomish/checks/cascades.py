@@ -36,7 +36,7 @@ class Cascade(NamedTuple):
 
 
 def with_cascades(program: ir.Program, cascades: Sequence[Cascade]) -> ir.Program:
-    """Return a checked service in which each operation also drops what the cascades ask for."""
+    """Return a checked service in which each drop of a row also drops the rows that refer to it."""
     if not cascades:
         return program
     service = Written(program)

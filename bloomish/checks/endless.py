@@ -35,7 +35,7 @@ _Row = Sequence[_Moved | None]
 
 
 def endless_rules(program: ir.Program) -> tuple[ir.Rule, ...]:
-    """Return the rules that fail every tick in which they derive a row."""
+    """Return the rules that never stop once they derive a row, and so make the tick fail."""
     sets = {
         one.name
         for one in program.collections

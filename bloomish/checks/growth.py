@@ -63,7 +63,11 @@ def tolerated_warnings(program: ir.Program) -> Iterator[str]:
 def _falling(
     schema: Schema, typing: RuleChecker, groups: Iterable[Iterable[str]]
 ) -> Iterator[tuple[ir.Rule, str, frozenset[str]]]:
-    """Yield each recursive rule that is not monotone, its wrong use, and what still grows."""
+    """Yield `(rule, use, collections)` for each recursive rule that is not monotone.
+
+    `use` describes the offending use of a value.  `collections` are the lattice collections that
+    still grow while the rule reads them.
+    """
     lattices = frozenset(
         c.name
         for c in schema.program.collections

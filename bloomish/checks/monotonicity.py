@@ -63,7 +63,7 @@ class Motion(NamedTuple):
 
 
 class Objection(NamedTuple):
-    """A use of some cells that has a doubt.  `what` names the use, and `why` what is wrong."""
+    """A use of `cells` that may not be monotone.  `what` names the use, and `why` the problem."""
 
     cells: frozenset[str]
     doubt: Doubt
@@ -431,7 +431,7 @@ class Monotonicity:
 def lattice_positions(
     schema: Schema, rule: ir.Rule, collections: Container[str]
 ) -> dict[Position, ir.Lattice]:
-    """Return where a rule reads the lattice columns of some collections."""
+    """Map each position at which a rule reads a lattice column of `collections` to its lattice."""
     return {
         (n, i): column.type
         for n, atom in enumerate(rule.body)

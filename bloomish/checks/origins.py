@@ -53,7 +53,7 @@ Origins = tuple[Origin, ...] | None
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """A rule's access to the rows of a table that have these values: a read or a write."""
+    """A rule's read or write of a table.  `columns` has the values that the rows may have."""
 
     rule: ir.Rule
     table: str

@@ -29,9 +29,9 @@ Path = tuple[int, ...]
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """The rows of a table that have these values.
+    """The rows of `table` under the partition key `key` whose columns have the given origins.
 
-    `bounded` says that there is one row for each value.
+    `bounded` says that there is at most one row for each value.
     """
 
     table: str
@@ -296,7 +296,10 @@ def moved_answers(old: ir.Program, new: ir.Program) -> Iterator[str]:
 
 
 def _deciding_keys(reach: Reach, names: Sequence[str]) -> set[object]:
-    """Return the keys that decide which group is a call's lowest; none if it is always group 0."""
+    """Return the keys that decide the lowest-numbered group of a call.
+
+    The result is empty if that group is always group 0.
+    """
 
     def by_name(route: Route) -> object:
         match route:

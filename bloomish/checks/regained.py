@@ -14,7 +14,7 @@ from bloomish.ir.once import once_per_program
 
 @once_per_program
 def regained_tables(program: ir.Program) -> frozenset[str]:
-    """Return the durable tables whose rows follow from what `protocol(regained=...)` names."""
+    """Return the durable tables that derive from the collections in `protocol(regained=...)`."""
     named = {name for guard in program.guards for name in (*guard.ordered, *guard.regained)}
     if not named:
         return frozenset()

@@ -34,7 +34,7 @@ def waiting_rules(program: ir.Program) -> dict[str, frozenset[str] | None]:
     unsure = ephemeral.difference(facts.collection for facts in program.facts)
 
     def ending(*ops: str) -> set[str]:
-        """Return the collections that only arrivals fill, by rules with these operators."""
+        """Return the collections that only arriving rows fill, through rules with the `ops`."""
         names: set[str] = set()
         while found := {
             name

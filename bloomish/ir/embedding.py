@@ -1,9 +1,11 @@
 """Embed a program in another one: `order = use(Replicated, replica="registry")`, as data.
 
-The module's names get the path in front. Its rosters list nodes of the roles that its user names. A
-column that the module never looks into can be replaced by typed columns of its user. This works
+The embedded program is the *module*, and the program that embeds it is its *user*. The module's
+names get the path as a prefix. Its rosters list the nodes of the roles that the user names.
+
+The user may replace a column that the module never looks into by several typed columns. This works
 because the module treats all values in such a column alike. Each variable and each `_` in that
-column is replaced by one for each new column.
+column becomes one for each new column.
 """
 
 from __future__ import annotations
@@ -69,8 +71,9 @@ def _columns(own: Iterable[ir.Column], columns: Columns) -> Iterator[ir.Column]:
 class _Specialised:
     """A rule in which some columns are replaced by others.
 
-    A variable or `_` in such a column is replaced by one for each new column. So is `field(x, 1)`,
-    and the later fields of x move. In a tuple, such a variable becomes several values.
+    A variable or `_` in a replaced column becomes one variable or `_` for each new column. An
+    argument such as `field(x, 1)` likewise becomes several fields, so the later fields of `x` move
+    to the right. Inside a tuple, a replaced variable becomes several items.
     """
 
     def __init__(self, rule: ir.Rule, shapes: Mapping[str, Sequence[str]], new: Columns) -> None:

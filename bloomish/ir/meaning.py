@@ -71,7 +71,7 @@ def former_names(old: Columns, new: Columns) -> list[str]:
 
     If a new column's name used to belong to another column, it gets a name that no old column has.
     """
-    # Later versions may still declare a new name, but the column must not be renamed again.
+    # A later version may still carry the same `Renamed`, which must not be applied a second time.
     known, done = {one.name for one in old}, {(one.name, one.was) for one in old}
     renamed = {c.name: c.was for c in new if c.was in known and (c.name, c.was) not in done}
     return [

@@ -13,8 +13,8 @@ from bloomish.ir.walk import atoms_of
 FINISHED = f"{SERVING}.finished_migration"
 """The table with the name and the mark of each migration that the rows have been through."""
 CLOSING, OUTCOME = f"{SERVING}.migration_closing", f"{SERVING}.migration_outcome"
-"""The names of two tables.  `CLOSING` has the attempt at a migration for which a group is closed,
-and `OUTCOME` says how each attempt has ended."""
+"""The names of two tables.  `CLOSING` holds the migration attempt that has closed a group, and
+`OUTCOME` says how each attempt has ended."""
 VOID = f"{SERVING}.void_base"
 """The table that has a row while a replica lacks its tables, because it has missed a migration."""
 PAST, ACCEPTED = f"{SERVING}.past_version", f"{SERVING}.accepted_version"
@@ -83,7 +83,7 @@ def rules_mark(program: ir.Program) -> str:
 
 
 def stored_name(table: str) -> str:
-    """Return what a store calls a table that a migration reads or writes: `guests`."""
+    """Return the name of a migration's table in the store: `guests` for `split.guests`."""
     return table.rpartition(".")[2]
 
 

@@ -580,9 +580,10 @@ class Partition:
 
 @frozen
 class Migration:
-    """Rules that derive tables of a service from those of the version before, once.
+    """Rules that run once, to derive a service's tables from those of the previous version.
 
-    `collections` has all that the rules name.  The old shape of a table `t` is called `name.t`.
+    `collections` has every collection that the rules use.  The old version of a table `t` is the
+    collection `name.t`, where `name` is the name of the migration.
     """
 
     name: str

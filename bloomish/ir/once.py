@@ -20,7 +20,10 @@ def once_per_program(compute: Callable[[ir.Program], T]) -> Callable[[ir.Program
 
 
 def once_per_rule(compute: Callable[[ir.Rule], T]) -> Callable[[ir.Rule], T]:
-    """Cache a function by the identity of its rule.  A pass keeps most rules of a program."""
+    """Cache a function by the identity of its rule.
+
+    That works because a pass over a program reuses most of the rule objects.
+    """
     return _by_identity(compute, RULES)
 
 

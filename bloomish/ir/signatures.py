@@ -130,9 +130,9 @@ class Spelling(NamedTuple):
     def before(
         self, change: Change, newer: Parameters, default_of: Callable[[ir.Column], Any]
     ) -> Iterator[Spelling]:
-        """Yield the ways to spell this call before a change.
+        """Yield each way in which a client from before `change` could have made this call.
 
-        `newer` has the parameters after it.
+        `newer` has the parameters after the change.
         """
         old = change.kept
         names = former_names(old.columns, newer.columns)

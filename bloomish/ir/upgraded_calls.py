@@ -65,7 +65,10 @@ def misread_state(old: ir.Program, new: ir.Program, has_keys: bool) -> Iterator[
 
 
 def _shifted(name: str, old: Columns, new: Columns) -> Iterator[str]:
-    """Yield a refusal if an old client could still pass the user that `caller()` has replaced."""
+    """Yield a refusal if an old client's user argument would be taken for the next parameter.
+
+    That can happen when a new version replaces the user parameter by `caller()`.
+    """
     kept = former_names(old, new)
     user = next(place for place, one in enumerate(old) if one.name not in kept)
     for count in range(user + 1, min(len(old), len(new)) + 1):
