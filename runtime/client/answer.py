@@ -23,7 +23,7 @@ class Answer(tuple[Any, ...]):
 
 
 def answer_of(collections: Mapping[str, CollectionInfo], output: str, row: Row) -> Answer:
-    """Return the answer in a row as a node has sent it."""
+    """Convert a row of `output`, as the node has sent it, to an `Answer`."""
     answering = collections[output]
     answer = Answer(answering.received([row])[0][1:])
     answer.collection, answer.columns = output, answering.names[1:]

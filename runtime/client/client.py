@@ -91,7 +91,10 @@ class RemoteNode(SharedState):
         await self._session.open()
 
     def _welcomed(self, welcome: Mapping[str, Any]) -> None:
-        """Learn what the node is.  After a restart, it may have another program."""
+        """Store the node's description from its WELCOME message.
+
+        After a restart, the node may run another program.
+        """
         self.address: str = welcome["node"]
         self.identity: str | None = welcome.get("identity")
         """If the node is a replica: the identity with which its cluster was founded."""
@@ -234,7 +237,7 @@ class RemoteNode(SharedState):
     def _question_row(
         self, question: str, values: tuple[object, ...], named: dict[str, object]
     ) -> list[object]:
-        """Return the row of a question, without the name of its request."""
+        """Return the row of a question, without its first column `request`."""
         declared = self._known(question)
         columns = declared.names
         if declared.arguments is None:
@@ -453,9 +456,9 @@ class RemoteNode(SharedState):
         return str(await self._session.request("reach", other))
 
     async def flush(self) -> None:
-        """Return when the log has all that the node has accepted so far, from any client."""
+        """Return when the log has every row and call that the node has accepted from any client."""
         await self._session.request("decided")
-        if PENDING_CALLS in self.collections:  # a free call may be in no command yet
+        if PENDING_CALLS in self.collections:  # a free call may not be part of a log command yet
             calls: list[Any] = (await self.selected([Selection(PENDING_CALLS)]))[0]
             last = max((number for _, number, *_ in calls), default=0)
             earlier = Selection(PENDING_CALLS, (Comparison(1, "<=", last),), 1)
@@ -467,7 +470,7 @@ class RemoteNode(SharedState):
         await self._session.ask(LEAVE, [""], None, True, False)
 
     async def copy_of_store(self) -> bytes:
-        """Return the node's store as one file.  `copies.py` fetches one of any size."""
+        """Return the node's store as one file.  For a store of any size, use `copies.py`."""
         pieces: list[Any] = await self._session.rows("copy_of_store")
         return b"".join(piece for (piece,) in pieces)
 

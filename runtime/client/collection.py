@@ -1,6 +1,6 @@
 """What a client knows about a collection of its node, and how the rows travel.
 
-MessagePack has neither sets nor tuples.  So sets and maps are arrays on their way.
+MessagePack has neither sets nor tuples.  So sets and maps are sent as arrays.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ class CollectionInfo:
         ]
 
     def received(self, rows: list[Row]) -> list[Row]:
-        """Return received rows with sets, records and Enums where they belong."""
+        """Convert the values in received rows to the sets, records and Enums of their columns."""
         forms = self.forms
         if not forms:
             return rows

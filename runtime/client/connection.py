@@ -158,7 +158,7 @@ class NodeConnection(FramedConnection):
         self._writable.set()
         if not self.welcome.done():
             self.welcome.set_exception(NodeUnavailable(self.reason))
-            self.welcome.exception()  # or asyncio complains if nobody waits for it
+            self.welcome.exception()  # otherwise asyncio complains if nobody awaits the future
         if not self.ended.done():
             self.ended.set_result(None)
         self._receiver.disconnected(self)

@@ -1,6 +1,7 @@
 """Fetches a copy of a node's store: see `runtime/store/copies.py`.
 
-The node keeps a copy open for a while, so a lost connection costs only the pieces on their way.
+The node keeps a copy open for a while, so only the pieces in transit must be fetched again after a
+lost connection.
 """
 
 from __future__ import annotations
@@ -69,7 +70,7 @@ async def open_copy(node: RemoteNode) -> OpenCopy | bytes:
 
 
 async def close_copy(node: RemoteNode, copy: OpenCopy | bytes) -> None:
-    """Tell a node that a copy is no longer needed.  Otherwise it waits for a minute."""
+    """Tell a node that a copy is no longer needed.  Otherwise the node keeps it for a minute."""
     if isinstance(copy, OpenCopy):
         with suppress(RequestFailed, TimeoutError):
             async with asyncio.timeout(1.0):
@@ -101,7 +102,7 @@ async def fetch_copy(
     finally:
         for answer in asked:
             if not answer.cancel() and not answer.cancelled():
-                answer.exception()  # or asyncio complains
+                answer.exception()  # otherwise asyncio complains if nobody awaits the answer
 
 
 async def fetch_store(node: RemoteNode, path: Path) -> None:

@@ -56,7 +56,7 @@ class Dialer:
 
     @property
     def has_cluster(self) -> bool:
-        """Whether it knows the other nodes of the cluster."""
+        """Whether this dialer knows the other nodes of the cluster."""
         return self._cluster is not None
 
     def of_role(self, role: str) -> Dialer:

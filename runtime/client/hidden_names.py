@@ -1,4 +1,4 @@
-"""Repairs a generated Python module in which the name of a column hides that of a type.
+"""Repairs a generated Python module in which a column's name shadows the name of a type.
 
 In `class Row(NamedTuple): date: date; until: date`, the second annotation names the field.  Methods
 and parameters hide names in the same way.  The users' names must stay, so the type gets an alias.
@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 
 
 def with_aliases(source: str) -> str:
-    """Return a module that reaches each hidden type through an alias."""
+    """Rewrite a module's `source` so that it refers to each shadowed type by an alias."""
     module = ast.parse(source)
     hidden = [name for one in module.body if isinstance(one, ast.ClassDef) for name in _hidden(one)]
     words, aliases = set(re.findall(r"\w+", source)), dict[str, str]()
@@ -38,7 +38,7 @@ def with_aliases(source: str) -> str:
 
 
 def _hidden(class_: ast.ClassDef) -> Iterator[ast.Name]:
-    """Yield the type names in a class that a member or a parameter of the same name hides."""
+    """Yield each use of a type name in a class where a member or a parameter shadows it."""
     fields = [one for one in class_.body if isinstance(one, ast.AnnAssign)]
     methods = [
         one for one in class_.body if isinstance(one, ast.FunctionDef | ast.AsyncFunctionDef)

@@ -1,7 +1,7 @@
 """Writes a Python class with the inputs and outputs of a program as typed methods.
 
-An editor cannot know what `node.ask("buy", 12)` returns.  The class says it, so that mistakes show
-before anything runs.
+An editor cannot know what `node.ask("buy", 12)` returns.  The class declares these types, so a type
+checker finds mistakes before anything runs.
 """
 
 from __future__ import annotations
@@ -221,7 +221,10 @@ def _input_method(
     types: _Types,
     blocking: bool,
 ) -> Iterator[str]:
-    """Yield the method of an input.  `answers` has its outputs, with their classes."""
+    """Yield the source lines of the method for the input `one`.
+
+    `answers` has the outputs that can answer this input, each with the name of its class.
+    """
     define, wait = ("def", "") if blocking else ("async def", "await ")
     classes = [class_name for _, class_name in answers]
     columns = _columns(one, types, classes)
@@ -300,7 +303,10 @@ class _Types:
         self._taken |= {_class_name(one) for one in program.collections if one.kind == "output"}
 
     def annotation(self, type_: ir.Type, given: bool = False) -> str:
-        """Return the annotation for a column's values; with `given`, for what a caller passes."""
+        """Return the annotation for a column's values.
+
+        With `given`, return the annotation for the values that a caller may pass.
+        """
         if isinstance(type_, ir.Plain):
             return self._plain(type_)
         if isinstance(type_, ir.TupleOf):
@@ -417,7 +423,7 @@ def _override(name: str, base: type) -> str:
 
 
 def _fields(names: Iterable[str]) -> list[str]:
-    """Return names that the fields of a NamedTuple may have."""
+    """Convert `names` to valid field names of a NamedTuple."""
     return _identifiers(f"field{one}" if one[0] == "_" else one for one in names)
 
 

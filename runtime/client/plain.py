@@ -26,7 +26,7 @@ Released = tuple[Request, Callable[[], Awaitable[Any]]]
 
 
 class Terms(NamedTuple):
-    """What the engine needs for all requests."""
+    """The settings that the engine needs for all plain requests."""
 
     longest: int
     """How many bytes a question may have, so that a full batch fits into a message."""
@@ -71,7 +71,7 @@ class PlainRequests(_engine.Batches):
             wake_soon(waiters)
 
     def requests(self, numbers: Sequence[int] | None) -> Iterator[Request]:
-        """Release the sent requests with these numbers, or all."""
+        """Take sent requests back from the engine, and yield them: these `numbers`, or all."""
         for number, deadline, answer, details in self.release(numbers):
             request, _ = self.released[answer] = self._released(answer, *details)
             request.sent, request.number, request.deadline = True, number, deadline
@@ -82,7 +82,7 @@ class PlainRequests(_engine.Batches):
 
 
 class Program(NamedTuple):
-    """What the engine needs for the questions to a program."""
+    """The settings that the engine needs for the plain questions to a program."""
 
     new_answer: type[Answer]
     unpack_answer: Callable[[str, bytes], Answer]

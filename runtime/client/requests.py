@@ -19,13 +19,15 @@ BATCH, BATCH_OF_READS = 512, 32
 earlier, so that client and node work at the same time.
 """
 QUESTION_MAXIMUM = MIB
-"""How many bytes a question may have.  Much longer ones would hold up a log for all others."""
+"""How many bytes a question may have.  A much longer question would delay the log for all other
+clients.
+"""
 _REQUEST = int(Kind.REQUEST)
 
 
 @dataclass(slots=True)
 class Request:
-    """What a client has asked for, until it has the answer."""
+    """A request of a client that has no answer yet."""
 
     verb: str
     arguments: Sequence[object]

@@ -117,7 +117,7 @@ class Session:
         self._ready = False
         """Whether requests can be sent now."""
         self.timeout: float | None = None
-        """The time-out that the node knows for the next questions."""
+        """The time-out that was last announced to the node.  It applies to the next questions."""
         self.welcome: dict[str, Any] = {}
         """What the node has said at the start of the current connection."""
         self._takes_batches = False
@@ -240,7 +240,7 @@ class Session:
         return answer
 
     def disconnected(self, connection: NodeConnection) -> None:
-        """Connect again, unless the node wants nothing more from this client."""
+        """Reconnect, unless the session is closed, or one side has rejected the other's message."""
         if connection is not self._connection:
             return
         self._stop_sending()
@@ -325,7 +325,7 @@ class Session:
             _send(connection, number, request)
 
     def _is_outdated(self, name: object, connection: NodeConnection) -> bool:
-        """Return whether a call was made for other parameters than its operation has now."""
+        """Return whether the parameters of the operation `name` differ on the new `connection`."""
         if not self.welcome:  # the first connection of a fork
             return False
         old, new = (one["collections"] for one in (self.welcome, connection.welcome.result()))
@@ -361,7 +361,10 @@ class Session:
             self._connection.send(body)
 
     def changed(self, query: str, arguments: Sequence[object]) -> asyncio.Future[Any]:
-        """Wait until the answer of a query may have changed.  Cancelling the future ends that."""
+        """Return a future that completes when the answer of a query may have changed.
+
+        Cancelling the future cancels the request.
+        """
         number = self._next_number()
 
         def ended(answer: asyncio.Future[Any]) -> None:
@@ -653,7 +656,7 @@ class Session:
             fail(request, self._problem)
 
     def _end(self, reason: str) -> None:
-        """Fail everything, now and later."""
+        """End the session: fail all open requests and watches, and all later ones."""
         self._stop_sending()
         self._closed, self._problem = True, reason
         self.plain = None  # the garbage collector does not see what the engine refers to

@@ -1,1 +1,1 @@
-"""What a service needs beside its rules: the client's side of a call, and the runner of tasks."""
+"""The client's side of a call to a service, and the runner of a service's tasks."""

@@ -39,12 +39,14 @@ PAUSE = 0.1
 LAST_CHANCE = 1.0
 """For how many seconds a query is retried at a replica whose stale tables are too old."""
 NOTED = 4_000
-"""The most characters of an error that go into the log of a node."""
+"""The maximum length of an error text that is written to a node's log, in characters."""
 OPTIONS = ("idempotency_key", "latest", "session", CALLER)
 
 
 class Caller:
-    """The calls of one connection.  `collections` returns those of the node as they are now.
+    """Makes the calls of one connection to a service.
+
+    `collections` is a function that returns the node's current collections.
 
     If the session's `dial` may choose any group of a partitioned service, each call goes straight
     to its own group.
@@ -254,7 +256,7 @@ class Caller:
         if named.get("latest") or GROUPS in self._collections():
             return None  # one replica does not learn of all writes at once
         if "connection" not in self._session.welcome:
-            return None  # release 0.5.0
+            return None  # a node of release 0.5.0 cannot report changes
         signature = self._signature(name)
         options = (*OPTIONS, signature.cursor_option)
         given = {key: one for key, one in named.items() if key not in options}
@@ -262,7 +264,7 @@ class Caller:
         return self._session.changed(name, arguments)
 
     def note_withheld(self, name: str, caller: str, error: str) -> None:
-        """Let the node log an error that a caller has not been told.  Nobody waits for that."""
+        """Ask the node to log an error that was withheld from a caller.  Do not await the reply."""
         noting = self._session.request("withheld", name, caller, error[:NOTED])
         noting.add_done_callback(lambda done: done.cancelled() or done.exception())
 
@@ -281,7 +283,7 @@ class Caller:
         return id_
 
     async def catch_up(self, timeout: float) -> None:
-        """Return when the replica has applied all that the log has now.
+        """Return when the replica has applied every command that the log has now.
 
         This sends an empty edit through the log.
         """

@@ -29,7 +29,7 @@ PAUSE = 0.05
 
 
 class Client(Protocol):
-    """What a feed needs of a `RemoteNode`."""
+    """The methods of `RemoteNode` that are needed to follow a feed."""
 
     program: str
     collections: dict[str, CollectionInfo]
@@ -144,7 +144,10 @@ class _Group:
         self._stay(self._connection)
 
     async def beginning(self) -> _Place:
-        """Return the start of the feed.  Raise CursorExpired if some rows are older than that."""
+        """Return the start of the feed.
+
+        Raise CursorExpired if the tables have rows that are older than the feed's first change.
+        """
         while True:
             with suppress(_Moved):
                 span, _ = await self._select()
@@ -194,7 +197,7 @@ class _Group:
                 return span, changes
 
     async def snapshot(self) -> tuple[dict[str, list[Any]], _Place]:
-        """Return all rows, and the place after them."""
+        """Return all rows by table, and the position of the first change that they lack."""
         while True:
             with suppress(_Moved):
                 return await self._snapshot()
@@ -229,7 +232,7 @@ def _row_form(table: str, columns: Sequence[ir.Column]) -> Callable[[Any], Any]:
 
 
 async def _groups(node: Client, stack: AsyncExitStack) -> list[_Group]:
-    """Return the feed of each group, over connections that the stack closes."""
+    """Return the feed of each group.  `stack` closes the connections that this opens."""
     if REPLY not in node.collections:
         raise RequestFailed(
             f"{node.program} is a program, and only a service has a feed\n"

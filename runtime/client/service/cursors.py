@@ -6,7 +6,7 @@ little of either row, and a change to their other columns does not move it.  Its
 the query, the order and the arguments.
 
 The node sends the length of that prefix as part of the last row's rank, where older clients ignore
-it. The cursors of release 0.6.0 are whole rows.  A node of that release still needs these.
+it.  In release 0.6.0, a cursor is a whole row.  A node of that release still needs that format.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ in the sort column `by`.
 
 
 class PageStart(NamedTuple):
-    """How a call asks for a later page: the input, and the values after the arguments."""
+    """The input that takes the call for a later page, and the values that follow its arguments."""
 
     input: str
     values: tuple[Any, ...]

@@ -25,7 +25,7 @@ class Calling(Protocol):
 
 
 class Service(NamedTuple):
-    """What the engine needs for the calls of a service."""
+    """The settings and functions that the engine needs for the plain calls of a service."""
 
     caller: Calling
     merged: Callable[[Token, bytes], Token]

@@ -13,7 +13,7 @@ from bloomish.ir.service import SERVING
 from bloomish.programs.serving.partitions.keys import group_of_key
 
 ROUTES = f"{SERVING}.routes"
-"""The const of a node that says where the keys of each call are."""
+"""The name of the constant collection that says how to find the partition keys of each call."""
 _group_of = group_of_key.__wrapped__
 
 
@@ -27,7 +27,7 @@ class Routes:
             self._routes.setdefault(operation, []).append(route)
 
     def role(self, operation: str, id: str, arguments: Sequence[object]) -> str:
-        """Return the role of the lowest group that has a key of a call."""
+        """Return the role of the lowest-numbered group that owns one of the call's keys."""
         try:
             routes = self._routes.get(operation, ())
             keys = [key for route in routes for key in values_at(route, id, arguments)]

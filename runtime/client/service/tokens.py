@@ -15,9 +15,11 @@ _quoted = lru_cache(64)(partial(quote, safe=""))  # each write makes a token wit
 
 
 class Token(str):
-    """A call with this token sees all that its session has done or seen, at any replica.
+    """A session token.
 
-    `a | b` is the token of a session that has seen both.
+    A call with this token sees every write that its session has made or seen, at any replica.
+
+    `a | b` is a token that covers the writes of both `a` and `b`.
     """
 
     cluster: str
@@ -44,7 +46,7 @@ class Token(str):
 
     @classmethod
     def read(cls, text: str | None) -> Token:
-        """Return the token that a text stands for.  No text stands for a new session."""
+        """Parse a token.  An empty text or None gives the token of a new session."""
         if isinstance(text, Token) and hasattr(text, "needs"):
             return text
         if text is None or text == "":

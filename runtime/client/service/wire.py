@@ -85,7 +85,9 @@ class Signature:
         self.parameters: tuple[ir.Column, ...] = self._input.columns[OWN_COLUMNS:]
         self._names = self._input.names[OWN_COLUMNS:]
         self.has_caller = _takes_caller(self._input)
-        """Whether its rules read `caller()`.  The caller then follows the arguments."""
+        """Whether the operation's rules read `caller()`.  If so, its input row has the caller after
+        the arguments.
+        """
         has_pages = page_input(name) in collections
         self._pages = Pages(name, self.parameters, collections, _plain) if has_pages else None
         self.cursor_option = cursor_option(self._names) if has_pages else ""
@@ -392,7 +394,7 @@ class Attempts:
     def answer(self, reply: Sequence[Any]) -> Ok[Any] | None:
         """Return the answer in a row of `serving.reply`, or None if another attempt is needed.
 
-        Raise what the caller of the service is to see.
+        If the reply is a refusal or a failure, raise the exception that the caller should see.
         """
         _, (outcome, reason, rows), parts = reply
         name = self.signature.name

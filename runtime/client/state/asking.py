@@ -51,7 +51,7 @@ class Asking(Protocol):
 
 
 def offered(node: Asking, question: str, what: str) -> str:
-    """Return the name of a question.  Raise RequestFailed if the node's rules lack it."""
+    """Return `question` if the node's program has that input, or else raise RequestFailed."""
     if question not in node.collections:
         raise RequestFailed(
             f"{what} needs the input {question}, which the rules of {node.address} lack\n"

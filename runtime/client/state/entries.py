@@ -99,9 +99,9 @@ class Entries:
     ) -> AsyncGenerator[Item, None]:
         """Yield the `current` items, and then each key that changes, with its new value.
 
-        The node sends only one `key`, or those with a `prefix` or in a range, if that is given.
-        The watch outlives lost connections.  If a key changes several times in a moment, or while
-        the node is away, only the last value may be shown.
+        If a `key`, a `prefix` or a range is given, the node sends only the matching keys.  The
+        watch outlives lost connections.  If a key changes several times in a moment, or while the
+        node is unreachable, only the last value may be shown.
 
         Without `current`, the watch begins with this call.  If it has over 10,000 keys and its node
         is restarted or replaced, it ends with `ChangesMissed`.

@@ -9,7 +9,7 @@ from bloomish.runtime.client.state.shareable import checked_key, checked_value
 
 
 class Latest(Entries):
-    """Never waits for other replicas.  Of two writes at the same time, one is lost."""
+    """A map that never waits for other replicas.  Of concurrent writes to a key, one wins."""
 
     program = "latest"
 

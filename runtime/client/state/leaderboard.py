@@ -17,7 +17,7 @@ class Place(NamedTuple):
 
 
 class Leaderboard:
-    """Never waits for other replicas."""
+    """The best score of each player.  It never waits for other replicas."""
 
     def __init__(self, node: Asking, name: str) -> None:
         self._node = node

@@ -135,7 +135,7 @@ async def leased(
                 # Work that blocks the event loop keeps the deadline from interrupting the block.
                 if lease.lost:
                     raise lost
-                await asking.acquire()  # a renewal must not overtake what ends the lease
+                await asking.acquire()  # a renewal must not overtake the lease's release
             finally:
                 renewing.cancel()
                 lease._until = -inf if deadline.expired() or lease.lost else inf

@@ -103,11 +103,11 @@ class Lock:
         return owners[0] if owners else None
 
     async def holders(self) -> AsyncIterator[str | None]:
-        """Yield who holds it now, if anybody does, and then each new holder; None for nobody."""
+        """Yield the current holder, if any, and then each new holder.  None means nobody."""
         async with aclosing(self._view().changes()) as found:
             async for rows in found:
                 if rows:
-                    last = rows[-1]  # within a tick, what is added comes after what is removed
+                    last = rows[-1]  # within a tick, added rows come after removed rows
                     yield str(last[1]) if len(last) > 1 else None
 
     def _view(self) -> View:

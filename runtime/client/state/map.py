@@ -51,7 +51,9 @@ class Map(Entries):
         expected: Mapping[Any, Any] | None = None,
         ttl: float | None = None,
     ) -> bool:
-        """Change several keys together, if all expected values are there.  Return whether they are.
+        """Change several keys atomically if all keys have their expected values.
+
+        Return whether the change was made.
 
         None stands for a key that is not there.
         """

@@ -19,7 +19,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 
 
 class SharedState:
-    """What a node offers if it runs `bloomish.programs.state`.
+    """The methods of a node that runs `bloomish.programs.state`: maps, locks, queues and more.
 
     An object costs nothing until it is used.  The replicas create it at its first use.
     """

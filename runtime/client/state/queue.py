@@ -63,7 +63,7 @@ class Queue:
             await self._node.ask("queue.put", self.name, checked_value(job))
 
     async def len(self) -> int:
-        """Return how many jobs wait for a worker.  Running and delayed ones do not."""
+        """Return how many jobs wait for a worker.  Running and delayed jobs are not counted."""
         return (await self.counts()).waiting
 
     async def counts(self) -> Counts:

@@ -9,7 +9,7 @@ from bloomish.runtime.client.state.shareable import checked_key
 
 
 class Set:
-    """If one replica adds an item while another one removes it, the item stays."""
+    """A replicated set.  If an item is added and removed concurrently, it stays."""
 
     def __init__(self, node: Asking, name: str) -> None:
         self._node = node

@@ -63,7 +63,7 @@ def _json_text(value: Any) -> str:
 
 
 def received_value(value: Any) -> Any:
-    """Return a stored value as it was given."""
+    """Convert a stored value back to the value that the client gave."""
     if not isinstance(value, tuple):
         return value
     if len(value) == 2 and value[0] == JSON:

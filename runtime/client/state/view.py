@@ -31,7 +31,7 @@ many."""
 RETRY = 0.2
 """Seconds between two attempts of a watch to reach a node."""
 WITH_RANGES = frozenset({"map.size", "latest.size", "lock.attempt"})
-"""A node that has these collections is of a release that can filter rows."""
+"""Collections that exist only in the releases whose nodes can filter rows."""
 
 Changes = AsyncGenerator[Sequence[Row], None]
 Result = TypeVar("Result")
@@ -43,7 +43,7 @@ class _EarlierRelease(Exception):
 
 @dataclass(frozen=True)
 class View:
-    """Some keys of one object."""
+    """A range of keys of one shared object, such as a map."""
 
     node: Asking
     view: str
@@ -69,7 +69,7 @@ class View:
             rows = await self._request("range", limit, follow)
             if self.node.collections is connection or self.catch_up is None:
                 return rows
-            latest = True  # this may be another replica
+            latest = True  # the new connection may lead to another replica
 
     async def _request(self, verb: str, *arguments: object) -> list[Row]:
         return await self._known(
@@ -178,7 +178,7 @@ async def _differences(copy: dict[Any, Row], rows: list[Row]) -> list[Row]:
     """Return the changes that lead from a copy to these rows.  Keys that are gone come first."""
     left, changed = dict(copy), list[Row]()
     async for some in _in_order(rows):
-        # `==` would take 1 for True
+        # Compare by `repr`, because `1 == True` in Python.
         changed += (row for row in some if repr(left.pop(row[0], None)) != repr(row))
     return [*zip(left), *changed]
 

@@ -1,7 +1,7 @@
 """Writes a TypeScript module with the operations and queries of a service as typed methods.
 
-Names and texts of the service may be anything.  So they stand in the module only as JSON strings,
-in escaped comments, or as identifiers from which all else is removed.
+The names and texts of a service may contain any character.  So they appear in the module only as
+JSON strings, in escaped comments, or as identifiers with all unsafe characters removed.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ _MEMBERS = ("connection", "constructor", "then", "__proto__", "toString", "toJSO
 
 
 def typescript(program: ir.Program, command: str) -> str:
-    """Return the module for a service.  `command` is what has written it."""
+    """Return the module for a service.  `command` is the command line that generates it."""
     service = Written(program)
     shared = (files(__package__) / "connection.ts").read_text(encoding="utf-8")
     code = re.sub(r"/\*\*.*?\*/|// .*", "", shared)
@@ -158,7 +158,10 @@ def _may_be_omitted(parameter: ir.Column) -> bool:
 
 
 def _reasons(service: Written, called: Sequence[ir.Operation]) -> list[str]:
-    """Return the types of all reasons.  A computed reason may be any text."""
+    """Return a TypeScript type for each reason with which these operations can be refused.
+
+    A reason that a rule computes may be any string.
+    """
     rules = [rule for one in called for rule in service.rules_of(one.name)]
     heads = {part(one.name, REFUSE) for one in called}
     stated = [rule.args[0] for rule in rules if rule.head in heads]
