@@ -137,7 +137,10 @@ def coverage(
 def with_operations(
     tried: Coverage, operations: Sequence[str], succeeded: Container[str]
 ) -> Coverage:
-    """Add the operations of a service as properties.  One that never succeeded was not tested."""
+    """Add the operations of a service as properties.
+
+    An operation counts as untested if it never succeeded.
+    """
     why = "no call of it succeeded"
     untested = (
         UntestedProperty(name, why, called=True) for name in operations if name not in succeeded

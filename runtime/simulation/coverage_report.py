@@ -50,7 +50,7 @@ def coverage_lines(tried: Coverage) -> Iterator[str]:
 
 
 def busy_lines(busy: Sequence[str]) -> Iterator[str]:
-    """Yield what keeps a program from coming to rest, as text."""
+    """Yield a line for each rule in `busy`, which keeps the program from coming to rest."""
     yield from (f"    kept busy by {text}" for text in busy[:SHOWN])
     if len(busy) > SHOWN:
         yield f"    and {len(busy) - SHOWN} more: see --format json"
@@ -59,7 +59,8 @@ def busy_lines(busy: Sequence[str]) -> Iterator[str]:
 def idle_lines(idle: Sequence[IdleRule]) -> Iterator[str]:
     """Yield the rules that never fired, as text.
 
-    Rules of embedded protocols are left out.  So are rules that only wait for others.
+    Rules of embedded protocols are left out.  So are rules that are idle only because other rules
+    are idle.
     """
     own = [one for one in idle if not one.inserted]
     shown = ([one for one in own if not one.follows] or own)[:SHOWN]

@@ -20,7 +20,7 @@ from bloomish.runtime.trace.trace import Record, RunRecord, read
 from bloomish.targets.spec import TargetSpec
 
 _SPEC = re.compile(r"(.*?)( --coordinate)?(?: --with (\w+))?(?: --shards (\d+))?", re.DOTALL)
-"""How a TargetSpec writes itself."""
+"""Matches the text form of a `TargetSpec`: the target, and then its options."""
 
 
 def read_trace(file: Path) -> list[Record]:
@@ -37,7 +37,7 @@ def read_trace(file: Path) -> list[Record]:
 
 
 def is_of_library(records: Sequence[Record]) -> bool:
-    """Return whether a trace names a module of bloomish, and so loads no foreign code."""
+    """Return whether a trace's target is in `bloomish.programs`, so it loads no foreign code."""
     first = next((one.target for one in records if isinstance(one, RunRecord)), "")
     text = (_SPEC.fullmatch(first) or ("", ""))[1]
     return bool(re.fullmatch(r"bloomish\.programs(\.(?![pP][yY]\b)\w+)+(:\w+)?", text))
@@ -82,6 +82,6 @@ def simulated_run(target: str, seed: int) -> Run:
 
 
 def run_of(cluster: SimulatedCluster, records: Sequence[Record], seed: int) -> Run:
-    """Return the run of a cluster that some records describe."""
+    """Return the `Run` that the trace `records` of a cluster describe."""
     programs = {one.node: Compiled(one.program, one.externals) for one in cluster.members}
     return Run(records, programs, cluster.rosters, seed)

@@ -1,7 +1,8 @@
 """Which rules keep a program busy?  For runs that never come to rest.
 
-A collection is restless if its rows still change.  The rules to blame are those that nothing else
-keeps changing: they go round in a circle, or a timer drives them.
+A collection is restless if its rows still change.  The rules to blame are the sources of that
+change: they form a cycle, or a timer drives them.  Rules that only pass the change on are not
+blamed.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ def busy_rules(cluster: SimulatedCluster, restless: Iterable[tuple[str, str]]) -
     busy: list[str] = []
     protocols: list[str] = []
     for group in components(sorted(changing), reads):
-        # Nothing outside drives this group.
+        # No changing collection outside this group feeds it, so the change starts here.
         if all(place in group for head in group for place in reads[head]):
             found = [rule for head in group for rule in rules[head]]
             own = [rule for rule in found if not is_embedded(rule)]

@@ -108,7 +108,11 @@ class Judge:
         return tuple(rows.items())
 
     def _lost(self, crash: Crashed, before: Mapping[str, Rows]) -> Iterable[tuple[str, Rows]]:
-        """Yield the tables that a crash resets, and the rows that a lost disk had."""
+        """Yield each observed collection that a crash changes, with the node's new rows in it.
+
+        A table falls back to its initial or last synced rows.  A `lost` view gets the rows that the
+        lost disk had.
+        """
         role = next(role for role, nodes in self._rosters.items() if crash.node in nodes)
         durable = {one.name for one in self._programs[role].program.collections if one.durable}
         for observed in self._observed.values():

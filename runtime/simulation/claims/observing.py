@@ -1,4 +1,4 @@
-"""An evaluator that notes what each tick shows to the claims."""
+"""An evaluator that records, for each tick, the rows that the claims observe."""
 
 from __future__ import annotations
 

@@ -1,8 +1,9 @@
 """The original of a program with windows or rounds, as one batch over all rows.
 
-A waiting rule has no original that could follow it tick by tick.  Instead, each original node takes
-all of its rows in one tick.  What that tick sends, or stores for later, replaces what the nodes had
-from the attempt before.  Each attempt settles one more stage or round, until nothing changes.
+A rule that waits for a window or a round cannot be compared with its original tick by tick.
+Instead, each original node takes all of its rows in one tick, which is an *attempt*.  The rows that
+this tick sends, or stores for later, replace the rows from the previous attempt.  Each attempt
+settles one more stage or round, until nothing changes.
 
 This file reads both programs as data.  It knows nothing of windows, marks or frontiers.
 """
@@ -119,7 +120,7 @@ class Batch:
         return rule.op == "<-" or replaces or is_delayed or is_circle or is_volatile(rule)
 
     def _feeds(self, role: str, rule: ir.Rule) -> bool:
-        """Return whether a rule reads what it derives, directly or through other rules."""
+        """Return whether a rule reads its own head, directly or through other rules."""
         fed = _reached([self.place(role, rule.head)], self._edges)
         return any(self.place(role, atom.collection) in fed for atom in atoms_of(rule))
 
@@ -137,7 +138,7 @@ class Batch:
 
     @cached_property
     def sent(self) -> set[Place]:
-        """The channels on which some role sends.  Rows of all others come from outside."""
+        """The channels on which some role sends.  The rows of other channels come from outside."""
         return {self.place(role, rule.head) for role, rule in self._rules if rule.op == "<~"}
 
     def _places(self, test: Callable[[ir.Collection], bool]) -> set[Place]:
@@ -155,7 +156,8 @@ class Batch:
 
         The rows of a `<+` or `<+-` rule go to a scratch, and become input of the next attempt.
 
-        An early attempt may have two rows for one key, so only lattices keep their keys.
+        An early attempt may have two rows for one key.  So the key of each collection is removed,
+        unless the collection has a lattice column.
         """
         collections = {one.name: _unkeyed(one) for one in program.collections}
         rules = []

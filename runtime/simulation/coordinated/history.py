@@ -1,4 +1,4 @@
-"""What the original nodes of one run have sent and taken."""
+"""Records the messages that the original nodes of one run have sent and taken."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ Rows = Mapping[str, Sequence[Row]]
 
 
 class Objection(NamedTuple):
-    """Something that the coordinated program has done, or left undone, and must not."""
+    """A way in which the coordinated program has deviated from its original."""
 
     kind: str
     node: str
@@ -70,7 +70,7 @@ class Entry(NamedTuple):
     time: float
     """What `now()` was for the rules."""
     clock: float
-    """What the clock of the node showed.  That is the same, unless the time is agreed."""
+    """What the clock of the node showed.  It equals `time`, unless replicas agree on the time."""
     alone: bool = False
     """Whether only one row has arrived in that tick."""
 

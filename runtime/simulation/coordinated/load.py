@@ -1,4 +1,4 @@
-"""Loads a target with its coordination, and with what the judge needs to know of its original."""
+"""Loads a target with its coordination, and with the original program to compare it with."""
 
 from __future__ import annotations
 
@@ -40,13 +40,13 @@ def load_judged(spec: TargetSpec, nodes: Sequence[str] = (), several: int = 1) -
 
 
 def coordinated_and_judged(target: Checkable, spec: TargetSpec) -> SimulatedCluster:
-    """Do what `load_judged` does, for a cluster or a program that is in memory."""
+    """Like `load_judged`, but for a cluster or a program that is already in memory."""
     found = runnable(target, spec)
     return judged(target, found.deployed, verdicts_of(found), spec)
 
 
 def verdicts_of(found: Coordinated) -> Verdicts:
-    """Return what `check` says about a coordinated program."""
+    """Return the verdicts of `check` on a coordinated program."""
     return [
         (one.role, one.collection.removeprefix(f"{one.role}."), one.word, one.own)
         for one in found.after.verdicts

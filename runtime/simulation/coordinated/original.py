@@ -1,7 +1,7 @@
 """The original of a coordinated program, and how each of its roles was changed.
 
-All of that is read from the two programs.  The judge needs to know only what the user's rules read
-in place of each channel, input and timer.
+The changes are found by comparing the two programs.  The judge needs to know only which collection
+the user's rules read in place of each channel, input and timer.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class Promise(NamedTuple):
 
 
 Promises = Mapping[str, Mapping[str, Promise]]
-"""By role and collection."""
+"""The verdicts, by role and collection."""
 
 
 class Original:
@@ -118,7 +118,7 @@ class ChangedRole:
 
     @cached_property
     def _pairs(self) -> list[tuple[ir.Rule, ir.Rule]]:
-        """Each original rule, with the rules that were made of it, perhaps under other names."""
+        """Pairs of an original rule and a rule that was made from it, possibly renamed."""
         names = {rule.name for rule in self.before.rules}
         made: dict[object, list[ir.Rule]] = defaultdict(list)
         for rule in self.after.rules:
@@ -131,7 +131,10 @@ class ChangedRole:
         ]
 
     def _atoms(self, rule: ir.Rule) -> list[ir.Atom]:
-        """Return a rule's atoms without rosters, which a broadcast loses when it uses a log."""
+        """Return the atoms of a rule, except for rosters.
+
+        A broadcast loses its roster atom when it is redirected to a log.
+        """
         kinds = self.declared_after
         return [one for one in atoms_of(rule) if kinds[one.collection].kind != "roster"]
 
@@ -222,7 +225,7 @@ class ChangedRole:
 
     @cached_property
     def _seals(self) -> Mapping[str, str]:
-        """Maps each inserted collection of sealed rows to the one that lists its complete parts."""
+        """Maps each inserted collection of sealed rows to the collection of its complete parts."""
         return {rows: complete for guard in self._guards for rows, complete in guard.sealed}
 
     @cached_property
@@ -290,7 +293,7 @@ class ChangedRole:
 
     @cached_property
     def unrepeatable(self) -> Set[str]:
-        """The collections that no second evaluation would fill with the same rows."""
+        """The collections that may get other rows in a second evaluation, as with `random()`."""
         agreed = {old.name for old, _ in self._agreed}
         rules = self.before.rules
         heads = {rule.head for rule in rules if mentions(rule, ir.Random, ir.TickNumber)}
@@ -330,7 +333,7 @@ class ChangedRole:
 
     @cached_property
     def at_once(self) -> ir.Program:
-        """The original with only the rules that the results of seals need."""
+        """The original program, with only the rules that are needed to compute sealed results."""
         needed = _upstream(self.before, self.behind_seals - self.unrepeatable)
         return replace(self.before, rules=tuple(r for r in self.before.rules if r.head in needed))
 

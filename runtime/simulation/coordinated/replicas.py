@@ -1,4 +1,4 @@
-"""Are the nodes of a role equal at rest, where a verdict without `per node` says so?"""
+"""Checks that the nodes of a role are equal at rest, wherever a verdict promises that."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ def skipped_events(shadow: Shadow) -> Iterator[Objection]:
 def unequal_replicas(
     shadows: Sequence[Shadow], shown: Callable[[str, str], Sequence[Row]], is_calm: bool
 ) -> Iterator[Objection]:
-    """Yield the collections of a role that differ so far.
+    """Yield an objection for each collection that differs between the nodes of a role so far.
 
-    `shown` has all that an output has handed out.  A run `is_calm` if it has lost no message, and
-    no node has crashed.
+    `shown` returns all rows that an output of a node has emitted.  `is_calm` is true if the run has
+    lost no message, and no node has crashed.
     """
     role = shadows[0].role
     if any(one.node.ever_suspended or one.node.rejected_rows.total for one in shadows):

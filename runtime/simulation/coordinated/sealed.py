@@ -1,7 +1,8 @@
-"""Is a sealed result that of the original program with all rows at once?
+"""Checks that sealed results equal what the original program derives from all rows at once.
 
 A seal holds a rule back, so that rule cannot be compared tick by tick.  Instead, a new original
-node takes all of its rows in one tick.  What it sends goes to the next ones in the same way.
+node takes all of its rows in one tick.  The receivers of its messages are evaluated in the same
+way.
 """
 
 from __future__ import annotations
@@ -121,7 +122,10 @@ class SealedResults:
     # ------------------------------------------------------------------ objections
 
     def objections(self, shown: Callable[[str, str], Sequence[Row]]) -> Iterator[Objection]:
-        """Yield the results that differ so far.  `shown` has all that an output has handed out."""
+        """Yield an objection for each sealed result that differs from the original's so far.
+
+        `shown` returns all rows that an output of a node has emitted.
+        """
         has_ended = self._has_ended()
         for node, expected in self._rows.items():
             shadow = self._shadows[node]

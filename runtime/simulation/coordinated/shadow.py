@@ -281,7 +281,7 @@ class Shadow:
     # ------------------------------------------------------------------ objections
 
     def _object(self, kind: str, collection: str, row: Row | None, text: str) -> None:
-        """Object, and stop following: all later differences might be consequences."""
+        """Record an objection, and stop comparing, because later differences may follow from it."""
         if self.follows:
             self.objections.append(Objection(kind, self.node.name, collection, row, text))
         self.follows = False
@@ -344,7 +344,7 @@ class Shadow:
                 self._check_refusal(rows, given, now)
 
     def _check_refusal(self, refused: Rows, given: Rows, now: float) -> None:
-        """Check that the original, too, would reject what the node has rejected or skipped."""
+        """Check that the original node also rejects the rows that this node rejected or skipped."""
         self._note("rejected", self._messages(refused))
         together = defaultdict[str, list[Row]](list, {name: [*given[name]] for name in given})
         for name in refused:
@@ -357,7 +357,7 @@ class Shadow:
                 )
 
     def _check_shared_tick(self, commands: Sequence[tuple[str, Row]], now: float) -> None:
-        """Check that commands which share a tick have the effect that they have one by one."""
+        """Check that commands in a shared tick have the same effect as in separate ticks."""
         each = [rows for command in commands if (rows := self._decoded([command]))]
         if len(each) < 2:
             return
@@ -394,7 +394,7 @@ class Shadow:
 
 
 def only_in(rows: Iterable[Row], others: Iterable[Row]) -> list[Row]:
-    """Return the rows that the others lack, in value order."""
+    """Return the `rows` that are not in `others`, in value order."""
     known = set(map(order_key, others))
     return sorted((row for row in rows if order_key(row) not in known), key=order_key)
 

@@ -1,4 +1,4 @@
-"""Are the results of windows and rounds those of one batch over all rows that came in time?
+"""Checks that windows and rounds give the results of one batch over all rows that were not late.
 
 - A row is refused if, and only if, it is behind an earlier watermark or the end of its node.
 - No window is emitted twice.
@@ -89,7 +89,7 @@ class _Follower:
         )
 
     def times(self) -> Iterator[Any]:
-        """Yield the time of each row that was in time."""
+        """Yield the event time of each row that was not late."""
         for _, covered in self._ends.values():
             for input, place in covered.items():
                 yield from (row[place] for row in self.taken[input] if place is not None)
@@ -138,7 +138,7 @@ class WindowJudge:
         return [*self._followers[node].ticked(self._world.nodes[node].evaluator)]
 
     def at_rest(self) -> list[Objection]:
-        """Let a healed world go on until nothing is missing.  Return the objections that last."""
+        """Run a healed world until nothing is missing.  Return the objections that persist."""
         world = self._world
         found = [*self._objections()]
         for _ in range(PATIENCE):

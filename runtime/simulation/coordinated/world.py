@@ -104,7 +104,7 @@ class JudgedWorld(ServiceWorld):
     # ------------------------------------------------------------------ at rest
 
     def judge_at_rest(self) -> None:
-        """Let a healed world go on until nothing is missing.  Object to what stays missing.
+        """Run a healed world until nothing is missing.  Record objections for rows that never come.
 
         A lost disk or a node that never returns may lose anything, also in the original.
         """
@@ -164,7 +164,7 @@ class JudgedWorld(ServiceWorld):
 
 
 def _behind(shadows: Sequence[Shadow], rounds: Rounds) -> Iterator[Objection]:
-    """Yield the replicas that have not applied a round which another one has applied."""
+    """Yield an objection for each replica that lacks a round that another replica has applied."""
     for shadow in shadows:
         for log, position in rounds:
             if shadow.applied.get(log, -1) < position:

@@ -52,7 +52,10 @@ UNSTOPPED = (
 
 
 def cost_notes(service: Compiled, plan: Plan) -> dict[str, list[str]]:
-    """Return the warnings about each operation and query, at most one about the cost of a line."""
+    """Return the warnings about each operation and query.
+
+    Each source line gets at most one warning about its cost.
+    """
     written = Written(service.program)
     if written.service.partition is None:
         replica = compile_service(service, plan.free, escrow=plan.escrow)
@@ -160,7 +163,7 @@ class _Reads:
     def _slow(
         self, rule: ir.Rule, planned: RulePlan, steps: list[Step]
     ) -> Iterator[tuple[str, str]]:
-        """Yield what is slow in some steps, each with its table."""
+        """Yield a warning for each slow step of a join, together with the table that it reads."""
         listed: dict[int, _Listed] = {}
         bound_at: dict[int, int] = {}
         is_helper = rule.span in self._stopping and rule.stop_after is None
@@ -209,7 +212,7 @@ class _Reads:
 
 
 def _compared(data: object) -> Iterator[set[int]]:
-    """Yield the registers of each comparison by order in an expression."""
+    """Yield the registers of each `<`, `<=`, `>` or `>=` comparison in an expression."""
     match data:
         case ("binary", "<" | "<=" | ">" | ">=", *sides):
             yield set(_registers(sides))

@@ -1,4 +1,4 @@
-"""The report on a service: its plan, with a counterexample and fixes for what is ordered."""
+"""The report on a service: its plan, with a counterexample and fixes per ordered operation."""
 
 from __future__ import annotations
 
@@ -46,7 +46,10 @@ def explain(service: Compiled) -> Explained:
 
 
 class Explainer:
-    """Makes the report on a service in two parts.  A `thorough` one has no budget of steps."""
+    """Makes the report on a service: first the classes of operations, then fixes and costs.
+
+    With `thorough`, the solver has no limit on its steps.
+    """
 
     def __init__(
         self, service: Compiled, thorough: bool = False, warnings: tuple[str, ...] = ()
@@ -115,7 +118,7 @@ class Explainer:
         return Budget(math.inf if self._thorough else steps)
 
     def _reads_the_time(self, name: str) -> bool:
-        """Return whether the rules of an operation do more with the time than to store it."""
+        """Return whether the rules of an operation use the time for anything but storing it."""
         faults = self.prover.stamps.faults(name)
         due = self.prover.footprints.rules.get(f"{name}.due", ())
         return any(mentions(rule, ir.Now) for rule in (*due, *(rule for rule, _, _ in faults)))

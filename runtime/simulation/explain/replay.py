@@ -109,7 +109,10 @@ class Replay:
         return [self._row(name, row) for name, one in state.tables.items() for row in one.ordered()]
 
     def call_text(self, example: Example, call: Invocation) -> str:
-        """Return a call as a user writes it, with its id if the example has that elsewhere."""
+        """Return a call as a user writes it.
+
+        The call's id is added if it also occurs in the example's rows or arguments.
+        """
         args, operation = self._call(call).args, self.machine.operations[call.operation]
         if operation.has_caller:
             cells = map(_cell, args[:-1], self.machine.schemas[call.operation].types)

@@ -1,7 +1,7 @@
 """Finds a counterexample that the replay confirms, and makes it small.
 
-The solver's examples come first.  They may rest on a total or a function that the logic does not
-know.  Then invented calls are tried, and repeated until they reach a capacity.
+The solver's examples are tried first.  They may fail to replay, because the solver does not model
+every total or function.  Then invented calls are tried, and repeated until they reach a capacity.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ Test = Callable[[Example], object]
 def confirmed(
     machine: Machine, f: str, g: str, examples: Iterable[Example], test: Test
 ) -> Example | None:
-    """Return a small example with calls of two operations that passes a test, if one is found."""
+    """Return a small example that passes `test`, or None.  It calls the operations `f` and `g`."""
     solved = (one for found in examples for one in (found, _emptied(machine, found), _roomy(found)))
     found = next(filter(test, chain(solved, _invented(machine, f, g))), None)
     return found and _shrunk(found, test, _numbers(machine))

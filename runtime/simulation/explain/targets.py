@@ -39,7 +39,7 @@ class Parts:
         return Report(self.name, (), (), (), {})
 
     def explainers(self, thorough: bool = False) -> Iterator[Explainer]:
-        """Yield what reports on each service.  A lattice that breaks a law raises ProgramError."""
+        """Yield an `Explainer` for each service.  Raise ProgramError if a lattice breaks a law."""
         from bloomish.runtime.simulation.explain.explain import Explainer
 
         for service in self.services:

@@ -178,7 +178,7 @@ def _witnessed(verdict: Verdict, found: Counterexample | None) -> Verdict:
 
 @dataclass
 class Experiment:
-    """The part of a cluster on which some verdicts depend, and the collections they are about."""
+    """A group of verdicts to test, with the part of the cluster that they depend on."""
 
     whole: SimulatedCluster
     cluster: SimulatedCluster
@@ -261,7 +261,7 @@ class Experiment:
 
 @dataclass
 class Plan:
-    """What to explore, and the collections that depend on too many rules for that."""
+    """The experiments to run, and the collections that depend on too many rules to be explored."""
 
     experiments: list[Experiment] = field(default_factory=list)
     too_large: set[str] = field(default_factory=set)
@@ -287,7 +287,10 @@ class Plan:
 
 
 def _plan(verdicts: Sequence[Verdict], clusters: Sequence[SimulatedCluster]) -> Plan:
-    """Choose what to explore, the smallest first.  Verdicts on the same inputs go together."""
+    """Plan the experiments, the smallest first.
+
+    Verdicts that depend on the same inputs share one experiment.
+    """
     plan = Plan()
     for cluster in clusters:
         left = RULES
@@ -345,7 +348,10 @@ def _clusters(target: Checkable) -> list[SimulatedCluster]:
 
 
 def _target(target: Checkable) -> Target | None:
-    """Return a target that can run, or None if it cannot, because its Python is not known."""
+    """Return `target` in a form that can run, or None if it cannot run.
+
+    For example, the Python code of its functions may be unavailable.
+    """
     if isinstance(target, (str, Path)):
         target = load(str(target))
     if not isinstance(target, Target):
@@ -388,5 +394,5 @@ def _end(run: WitnessSchedule, node: str, own: str, others: str) -> str:
 
 
 def _ticks(schedule: WitnessSchedule) -> tuple[str, ...]:
-    """Return what arrives in each tick.  What a node sends shows when it arrives."""
+    """Describe the arrivals of each tick.  A sent message is listed only when it arrives."""
     return tuple(str(replace(tick, sent=())) for tick in schedule.ticks)

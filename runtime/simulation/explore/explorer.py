@@ -53,7 +53,7 @@ from bloomish.runtime.simulation.world.workload import Insert
 MOST_FOR_SUBSETS = 6
 """With more messages than this on their way to a node, not every subset is tried as a tick."""
 SMALL_SUBSET = 2
-"""Then only subsets up to this size are tried, and all messages together."""
+"""Above MOST_FOR_SUBSETS, only the subsets up to this size and the whole set are tried."""
 SAMPLE_LENGTH = 300
 """The most moves of a schedule that `_sample_ends` follows to its end."""
 
@@ -100,8 +100,8 @@ class Explorer:
             f"every firing of {name} has the number 1" for _, name, is_read in timers if is_read
         )
         self.volatile = any(node.volatile for node in nodes)
-        # The order of messages shows after a crash, and in a tick that reads its own number, and
-        # behind a FIFO channel.
+        # Trust no message if its order could become visible: after a crash, in a tick that reads
+        # its own number, or through a FIFO channel.
         can_trust = limits.crashes == limits.losses == 0 and limits.step == "tick"
         can_trust = can_trust and not self.volatile and not any(node.fifo for node in nodes)
         self._trusted = limits.trusted if can_trust else frozenset()
@@ -282,7 +282,10 @@ class Explorer:
             yield ExplorerMove(index, (), crash=True)
 
     def _share_a_key(self, batches: Sequence[Batch]) -> bool:
-        """Return whether two batches have rows with one key.  They never share a tick."""
+        """Return whether two of the batches have rows with the same key.
+
+        Such batches never share a tick.
+        """
         messages = [self.messages[number] for number in messages_of(batches)]
         columns = self.space.nodes[batches[0].receiver].columns
         keys = {
@@ -356,7 +359,7 @@ class Explorer:
         return self._repeated_to[repeated]
 
     def _arriving(self, state: GlobalState, node: int) -> tuple[int, ...]:
-        """Return the messages on their way to a node that need not wait, in ascending order."""
+        """Return the messages in transit to `node` that are not held back, in ascending order."""
         flying = state.flying & self._mask(node)
         if flying not in self._arrivals:
             held_back = self._held_back(state, node)
@@ -452,9 +455,10 @@ class Explorer:
         return any(self.messages[message].receiver == receiver for message in standing)
 
     def _undo_wrong_reductions(self) -> bool:
-        """Check again whether one node was enough, with the footprints as they are now.
+        """Recheck each state in which only one node's moves were tried, with the new footprints.
 
-        Where it was not, try the moves of the other nodes.  Return whether that gave new states.
+        If that reduction is no longer valid, try the moves of the other nodes.  Return whether that
+        gave new states.
         """
         if self._checked_version == self.footprints.version:
             return False

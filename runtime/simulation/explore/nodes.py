@@ -309,7 +309,7 @@ class ExploredNode:
     def _collect(
         self, tick: Tick, outputs: set[tuple[str, Any]], violated: list[ReachedViolation]
     ) -> None:
-        """Add what the tick handed over to `outputs`, and its violated invariants."""
+        """Record the rows that the tick has emitted in `outputs`, and the violated invariants."""
         for name, rows in tick.events.items():
             outputs.update((name, order_key(row)) for row in rows)
         for name in self.final_views & tick.added.keys():
@@ -438,7 +438,7 @@ class ExploredNode:
         return contents
 
     def _merge(self, collection: str, rows: Iterable[Row]) -> tuple[Row, ...]:
-        """Return one row for all rows that differ only in their lattice columns."""
+        """Merge the rows that differ only in their lattice columns."""
         values = Values(self.member.program.lattices, self.member.externals.lattices)
         merges = {
             place: values.operations(column.type).merge

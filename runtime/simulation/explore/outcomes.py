@@ -57,8 +57,8 @@ def outcomes(space: StateSpace) -> list[ExploredOutcome]:
 def endings(space: StateSpace) -> Endings:
     """Compare how the schedules end.
 
-    If a program goes round in a circle, two states of the circle are not two outcomes.  What
-    changes on the way never comes to rest, so it says nothing about the order of messages.
+    If a schedule ends in a cycle, the states of that cycle count as one outcome.  Collections that
+    change along the cycle never come to rest, so they say nothing about the order of messages.
     """
     by_content: dict[Any, ExploredOutcome] = {}
     restless: set[tuple[str, str]] = set()
@@ -112,7 +112,7 @@ def _cost(space: StateSpace, outcome: ExploredOutcome) -> tuple[int, int]:
 
 
 def faults_before(space: StateSpace, number: int) -> int:
-    """Return how many messages were duplicated or lost, and how many nodes crashed, until then."""
+    """Count the duplicates, losses and crashes on the path to the state `number`."""
     start, state = space.states[0], space.states[number]
     duplicates = start.duplicates - state.duplicates
     return duplicates + start.crashes - state.crashes + start.losses - state.losses
@@ -120,7 +120,7 @@ def faults_before(space: StateSpace, number: int) -> int:
 
 @dataclass
 class ComparedReplicas:
-    """What came out when the replicas in each outcome were compared."""
+    """The result of comparing the replicas in each outcome."""
 
     apart: list[tuple[Disagreement, ExploredOutcome]] = field(default_factory=list)
     """For each collection that did not converge: two differing replicas, and their outcome."""
@@ -131,7 +131,7 @@ class ComparedReplicas:
 def compare_replicas(
     space: StateSpace, ends: Endings, wanted: Sequence[Replicated]
 ) -> ComparedReplicas:
-    """Test whether replicas agree, in every outcome, on what should have converged."""
+    """Test in every outcome whether replicas agree on the collections that must converge."""
     compared = ComparedReplicas()
     numbers = {node.name: node.index for node in space.nodes}
     for one in wanted:
@@ -238,7 +238,7 @@ def by_decided_log(
 def by_fifo_order(
     space: StateSpace, found: Sequence[ExploredOutcome]
 ) -> list[list[ExploredOutcome]]:
-    """Group outcomes by the messages of FIFO channels in their schedules, and by their order."""
+    """Group together the outcomes whose schedules take the same FIFO messages in the same order."""
     groups: dict[Queues, list[ExploredOutcome]] = {}
     for outcome in found:
         taken = (batch for move in space.path(outcome.state) for batch in move.batches)

@@ -1,7 +1,7 @@
 """Does an exploration keep the promises on which verdicts rest?
 
-Verdicts trust the clients and what the program assumes.  Rows that are made up know nothing of
-this.  So an outcome that breaks a promise refutes no verdict.
+Verdicts assume that clients keep their promises, such as unique keys, and that the program's
+assumptions hold.  Made-up rows may break both.  An outcome that does so refutes no verdict.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from bloomish.runtime.simulation.world.workload import (
 
 
 def can_keep_promises(cluster: SimulatedCluster) -> bool:
-    """Return whether rows that are made up can keep what the programs rely on.
+    """Return whether made-up rows can satisfy the assumptions of the programs.
 
     Made-up rows cannot play the other side of a protocol, and cannot know when a sealed group is
     complete.

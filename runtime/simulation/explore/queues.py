@@ -37,7 +37,7 @@ def heads(queues: Queues, receiver: int) -> list[Batch]:
 
 
 def popped(queues: Queues, taken: Iterable[Batch]) -> Queues:
-    """Return the queues without some of their first batches."""
+    """Return the queues without the batches in `taken`, each of which is first in its queue."""
     rest = [*queues]
     for batch in taken:
         rest.remove(batch)
@@ -45,7 +45,7 @@ def popped(queues: Queues, taken: Iterable[Batch]) -> Queues:
 
 
 def without_senders(queues: Queues, senders: Container[int]) -> Queues:
-    """Return the queues of all other senders."""
+    """Return the queues without the batches that `senders` have sent."""
     return tuple(batch for batch in queues if batch.sender not in senders)
 
 

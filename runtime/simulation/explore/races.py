@@ -197,14 +197,15 @@ class RaceSearch:
 
     @property
     def ticks(self) -> int:
-        """The work so far."""
+        """The work done so far, in ticks.  Cached moves count as fractions of a tick."""
         return sum(node.ticks for node in self._nodes[0]) + self._moves // MOVES_PER_TICK
 
     def races(self, known: Sequence[Race], ticks: int) -> list[Race]:
         """Return races that are not `known` yet.
 
-        A verdict can have one race without faults, and one with the faults that its points warn of.
-        If it has any, some of the ticks that are left go to its points that no race has shown.
+        A verdict can have one race without faults, and one with the faults that its points of order
+        warn of.  If a verdict has a race, some of the remaining ticks are spent on its points of
+        order that no race has shown yet.
         """
         done = {(race.collection, race.has_faults) for race in known}
         unordered = [
@@ -325,12 +326,12 @@ class RaceSearch:
                     yield race
 
     def _meets(self, goal: Goal, runs: Runs) -> bool:
-        """Return whether two runs differ as a goal asks."""
+        """Return whether two of the `runs` differ in the way that `goal` requires."""
         differ = runs.witness(goal.wanted) is not None
         return differ and not (goal.needs_a_point and self._replayed(goal, runs) is None)
 
     def _runs(self, trial: Trial, wanted: frozenset[NodeCollection] = frozenset()) -> Runs:
-        """Return the runs of an input that come to rest, and keep what the program assumes.
+        """Run a trial, and return the runs that come to rest and satisfy the program's assumptions.
 
         No more styles are tried once two runs differ in a `wanted` collection, and no node stops.
         """
@@ -375,7 +376,7 @@ class RaceSearch:
         return self._watching(self.whole, "reference")
 
     def _watching(self, cluster: SimulatedCluster, evaluator: str) -> ExploredNodes:
-        """Return nodes whose outcomes have all wanted collections."""
+        """Return the nodes of `cluster`, whose outcomes include the collections of all goals."""
         nodes, registry = explored_nodes(cluster, evaluator=evaluator, clock=self._clock)
         goals = (*self._of_verdicts, *self._of_points.values())
         for name, collection in sorted({one for goal in goals for one in goal.wanted}):
@@ -486,7 +487,10 @@ class RaceSearch:
         return self._watching(replace(self.whole, members=tuple(members.values())), "reference")
 
     def _conflicts(self, point: Point, first: Replayed, second: Replayed) -> bool:
-        """Return whether a key conflict in the head of a point's rule has rejected its input."""
+        """Return whether a key conflict in the head of a point's rule has rejected a row.
+
+        Only rows of the collections that feed this rule count.
+        """
         return any(
             (node, head.name, name) in first.conflicts | second.conflicts
             for node, head in heads_of(point, self.whole)
@@ -538,7 +542,7 @@ def _feeding(program: ir.Program, rule: str) -> set[str]:
 
 
 def _cycle(program: ir.Program, rule: str, head: str) -> set[str]:
-    """Return the collections that feed a rule, and that its head feeds in turn."""
+    """Return the collections that lie on a cycle from `head` back to the body of `rule`."""
     feeding = _feeding(program, rule)
     makers = (one for one in program.rules if one.head in feeding)
     return {one.head for one in makers if head in _feeding(program, one.name)}

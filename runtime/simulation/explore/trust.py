@@ -28,8 +28,8 @@ def trusted_collections(
 ) -> frozenset[NodeCollection]:
     """Return the inputs and channels whose messages need one order only.
 
-    `modes` comes from the analyzer's report.  `alone` says that the report is about one role; then
-    its names do not begin with the role.
+    `modes` comes from the analyzer's report.  `alone` is true if the report covers only one role.
+    The names in `modes` then have no role prefix.
     """
     if cluster.synchronous:
         return frozenset()  # in Dedalus every tick counts, even one without messages
@@ -44,7 +44,7 @@ def trusted_collections(
     for source, heads in _derivations(cluster).items():
         for head in heads:
             sources.setdefault(head, []).append(source)
-    # Whatever an untrusted collection is derived from cannot be trusted either.
+    # If a collection is untrusted, so is every collection that it is derived from.
     tainted = set(untrusted)
     while untrusted:
         for source in sources.get(untrusted.pop(), ()):

@@ -188,7 +188,7 @@ class Walker(Explorer):
         return is_cut or self.messages[parcel].collection in lossy
 
     def _take(self, node: int, first: int | Batch, style: Style, chance: random.Random) -> None:
-        """Let a node take a message, perhaps with others.  A batch has its tick for itself."""
+        """Let a node take a message, perhaps with others.  A FIFO batch gets a tick of its own."""
         if isinstance(first, Batch):
             self._go(taking(node, (first,)))
             return
@@ -232,7 +232,7 @@ class Walker(Explorer):
             self._go(ExplorerMove(node, taken))
 
     def _repeated(self, node: int) -> list[int]:
-        """Return what a node gets again and again: its timers, and the standing sends to it."""
+        """Return the messages that a node gets repeatedly: its timers, and standing sends to it."""
         state = self.space.states[self._at]
         standing = (m for n in range(len(state.locals)) for m in self._local(state, n).standing)
         return sorted({m for m in (*standing, *self.timers) if self.messages[m].receiver == node})
@@ -267,7 +267,7 @@ class Walker(Explorer):
                     self._deliver(style, NO_FAULTS, chance)
 
     def _view(self, state: int) -> object:
-        """Return what must not change at rest: the state without clocks and tick numbers."""
+        """Return a state without clocks and tick numbers.  At rest, this part must not change."""
         if self._is_timeless:
             return self.space.states[state].locals
         return part_of(content_of(self.space, state), self._watched)

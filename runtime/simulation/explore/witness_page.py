@@ -37,7 +37,7 @@ def witness_page(title: str, searches: Sequence[tuple[str, WitnessSearch]]) -> s
 
 
 def race_page(title: str, races: Mapping[str, Witness], unproved: Mapping[str, str]) -> str:
-    """Return a page with the race of each collection, and with what is not proved for others."""
+    """Return a page with each collection's race, and with the notes on `unproved` collections."""
     lines = []
     for name, witness in races.items():
         lines += [f"<h2>{html.escape(name)}</h2>", *_schedules(witness)]

@@ -69,15 +69,15 @@ class PossibleFaults:
             }
 
     def crashed(self, node: object, time: int) -> int:
-        """Return a literal for: the node has crashed at this tick or before."""
+        """Return a literal that is true if the node has crashed at this tick or before."""
         return self._crashed.get((str(node), min(time, self.bounds.eot)), FALSE)
 
     def crashes(self, node: str, time: int) -> int:
-        """Return a literal for: the node crashes at this tick."""
+        """Return a literal that is true if the node crashes at this tick."""
         return self.gates.all_of((self.crashed(node, time), -self.crashed(node, time - 1)))
 
     def arrives(self, sender: str, receiver: str, time: int) -> int:
-        """Return a literal for: a message that is sent at this tick arrives."""
+        """Return a literal that is true if a message that is sent at this tick arrives."""
         if sender == receiver:
             return TRUE
         stopped = [self.crashed(sender, time)]
@@ -222,7 +222,7 @@ class EveryRun:
     # ----------------------------------------------------------------- a rule
 
     def _derived(self, rule: CompiledRule, tick: Tick) -> Iterator[tuple[Row, int]]:
-        """Yield what a rule can derive, once for each way to do so."""
+        """Yield each row that a rule can derive, with a formula, once for each derivation."""
         matches = []
         for match in self._possible(rule, tick):
             literal = self._matched(rule, match, tick)
@@ -268,7 +268,7 @@ class EveryRun:
         return literal
 
     def _sent(self, rule: CompiledRule, match: RuleMatch, time: int) -> int:
-        """Return a literal for: the message arrives.  Messages to unknown nodes never do."""
+        """Return a literal that is true if the message arrives.  It is false for unknown nodes."""
         if isinstance(rule.rule.args[0], ir.Aggregate):
             return FALSE
         receiver = match.head[0][0] if rule.aggregates else match.head[0]

@@ -129,7 +129,7 @@ class _Execution:
         self.lost = losses(faults)
 
     def tick(self, earlier: Sequence[RecordedTick]) -> RecordedTick:
-        """Run the next tick: first what was there and arrived, then rules until nothing is new."""
+        """Run the next tick: add the kept and the arrived rows, then run rules to a fixpoint."""
         time = len(earlier)
         tick = RecordedTick(time, earlier)
         self.add_given(tick)
@@ -167,7 +167,7 @@ class _Execution:
         return frozenset(node for node in self.nodes if self.crashed.get(node, NEVER) > time)
 
     def arrives(self, sender: str, receiver: str, time: int) -> bool:
-        """Return whether a message arrives that is sent at this tick."""
+        """Return whether a message that is sent at this tick arrives."""
         if sender == receiver:
             return True
         if self.crashed.get(sender, NEVER) <= time or (sender, receiver, time) in self.lost:

@@ -61,7 +61,7 @@ class Explanation:
             return
 
     def _explain_failure(self, firing: Firing, depth: int) -> bool:
-        """Explain why a rule that fired in the good run did not in the bad one, if that is so."""
+        """If a `firing` of the good run is missing in the bad run, explain why."""
         fired, time = firing
         self._add(depth, f"needed by {show_rule(fired.rule.rule)}")
         for match in fired.members:

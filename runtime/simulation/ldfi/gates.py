@@ -1,8 +1,8 @@
 """Formulas as circuits: literals, joined by "and" and "or".
 
 A literal is a number, and its negation is the negative number, as in every SAT solver.  Equal
-formulas get the same literal, and formulas with a known value become constants.  So most of what
-stays the same from tick to tick costs nothing.
+formulas get the same literal, and formulas with a known value become constants.  So most rows that
+stay the same from tick to tick need no new literals.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class Gates:
         return self._last
 
     def all_of(self, parts: Iterable[int]) -> int:
-        """Return a literal for: all parts are true."""
+        """Return a literal that is true if all `parts` are true."""
         distinct = set(parts)
         distinct.discard(TRUE)
         if FALSE in distinct or any(-part in distinct for part in distinct):
@@ -45,7 +45,7 @@ class Gates:
         return literal
 
     def any_of(self, parts: Iterable[int]) -> int:
-        """Return a literal for: some part is true."""
+        """Return a literal that is true if at least one of the `parts` is true."""
         return -self.all_of([-part for part in parts])
 
     def clauses(self, roots: Iterable[int]) -> Iterator[list[int]]:
@@ -64,9 +64,9 @@ class Gates:
                     waiting.append(abs(part))
 
     def values(self, true: Iterable[int]) -> list[bool]:
-        """Return the value of every literal, if only these free literals are true.
+        """Return the value of every literal, given the free literals that are `true`.
 
-        The first one is the value of TRUE.
+        The list is indexed by literal.  All other free literals are false.
         """
         values = [False] * (self._last + 1)
         values[TRUE] = True

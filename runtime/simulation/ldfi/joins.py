@@ -307,7 +307,7 @@ def beyond_limit(rule: ir.Rule, message: str) -> ProgramError:
 
 
 def too_many_matches(rule: ir.Rule) -> ProgramError:
-    """Return the error for a rule that derives too much."""
+    """Return the error for a rule that has more matches than `most_matches` allows."""
     return beyond_limit(rule, limits.too_many_rows(most_matches(), "matches in fault injection"))
 
 

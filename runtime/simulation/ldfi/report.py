@@ -145,7 +145,7 @@ def as_json(result: AttackResult, warnings: list[str]) -> dict[str, Any]:
 def lineage_dot(result: AttackResult) -> Iterator[str]:
     """Yield a Graphviz graph of how `post` was derived in the run without faults.
 
-    What is missing in the counterexample is red.
+    The rows that are missing in the counterexample are red.
     """
     lineage = RunLineage(result.good)
     bad = result.counterexample.run if result.counterexample else None

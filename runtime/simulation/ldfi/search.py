@@ -144,7 +144,10 @@ class Attack:
         return tuple(idle for idle in idle_rules((program,), names) if not idle.inserted)
 
     def solve(self, solver: Solver, assumptions: Iterable[int]) -> bool:
-        """Return whether the solver has a solution.  Without an answer, nothing is certified."""
+        """Return whether the solver has a solution.
+
+        At the limit of steps, return False and mark the result as incomplete.
+        """
         done = self.result.steps
         while True:
             budget = _STEPS if self.limit is None else min(_STEPS, self.limit - self.result.steps)
@@ -160,7 +163,7 @@ class Attack:
             self.progress(f"{self.result.steps - done:,} steps for this row")
 
     def fewest(self, solver: Solver, goal: int, every: EveryRun) -> FaultSet:
-        """Return the faults of the solution, without those that are not needed."""
+        """Return the faults of the solver's solution, without the faults that are not needed."""
         faults = every.faults.chosen(solver.get_model())
         needed: set[InjectedFault] = set()
         while others := [fault for fault in in_order(faults) if fault not in needed]:

@@ -52,7 +52,7 @@ def judged_by(cluster: SimulatedCluster) -> tuple[str, ...]:
 
 
 def vacuous(goals: Collection[object], pre: Collection[object]) -> str:
-    """Return why the specification says nothing, or "" if it does.
+    """Return why the specification is vacuous, or "" if it is not.
 
     `goals` and `pre` are the rows of `post` and `pre` in the run without faults.
     """

@@ -5,7 +5,7 @@ work if a program uses lattices, calls Python functions or takes tuples apart: t
 say which messages it needs.  Here all nodes tick together, and every choice of losses and crashes
 is tried.
 
-There would be far too many choices, if most of them did not make the same difference:
+The choices are far too many to run one by one, but most of them have the same effect as others:
 
 - The tick of a node depends only on its state and on its arrivals.  So it is computed once for each
   set of arrivals.
@@ -319,7 +319,7 @@ class _Sweep:
     def timer_rows(self, node: int, time: int) -> Iterator[int]:
         """Yield the rows of a node's timers.
 
-        A number that no rule reads stays the same, so that a tick is computed only once.
+        The number of a firing is always 1 if no rule reads it.  Then cached ticks can be reused.
         """
         for name, is_read in self.timers.get(node, {}).items():
             yield self.registry.number(node, name, (time if is_read else 1,))
@@ -357,7 +357,7 @@ class _Sweep:
         return -2 - number
 
     def unmet(self, state: SweepState) -> list[str]:
-        """Return what should hold at the end of a run, and does not."""
+        """Return the properties that must hold at the end of a run, but do not hold in `state`."""
         unmet = []
         for index, node in enumerate(self.nodes):
             contents = self.final_rows.get(state.locals[index])

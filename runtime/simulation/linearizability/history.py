@@ -228,7 +228,7 @@ def with_keys(events: list[tuple[int, HistoryEvent]]) -> list[tuple[int, History
 
 
 def _without_echo(operation: ClientOperation) -> ClientOperation:
-    """Return an operation without the answer of an update that only repeats its value."""
+    """Return an operation without its answer, if it is an update that only echoes its value."""
     return replace(operation, answer=None) if operation.echoes else operation
 
 

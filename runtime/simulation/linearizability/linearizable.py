@@ -177,9 +177,9 @@ def _judge(
 def _find_contradiction(
     failed: OrderSearch, first: ObjectState, budget: SearchBudget
 ) -> Contradiction:
-    """Explain why a history has no order, using the shortest beginning that has none.
+    """Explain why a history has no valid order, using its shortest prefix that has none.
 
-    If the limit is reached before the shortest is found, use a short one.
+    If the search reaches its limit first, use the shortest such prefix found so far.
     """
     if failed.model.possible is None:
         return failed.contradiction()  # later answers had no influence, so this is the shortest
@@ -347,7 +347,7 @@ def _anything(operations: Sequence[ClientOperation]) -> Callable[[Any], bool]:
 
 
 def _concurrent_operations(completed: Sequence[ClientOperation]) -> list[tuple[int, ...]]:
-    """Return, for each operation, itself and those that were under way when it was answered.
+    """For each operation, return itself and the operations that were under way at its answer.
 
     The operations are sorted by their answers, and named by their position.
     """

@@ -159,7 +159,7 @@ class _Search:
         self._makers[step.key, step.effect.makes] += change
 
     def _leaves_too_soon(self, step: _ProcessStep, state: ObjectState) -> bool:
-        """Return whether another operation must still see `state`, and none can bring it back."""
+        """Return whether another operation still needs `state`, and no operation can restore it."""
         if step.key not in self._known or self._makers[step.key, state]:
             return False
         needed = self._needed[step.key, state]

@@ -24,7 +24,7 @@ from bloomish.runtime.simulation.maelstrom.run import Run
 Check = Callable[[Run], Iterator[str]]
 
 NO_SUCH_KEY, OTHER_VALUE = 20, 22
-"""Error codes that are answers of a store."""
+"""The error codes with which a key-value store reports a missing key or a failed `cas`."""
 
 
 def each_kind_succeeds(run: Run) -> Iterator[str]:
@@ -36,7 +36,7 @@ def each_kind_succeeds(run: Run) -> Iterator[str]:
 
 
 def echoes(run: Run) -> Iterator[str]:
-    """Every answer is what was asked."""
+    """Check that every answer echoes its request."""
     for operation in run.answered("echo"):
         if operation.answer["echo"] != operation.value["echo"]:
             yield f"{operation.value['echo']!r} comes back as {operation.answer['echo']!r}"
@@ -51,7 +51,7 @@ def unique_ids(run: Run) -> Iterator[str]:
 
 
 def keeps_elements(add: str, element: str, elements: str) -> Check:
-    """Return a check: in the end, everybody reads all that was added or read before."""
+    """Return a check that each final read has every element that was added or read before."""
 
     def check(run: Run) -> Iterator[str]:
         asked = {operation.value[element] for operation in run.of(add)}
@@ -69,7 +69,7 @@ def keeps_elements(add: str, element: str, elements: str) -> Check:
 
 
 def right_sum(run: Run) -> Iterator[str]:
-    """In the end, everybody reads the sum of all that was added.
+    """Check that each final read returns the sum of all added numbers.
 
     Changes without an answer may count or not.
     """
@@ -83,7 +83,7 @@ def right_sum(run: Run) -> Iterator[str]:
 
 
 def same_logs(run: Run) -> Iterator[str]:
-    """Each offset has one message, no poll leaves one out, and no message gets lost."""
+    """Check that each offset has one message, and that no message is skipped by a poll or lost."""
     logs: dict[tuple[str, int], Any] = {}
     entries = [
         (one.value["key"], one.answer["offset"], one.value["msg"]) for one in run.answered("send")

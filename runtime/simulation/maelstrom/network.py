@@ -121,7 +121,10 @@ class Client:
         self._asked: dict[int, asyncio.Future[Message]] = {}
 
     async def ask(self, node: str, body: Message, patience: float) -> Message:
-        """Return the answer to a request.  Raise RequestFailed, or TimeoutError and leave."""
+        """Return the answer to a request, or raise RequestFailed.
+
+        After `patience` seconds, leave the network and raise TimeoutError.
+        """
         number = next(self._numbers)
         answer = self._asked[number] = asyncio.get_running_loop().create_future()
         request = {**body, "msg_id": number}

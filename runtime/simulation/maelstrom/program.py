@@ -1,7 +1,8 @@
 """Finds the program that all nodes run.
 
 Inserting coordination takes seconds of processor time.  Maelstrom starts many nodes at once, and
-waits only ten seconds for them.  So one of them does it, and the others read the result in a file.
+waits only ten seconds for them.  So one node inserts the coordination, and the other nodes read the
+result from a file.
 """
 
 from __future__ import annotations

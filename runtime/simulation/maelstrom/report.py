@@ -29,7 +29,7 @@ class PhaseReport:
 
 
 def problems(done: Run, workload: Workload) -> list[str]:
-    """Return all that is wrong."""
+    """Return a text for each problem of the run."""
     return [*done.problems, *each_kind_succeeds(done), *workload.check(done)]
 
 
@@ -51,9 +51,9 @@ def phase_reports(done: Run) -> Iterator[PhaseReport]:
 
 
 def seconds_until_known(done: Run) -> Sequence[float]:
-    """Return, for each broadcast while the network was whole, when everybody knew of it.
+    """Return how long each broadcast before the first network cut took to reach all nodes.
 
-    This is the time from its answer to the last read that misses it.
+    This is the time from the broadcast's answer to the last read that lacks its message.
     """
     whole = done.phases[0].end
 

@@ -61,18 +61,18 @@ class Settings:
 
 @dataclass
 class Phase:
-    """What has happened in a phase."""
+    """The record of one phase of a test."""
 
     name: str
     end: int = 0
-    """In nanoseconds, like the times of operations."""
+    """When the phase ended, in nanoseconds, like the times of operations."""
     messages: int = 0
     """Number of messages between nodes."""
 
 
 @dataclass
 class Run:
-    """What has happened."""
+    """The record of a whole test."""
 
     events: list[HistoryEvent] = field(default_factory=list)
     final: list[Message] = field(default_factory=list)

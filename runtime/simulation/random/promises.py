@@ -64,7 +64,7 @@ def _runs(world: World, node: str) -> bool:
 
 
 def _of_database(world: World, program: ir.Program) -> PromisedRows:
-    """Derive `pre` and `post` from what the nodes held at the end, and at the ticks they name."""
+    """Derive `pre` and `post` from the nodes' rows at the end, and at ticks that rules name."""
     if not {PRE, POST} <= {collection.name for collection in program.collections}:
         return PromisedRows({}, {})
     end = max(world.remembered, default=0) + 1
@@ -86,7 +86,7 @@ def _of_database(world: World, program: ir.Program) -> PromisedRows:
 
 
 def _views(program: ir.Program) -> frozenset[str]:
-    """Return the collections that follow from others in the same tick."""
+    """Return the collections that are derived from other collections in the same tick."""
     kept = {
         name for rule in program.rules if rule.op != "<=" for name in (rule.head, head_of(rule))
     }

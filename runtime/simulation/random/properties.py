@@ -26,7 +26,7 @@ MORE_RESTS = 30
 
 
 class ComparedReplicas(NamedTuple):
-    """What came out when replicas were compared."""
+    """The result of comparing the replicas at the end of a run."""
 
     violations: list[Violation]
     tested: frozenset[str]
@@ -60,7 +60,7 @@ def _rest(world: World) -> int:
 
 
 def unmet_at_end(world: World, promised: PromisedRows) -> list[Violation]:
-    """Return what should hold at the end of a run, and does not."""
+    """Return a violation for each property that must hold at the end of a run, but does not."""
     broken = [
         Violation("broken promise:", node, POST, row, world.now) for node, row in promised.broken
     ]
@@ -68,10 +68,10 @@ def unmet_at_end(world: World, promised: PromisedRows) -> list[Violation]:
 
 
 def compare_replicas(world: World, ticks: int) -> ComparedReplicas:
-    """Test whether replicas agree on what should have converged.
+    """Test whether replicas agree on the collections that must converge.
 
     A node that gossips with random peers is never quite at rest, and may need time.  So replicas
-    that differ get more of it.  They differ for good if their rows no longer change.
+    that differ get more time.  They differ for good if their rows no longer change.
     """
     running = {name for name, node in world.nodes.items() if node.up and not node.stopped}
     running_only = (

@@ -1,6 +1,6 @@
 """One random run: first a time with faults, then a time without, in which the run comes to rest.
 
-An `invariant` must hold all the time.  An `eventually` must have come about at the end.
+An `invariant` must hold all the time.  An `eventually` collection must have a row at the end.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from bloomish.runtime.simulation.world.workload import Insert, random_inserts
 from bloomish.runtime.simulation.world.world import Violation
 
 FAULTY_TIME = 5 * SECOND
-"""How long faults can begin."""
+"""The length of the first phase of a run, in which faults can begin."""
 TICKS = 2_000
 
 

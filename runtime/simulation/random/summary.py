@@ -41,7 +41,9 @@ class Summary:
     tried: Coverage
     last: SimulationResult
     faults: FaultSchedule
-    """The faults of the last run.  If random faults broke it: the fewest that still do."""
+    """The faults of the last run.  If random faults broke that run, they are shrunk to a minimal
+    set that still breaks it.
+    """
 
 
 def run_seeds(
@@ -118,7 +120,7 @@ def _report(
 def _derivation(
     settings: SimulationSettings, failed: SimulationResult, schedule: FaultSchedule
 ) -> list[str]:
-    """Return why the first violated invariant has its row, or why an `eventually` has none."""
+    """Explain why the first violated invariant has its row, or why an `eventually` is empty."""
     first = failed.violations[0]
     if first.kind not in ("invariant violated:", "never came:"):
         return []
@@ -131,7 +133,7 @@ def _derivation(
 
 
 def _tried(cluster: SimulatedCluster, outcomes: Sequence[SimulationResult]) -> Coverage:
-    """Return what all runs together have tried."""
+    """Return the coverage of all runs together."""
     fired = Fired().union(*(one.fired for one in outcomes))
     compared = frozenset[str]().union(*(one.compared for one in outcomes))
     programs = replace(cluster, members=tuple(m for m in cluster.members if not m.program.service))

@@ -97,7 +97,9 @@ class SimulatedRun:
     def call(
         self, node: str, name: str, /, *values: object, session: str | None = None, **named: Any
     ) -> SimulatedCall:
-        """Begin a call of a service.  Calls with the same `session`, any name, share their token.
+        """Begin a call of a service.
+
+        `session` may be any name.  Calls with the same `session` share their session token.
 
         The call may go on at other replicas.  Its `result()` lets time pass until it has ended.
         """
@@ -177,7 +179,7 @@ class SimulatedRun:
         return "\n".join(map(str, lines(found.steps)))
 
     def check(self) -> None:
-        """Raise AssertionError if something does not hold that the program states."""
+        """Raise AssertionError if a property that the program states does not hold."""
         if self._healed and isinstance(self.world, JudgedWorld):
             self.world.judge_at_rest()
         unmet = unmet_at_end(self.world, promised_rows(self.world)) if self._healed else []

@@ -85,7 +85,7 @@ def answer_of(machine: Machine, call: Call, outcome: object) -> RecordedAnswer |
 
 
 def _carried(type_: ir.Type, carriers: Mapping[str, ir.Type]) -> ir.Type:
-    """Return a type as a client knows it: a user's lattice is the type that carries it."""
+    """Return a type as a client knows it, with each user lattice replaced by its carrier type."""
     match type_:
         case ir.TupleOf(items):
             return replace(type_, items=tuple(_carried(item, carriers) for item in items))
@@ -119,7 +119,7 @@ class Clients:
         self._busy: set[str] = set()
         self._patience: Sequence[int] = PATIENCE
         self.timed_out: list[Exchange] = []
-        """The calls of clients whose time was over before they had an answer."""
+        """The calls of clients that timed out without an answer."""
         self._numbers = count(1)
         self._waiting: dict[str, SimulatedCall] = {}
         self._owed: dict[str, tuple[str, int, Call]] = {}
@@ -188,7 +188,7 @@ class Clients:
         named: dict[str, Any],
         ended: Callable[[], None] = lambda: None,
     ) -> SimulatedCall:
-        """Begin a call with the arguments and the caller of a model's call."""
+        """Begin a call with the same operation, arguments and caller as `call`."""
         values = call.args
         if self._signature(call.operation).has_caller:
             values, named = values[:-1], named | {CALLER: values[-1]}
@@ -267,7 +267,7 @@ class Clients:
         return rows[start:]
 
     def ticked(self, node: str) -> None:
-        """Take what the last tick of a node has done."""
+        """Handle the outputs of a node's last tick."""
         self.replicas.ticked(node)
         replies = self._new_rows(node, REPLY)
         early = self.replicas.answered_early(node) if replies else set()
@@ -334,7 +334,7 @@ class Clients:
         return random.Random(f"{key}/{self._world.seed}").random() < DOOMED
 
     def try_again(self) -> None:
-        """Make each call that has timed out anew, and wait patiently for its answer."""
+        """Repeat each call that has timed out, with the longest wait for a reply."""
         timed_out, self.timed_out, self._patience = self.timed_out, [], PATIENCE[-1:]
         for one in timed_out:
             self.repeat(None, one.node, one.call, {"latest": one.latest})

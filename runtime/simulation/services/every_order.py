@@ -42,7 +42,7 @@ class Orders:
 
 
 def invented_calls(machine: Machine, each: int, seed: int) -> list[Call]:
-    """Return calls that succeed one after the other: at least `each` of every operation, if any."""
+    """Return a sequence of successful calls, with `each` calls of every operation if possible."""
     inventor = Inventor(machine, random.Random(f"orders/{seed}"))
     wanted = Counter({o.name: each for o in machine.operations.values() if o.kind == "operation"})
     state, stuck = machine.first, 0
@@ -136,7 +136,10 @@ def _due(machine: Machine, state: State, results: dict[str, object]) -> Iterator
 def _refutes(
     found: Orders, state: State, free: Sequence[tuple[Pairs, Call]], due: Sequence[Call]
 ) -> bool:
-    """Try each free call beside each other call, and beside a second one like itself."""
+    """Race each free call with every other call and a copy of itself.
+
+    Return whether some pair refutes that the call is free.
+    """
     for pairs, first in free:
         for second in (*found.calls, *due):
             found.pairs += 1

@@ -40,7 +40,10 @@ def united(parts: Iterable[Tables]) -> Tables:
 
 
 def whole_bases(groups: Sequence[Mapping[str, Tables]]) -> Iterator[tuple[str, Tables]]:
-    """Yield each replica with its tables, plus the tables of one replica of each other group."""
+    """Yield each replica's name with the tables of the whole service.
+
+    These are its own tables, united with those of the first replica of every other group.
+    """
     first = [next(iter(group.values())) for group in groups]
     for number, group in enumerate(groups):
         for node, tables in group.items():

@@ -78,9 +78,11 @@ class Exchange:
     latest: bool = False
     end: int | None = None
     answer: RecordedAnswer | None = None
-    """None while the outcome is unknown."""
+    """The answer that the client got; None while the outcome is unknown."""
     sight: Sight | None = None
-    """None if the log gave the answer, or if it was remembered."""
+    """The state that the replica read for its answer.  None if the log gave the answer, or if the
+    answer was remembered from an earlier attempt.
+    """
     lost_session: bool = False
     """Whether the call's session has given up earlier calls that only an unreachable replica
     has.

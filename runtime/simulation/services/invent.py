@@ -1,8 +1,7 @@
 """Invents calls that are likely to succeed.
 
-Random arguments seldom name a seat that is held, together with its holder.  So arguments come from
-the rows that the rules compare them with, from other values in the tables, and from earlier calls.
-One machine tries several such calls, and most of the time one that succeeds there is taken.
+Several such calls are tried on a single-machine model.  Most of the time, a call that succeeds
+there is chosen.
 """
 
 from __future__ import annotations
@@ -162,7 +161,7 @@ def _links(machine: Machine, name: str) -> Iterator[Link]:
 
 
 def _constants(machine: Machine, name: str) -> Iterator[object]:
-    """Yield the constants that an operation may be compared with, and their neighbours."""
+    """Yield the constants that an operation's arguments may be compared with, and nearby values."""
     for rule in machine.program.rules:
         if rule.name in machine.operations[name].rules or rule.name not in machine.owned:
             parts = (part for literal in rule.body for part in walk(literal))

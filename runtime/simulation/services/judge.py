@@ -190,7 +190,7 @@ class _Replay:
             self._found("an early answer was wrong", text)
 
     def _may_be_forgotten(self, entry: Entry) -> bool:
-        """Return whether a client still retried a call when the service could forget its id."""
+        """Return whether a call was still retried when the service may have forgotten its id."""
         service = self.machine.program.service
         assert service is not None
         end = entry.agreed + min(service.hours * 3600, MADE_UP_SECONDS)
@@ -311,7 +311,7 @@ class _Replay:
         return self._logged(runs[-1].position)
 
     def sessions(self) -> Iterator[Finding]:
-        """Check that no call misses what its session has done or seen."""
+        """Check that each call sees every write that its session has made or seen."""
         exchanges = self.history.exchanges
         calls = {one.call.id: one.call for one in exchanges}
         calls |= {id: runs[0].entry.call for id, runs in self.runs.items()}

@@ -1,4 +1,4 @@
-"""What a service means: one machine that runs one call at a time.
+"""Defines the meaning of a service: one machine that runs one call at a time.
 
 The reference evaluator derives the rows of each rule.  Everything else is plain and slow: a scratch
 is computed in full, and so is each invariant, on a copy of the next state.
@@ -334,7 +334,10 @@ class Machine:
         return self._checked(state, State(tables), writes, call.time)
 
     def _checked(self, state: State, after: State, writes: Writes, time: float) -> Outcome:
-        """Return the outcome of conflict-free writes: refused if they violate an invariant anew."""
+        """Return the outcome of conflict-free writes.
+
+        The call is refused if the writes cause a new violation of an invariant.
+        """
         later = _Reading(self, after, time)
         before = _Reading(self, state, time)
         broken = [
@@ -354,7 +357,7 @@ class Machine:
         return counter if counter in self._counters else rule.head
 
     def _collect(self, state: State, rule: ir.Rule, rows: list[Row], writes: Writes) -> None:
-        """Note what a rule wants to do to each key."""
+        """Add to `writes` the change that a rule makes to each key."""
         table = state.tables[self._table_of(rule)]
         for row in rows:
             if rule.op == "<-" and rule.name not in self._blind and row not in table:

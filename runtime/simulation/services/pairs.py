@@ -9,7 +9,7 @@ from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome,
 
 
 class Pairs:
-    """Refutes that operations are free, by running their calls."""
+    """Runs pairs of calls to find evidence that an operation is not free."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine

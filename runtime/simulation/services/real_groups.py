@@ -1,7 +1,8 @@
 """The clients of a partitioned service on real processes.
 
-Nobody knows here in which order the logs of two groups have run their calls.  So the search for an
-order judges alone.  Clients repeat a call until it has an answer, which keeps that search short.
+On real processes, the order of calls across the logs of two groups is unknown.  So the run is
+judged only by searching for a serial order.  Clients repeat a call until it has an answer, which
+keeps that search short.
 """
 
 from __future__ import annotations
@@ -81,7 +82,10 @@ class RealGroups(RealService):
             exchange.node = self._chance.choice(self._running() or self._names)
 
     async def _resting(self) -> list[dict[str, Tables]] | None:
-        """Return the tables of each group's replicas; None if one lags, or a commit is open."""
+        """Return the tables of each group's replicas.
+
+        Return None if a replica lags behind, or if a commit is still open.
+        """
         running, found = self._running(), []
         for group in self._groups:
             nodes = {name: self._nodes[name] for name in group if name in running}

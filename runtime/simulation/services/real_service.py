@@ -29,7 +29,7 @@ from bloomish.runtime.simulation.torture.run import TortureSettings
 from bloomish.targets.roles import Role
 
 FIRST = 2
-"""The position after the first turn."""
+"""The log position after the log's first turn.  A complete journal begins there."""
 PAUSE = 0.1
 """The average time between two calls of a client.  The judge is too slow for a full load."""
 APPLIED, PENDING = f"{SERVING}.order.log.applied", f"{SERVING}.pending_call"
@@ -178,7 +178,7 @@ class RealService:
             await asyncio.sleep(PAUSE)
 
     def verdict(self, history: ServiceHistory) -> Verdict:
-        """Judge what `history` has returned."""
+        """Judge a history that the method `history` has returned."""
         return judge(self.machine, history)
 
     async def history(self) -> ServiceHistory | None:

@@ -21,7 +21,7 @@ LOG = "order.log"
 
 
 def pending_call(asked: Mapping[str, Call], row: Sequence[Any]) -> Call:
-    """Return the call of a client that a replica has answered early, with the time that it saw."""
+    """Return the call in a pending `row`, with the time at which its replica answered it early."""
     pending = records.Pending(*row)
     return replace(asked[pending.id], time=pending.time)
 
@@ -89,7 +89,7 @@ class Replicas:
 
     def _tables(self, node: str) -> dict[str, list[Any]]:
         tables = {name: self.world.rows(node, name) for name in self.machine.first.tables}
-        if self.machine.feed and not self._value(node, "current_span", 0):  # none is forgotten
+        if self.machine.feed and not self._value(node, "current_span", 0):  # the feed is complete
             tables[FEED] = self.rows(node, "changes")
         return tables
 

@@ -23,7 +23,7 @@ from bloomish.runtime.simulation.services.history import Exchange, Finding, Serv
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
 
 STATES, STATES_PER_CALL = 80_000, 20
-"""The limit of the search."""
+"""The limit on the states of the search: a base amount, and an amount for each call."""
 
 
 def serializable(machine: Machine, history: ServiceHistory) -> tuple[list[Finding], bool]:

@@ -101,7 +101,10 @@ class ServiceWorld(World):
         super().heal()
 
     def settle(self, clients: Clients) -> str:
-        """Run a healed world until all calls have ended and are logged.  Return what is left."""
+        """Run a healed world until all calls have ended and are in the log.
+
+        Return a description of unfinished work, or "" if there is none.
+        """
         replicas = clients.replicas
         may_recover, position = self._must_recover(replicas), 0
         while True:

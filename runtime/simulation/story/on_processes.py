@@ -1,4 +1,4 @@
-"""Plays a story on real processes, with the faults that these can have.
+"""Plays a story on real processes, with only those faults that real processes can have.
 
 The steps keep their order, however slow the machine is.  If a row takes longer to come than the
 story says, everything after it happens later, too.
@@ -71,7 +71,7 @@ class _Player:
     began: float = field(default_factory=time.time)
 
     async def play(self) -> AsyncIterator[Failure]:
-        """Let everything happen in its order, and yield what does not come out as told."""
+        """Play the steps and faults in order, and yield a failure for each unmet expectation."""
         loop = asyncio.get_running_loop()
         began = loop.time()
         for moment, happen in sorted(self._timeline(), key=lambda one: one[0]):
@@ -138,7 +138,10 @@ class _Player:
     # -- what must hold
 
     async def _check(self, step: Step) -> list[Failure]:
-        """Wait until the nodes show what they must; return a failure for each that does not."""
+        """Wait until the nodes show the step's expected rows.
+
+        Return a failure for each node that does not.
+        """
         nodes = [node for node in step.nodes if node in self.attacked.processes.running]
         if not nodes:
             return [Failure(step.collection, f"{step}: no such node is running")]
@@ -156,7 +159,7 @@ class _Player:
         return failures
 
     async def _rows(self, node: str, collection: str) -> list[Row]:
-        """Return what a node holds now; for an output of events, all that it has handed over."""
+        """Return a collection's current rows at a node, or all rows so far if they are events."""
         if hands_over(self.cluster.member(node).program, collection):
             return self._handed_over(node, collection)
         async with self.attacked.processes.connect(node) as client:

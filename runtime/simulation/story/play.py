@@ -31,7 +31,7 @@ SETTLED = 6 * SECOND
 
 @dataclass(frozen=True)
 class Failure:
-    """Something that must hold, and does not."""
+    """An expectation of the story, or a property of the program, that does not hold."""
 
     collection: str
     """The collection in which the failure shows. It is the same for all nodes and rows."""
@@ -69,7 +69,10 @@ def play(
 
 
 def with_story(settings: SimulationSettings, story: Story) -> SimulationSettings:
-    """Let seed 0 have the rows and faults of a story.  What the story expects does not count."""
+    """Return settings in which seed 0 has the inserts and faults of a story.
+
+    The story's expectations are ignored.
+    """
     steps = [step for step in story.steps if not step.verb]
     inserts = [Insert(s.time, node, s.collection, (s.row,)) for s in steps for node in s.nodes]
     end = max([FAULTY_TIME, *(step.time for step in steps), *_ends_of_faults(story)])
@@ -152,7 +155,7 @@ def differs(step: Step, node: str, rows: Sequence[Row]) -> Failure:
 
 
 def shown_rows(world: World, node: str, collection: str) -> list[Row]:
-    """Return what a node holds now; for an output of events, all that it has handed over."""
+    """Return a collection's current rows at a node, or all rows so far if they are events."""
     if hands_over(world.cluster.member(node).program, collection):
         return world.outputs(node, collection)
     return world.rows(node, collection)

@@ -37,7 +37,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, S
 ANYTHING = object()
 """What `_` stands for in a row."""
 END = 1 << 62
-"""The time of what must hold at the end."""
+"""The time of the story lines that begin with `end`.  It is later than all other times."""
 
 _COMMENT = re.compile(r"(?<!\s)\s+#[^\"]*$")
 _TIMED = re.compile(r"(\d{1,9}(?:\.\d+)?(?:-\d{1,9}(?:\.\d+)?)?|end)\s+(.+)")
@@ -69,15 +69,15 @@ class Step:
 
     @property
     def at_end(self) -> bool:
-        """Does the line speak of the time when nothing changes any more?"""
+        """Whether the line is checked at the end, when nothing changes any more."""
         return self.time == END
 
     def holds(self, rows: Iterable[Row]) -> bool:
-        """Return whether a node that holds these rows shows what it must."""
+        """Return whether a node with these `rows` meets the expectation of this line."""
         return any(map(self._matches, rows)) is (self.verb == "shows")
 
     def likeness(self, row: Row) -> int:
-        """Return how many values of a row are as the line says."""
+        """Return how many values of `row` match the row in this line."""
         return sum(
             wanted is ANYTHING or wanted == value
             for wanted, value in zip(self.row, row, strict=True)
@@ -93,7 +93,7 @@ class Story:
 
     title: str
     steps: tuple[Step, ...]
-    """In the order of time."""
+    """The steps, sorted by time."""
     faults: FaultSchedule
     rates: FaultRates = FaultRates()
     seeds: int = 1

@@ -3,9 +3,9 @@
 The choices follow from the seed and from the answers so far.  No value is written twice, so a read
 shows which write it has seen.
 
-After some operations a key is left, and a new one begins.  This keeps the checker's work small.  It
-also avoids waiting for a lock whose owner may be gone: if the outcome of an `acquire` is unknown,
-nobody might release the lock.
+After some operations, the clients abandon a key and use a new one.  This keeps the checker's work
+small.  It also avoids waiting for a lock whose owner may be gone: if the outcome of an `acquire` is
+unknown, the lock may never be released.
 """
 
 from __future__ import annotations
@@ -43,12 +43,12 @@ class LoadGenerator:
     keys: int
     """The number of keys in use at a time."""
     per_key: int
-    """Operations after which a key is left."""
+    """The number of operations after which a key is replaced by a new one."""
     _written: int = 0
     _keys: list[str] = field(default_factory=list)
     """The keys in use."""
     _uses: list[int] = field(default_factory=list)
-    """How often each of them was used."""
+    """How often each key in `_keys` was used."""
     _keys_so_far: int = 0
     _last_values: dict[str, Any] = field(default_factory=dict)
     """The last known value of each register."""

@@ -159,7 +159,7 @@ class InvalidOperations(BloomishError):
 
 
 def read_operations(path: Path, declared: Roles) -> tuple[OperationsSection, ...]:
-    """Read the sections of a file, for a cluster that has the inputs and outputs."""
+    """Read the sections of an `.ops` file.  The roles in `declared` have its inputs and outputs."""
     return parse_operations(read_text(path), declared, str(path))
 
 
@@ -377,7 +377,7 @@ def _check(mapping: OperationMapping, term: Term, column: ir.Column) -> None:
 
 
 def _unknown(inputs: Mapping[str, int], declared: Roles) -> tuple[int, str]:
-    """Return the wrong line and the reason, if no role has all inputs."""
+    """Return the line number and the text of the error that no role has all of these `inputs`."""
     known = {
         one.name for role in declared.roles for one in role.program.collections
         if one.kind == "input"

@@ -145,7 +145,10 @@ class _Side(asyncio.Protocol):
         self.connection.changed()
 
     def flow(self, other: _Side) -> None:
-        """Read as long as the data can go on, and pass on that the connection was closed."""
+        """Read from this side only while its data can reach the `other` side.
+
+        If this side is closed, close the other side as soon as no cut separates them.
+        """
         passes = self.connection.network.passes(self.source, self.target)
         if self.made and not self.gone:
             reading = passes and other.made and not other.gone and other.writable
@@ -169,7 +172,10 @@ class _ProxiedConnection:
         return self.far if side is self.near else self.near
 
     def changed(self) -> None:
-        """React to any change: a cut, a closed side, a full buffer, and their opposites."""
+        """Update both sides after a change of the connection.
+
+        For example, a cut begins or ends, a side closes, or a buffer fills or drains.
+        """
         if self._connecting is None and self.near.made and not self.near.gone and self._both_ways():
             self._connecting = asyncio.get_running_loop().create_task(self._connect())
         self.near.flow(self.far)

@@ -60,11 +60,11 @@ class TortureSettings:
     keys: int = 3
     """Keys of each section that are in use at a time."""
     per_key: int = 150
-    """Operations after which a key is left."""
+    """The number of operations after which a key is replaced by a new one."""
     patience: float = 1.0
     """Seconds after which the outcome of an operation is unknown."""
     recovery: float = 30.0
-    """Seconds after the last fault until which every client must have an answer."""
+    """Every client must get an answer within this many seconds after the last fault."""
     evaluator: str = "auto"
     data: Path | None = None
     """The folder for durable tables during a run; by default, the one for temporary files.
@@ -74,7 +74,7 @@ class TortureSettings:
     folder: Path | None = None
     """The folder for histories and the output of the nodes.
 
-    Without it, only those of failed runs are kept, in a temporary folder.
+    If it is None, only the files of failed runs are kept, in a temporary folder.
     """
 
 

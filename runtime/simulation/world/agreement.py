@@ -1,7 +1,7 @@
 """Do all replicas hold the same rows at rest?  A program asks for it with `converged(collection)`.
 
-That says nothing about which rows these are.  So it also fits programs whose result depends on what
-each node had seen when its user acted, such as shared lists and texts.
+Convergence does not say which rows the replicas must hold.  So it also fits programs whose result
+depends on what each node had seen when its user acted, such as shared lists and texts.
 """
 
 from __future__ import annotations

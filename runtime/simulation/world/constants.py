@@ -27,7 +27,7 @@ MIRRORED = {"<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 @dataclass(slots=True)
 class Group:
-    """Constants that belong together."""
+    """The constants of a group of columns and variables between which values can pass."""
 
     values: dict[object, None] = field(default_factory=dict)
     named: dict[object, None] = field(default_factory=dict)

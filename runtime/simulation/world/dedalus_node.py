@@ -43,8 +43,9 @@ def check_nodes(program: ir.Program, nodes: Sequence[str]) -> None:
 def mentioned_nodes(program: ir.Program) -> tuple[str, ...]:
     """Return the texts that stand where a program needs a node, in its facts and rules.
 
-    The first column of each row is a node, except in the specification.  So is what a rule copies
-    there: the second column of `node` in `log(Y, P)@async :- bcast(X, P), node(X, Y);`.
+    The first column of each row is a node, except in the specification.  A column also holds nodes
+    if a rule copies it into such a first column.  An example is the second column of `node` in
+    `log(Y, P)@async :- bcast(X, P), node(X, Y);`.
     """
     specification = {PRE, POST, *read_only_by(program, (PRE, POST))}
     places = {(one.name, 0) for one in program.collections if one.name not in specification}
@@ -79,7 +80,7 @@ def _copied(cells: Sequence[tuple[Place, ir.HeadArg]], places: Set[Place]) -> It
 
 
 def program_at_node(program: ir.Program, node: str, nodes: Sequence[str]) -> ir.Program:
-    """Return what `node` runs of a program whose nodes are `nodes`."""
+    """Return the part of `program` that `node` runs.  `nodes` lists all nodes."""
     facts = []
     for group in program.facts:
         rows = tuple(row for row in group.rows if not row or row[0] == node or row[0] not in nodes)

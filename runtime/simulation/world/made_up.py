@@ -31,7 +31,7 @@ PlainValues = Callable[[ir.PlainName], object]
 
 
 def made_up(kind: ir.Type, plain: PlainValues, carriers: Mapping[str, ir.Type]) -> object:
-    """Return a value of any type.  `carriers` maps users' lattices to what their values are."""
+    """Return a value of any type.  `carriers` maps each user lattice to the type of its values."""
 
     def part(inner: ir.Type) -> object:
         return made_up(inner, plain, carriers)

@@ -3,10 +3,10 @@
 An invariant holds as long as its rules derive nothing.  That says little if they never had anything
 to look at.  `two_owners(a, b) <= owner(a) & owner(b) & (a != b)` is tested once there is an owner.
 
-So a simulated node runs a few rules more than its program has.  These *probes* derive a row as soon
-as a collection that an invariant reads has one, and as soon as the premises of an invariant's rule
-hold together.  Nothing reads their rows.  Only the evaluator knows about them, and it can say which
-rules have derived something.
+So a simulated node runs a few extra rules, the *probes*.  One kind of probe fires when a collection
+that an invariant reads gets a row.  The other kind fires when all premises of an invariant's rule
+hold together.  Nothing reads the rows of probes.  Only the evaluator knows about them, and it can
+say which rules have derived something.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ def _without_expressions(atom: ir.Atom) -> ir.Atom:
 
 
 def _is_safe(test: ir.Expr, bound: frozenset[str]) -> bool:
-    """Return whether a condition only compares values that are there, which cannot fail."""
+    """Return whether a condition only compares bound values, so that evaluating it cannot fail."""
     return (
         isinstance(test, ir.Binary)
         and test.op in ("==", "!=", "<", "<=", ">", ">=")

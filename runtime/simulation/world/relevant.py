@@ -1,7 +1,7 @@
 """The part of a cluster that certain collections depend on.
 
-Whoever asks about one collection need not run the rules that cannot reach it.  The rest has fewer
-inputs, so a search through its schedules gets further.
+A question about one collection needs only the rules that can affect it.  This smaller cluster has
+fewer inputs, so a search through its schedules gets further.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ class SimulatedDisk:
         """Synced writes that are not yet applied to `_tables`.  Most runs never read them."""
 
     def write(self, writes: Writes) -> None:
-        """Take changes, which a crash loses until `sync` is called."""
+        """Buffer changes.  A crash loses them unless `sync` is called first."""
         self._written += writes
 
     def sync(self) -> None:
@@ -33,11 +33,11 @@ class SimulatedDisk:
         self._written = []
 
     def crash(self) -> None:
-        """Lose what was not synced."""
+        """Discard the writes that were not synced."""
         self._written = []
 
     def tables(self) -> Tables:
-        """Return what is safe."""
+        """Return the tables with only the synced writes."""
         synced, self._synced = self._synced, []
         for name, (removed, added) in unpack_changes(join_changes(*synced)):
             table = self._tables.setdefault(name, {})
@@ -47,7 +47,7 @@ class SimulatedDisk:
         return self._tables
 
     def stored(self, program: ir.Program) -> dict[str, list[Row]]:
-        """Return what a node with this program loads."""
+        """Return the stored rows that a node with this program loads at its start."""
         durable = (one.name for one in program.collections if one.kind == "table" and one.durable)
         empty: dict[str, list[Row]] = {name: [] for name in durable}
         return empty | {name: list(rows) for name, rows in self.tables().items()}

@@ -1,7 +1,7 @@
 """One simulated node: a driver of `node/step/core.py`, with a virtual clock and a simulated disk.
 
-With the engine, the Rust core decides, as on a real node: see `node/step/native_core.py`.
-The node takes one tick at a time, so that a trace and a story show each of them.
+With the engine, the node uses the Rust core, as a real node does: see `node/step/native_core.py`.
+The node takes one tick at a time, so that a trace and a story show each tick.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Notices a function of the user's that gives two results for the same arguments.
+"""Detects a user function that returns two different results for the same arguments.
 
 Each replica calls such a function for itself, so the replicas would differ. The check never calls a
 function an extra time.

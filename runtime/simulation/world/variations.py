@@ -1,4 +1,4 @@
-"""Inputs for rules that few random rows ever reach: those behind a limit, a quorum or a window.
+"""Inputs for rules that random rows seldom reach: rules behind a limit, a quorum or a window.
 
 The first input has one row for each input of each node, and these rows agree wherever they can.  A
 *variation* adds rows that differ from earlier ones in one column.  That column gets another value,
@@ -129,9 +129,9 @@ class Variations:
         return take
 
     def _new(self, number: int) -> PlainValues:
-        """Take a value that the input is unlikely to have yet.
+        """Return a function that gives a value that the input is unlikely to have yet.
 
-        Each `number` gives a different one.
+        Each `number` gives a different value.
         """
         number += 1 + len(self._drafts)
 

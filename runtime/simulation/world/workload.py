@@ -98,7 +98,8 @@ def _in_streams(
 ) -> Iterator[Insert]:
     """Give each row of a stream an event time that fits the moment of its insertion.
 
-    An int column that identifies the rows of some collection gets the number of the row.
+    An int column gets the row's serial number if some collection has a column of that name as its
+    only key.
     """
     programs = (
         cluster.batch.before.values() if cluster.batch else [m.program for m in cluster.members]
@@ -132,7 +133,7 @@ def _watermarks(
 def end_of_input_inserts(
     cluster: SimulatedCluster, inserts: Sequence[Insert], time: int
 ) -> list[Insert]:
-    """Return the rows that tell the nodes that these inserts were all: see `end_of_input`."""
+    """Return the inserts that tell the nodes that no more input follows: see `end_of_input`."""
     ends = EndOfInput({member.node: member.program for member in cluster.members})
     for insert in inserts:
         ends.record(insert.node, insert.collection, insert.rows)

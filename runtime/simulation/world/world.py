@@ -495,7 +495,10 @@ class World:
         self._boot(node)
 
     def _switch_version(self, node: SimulatedNode, incarnation: int, version: str) -> None:
-        """Start a replica again with the version of its log; all versions have the same rules."""
+        """Restart a replica with the program version that its log names.
+
+        In a simulation, all versions have the same rules.
+        """
         if node.incarnation == incarnation and node.up and not node.paused:
             program = node.member.program
             node.crash()
