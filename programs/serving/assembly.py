@@ -1,7 +1,8 @@
 """Puts modules together: the core, and the features that a service uses.
 
 Each combination is a class with a name such as `ReplicaWithFreeCallsAndTimers`. A program that
-`bloomish coordinate -o` prints imports it by that name, so the class is made when it is asked for.
+`bloomish coordinate -o` prints imports it by that name, so each class is created on its first
+import.
 """
 
 import types
@@ -81,7 +82,7 @@ def _replica(features: tuple[str, ...]) -> type:
 
 
 def base_tables(replica: type) -> Iterator[str]:
-    """Yield the tables of a protocol that are a function of the log."""
+    """Yield the tables of a protocol that depend only on the log: the base."""
     yield from (table.name for module in replica.__mro__ for table in vars(module).get("BASE", ()))
 
 

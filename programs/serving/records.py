@@ -61,8 +61,9 @@ sends rows ahead for a later edit.
 PASSED = "the trial has passed"
 """The reason with which a `TRIAL` is refused if the edit would have succeeded."""
 CHANGED = "(changed) "
-"""The reason for refusing an edit if a row to remove is missing, followed by the table's name. It
-sorts before all other reasons.
+"""The reason for refusing an edit if a row to remove is missing.
+
+The table's name is appended. This reason sorts before all other reasons.
 """
 BLOCK = 1000
 """The changes of a feed are read and deleted in blocks of this many."""
@@ -81,7 +82,7 @@ class Call(NamedTuple):
 
 
 class Attempt(NamedTuple):
-    """What a client says about a call. `retry` means that an earlier attempt has no answer."""
+    """The data that a client sends with a call. `retry` means an earlier attempt got no answer."""
 
     id: str
     given: bool
@@ -98,7 +99,7 @@ class CallerAttempt(NamedTuple):
 
 
 class CallerQuery(NamedTuple):
-    """What a client says about a query that reads `caller()`."""
+    """The data that a client sends with a query that reads `caller()`."""
 
     latest: bool
     caller: str
@@ -141,7 +142,7 @@ class Prefix(NamedTuple):
 
 
 class Need(NamedTuple):
-    """The number of a free call among those of its sender."""
+    """A free call that a token depends on, identified by its sender and its number."""
 
     sender: Address
     number: int

@@ -1,8 +1,8 @@
 """Remembers the result of a call by its id, so that a repeated call takes effect once.
 
 An id is *given* if the caller chose it. It is *pinned* if some replica may still have a pending
-copy of its call. These two flags make four kinds of ids. The ids of one kind that one round stores
-are a *batch*. The batches of each kind are forgotten oldest first.
+copy of its call. These two flags make four kinds of ids. A *batch* is all ids of one kind that were
+stored in the same round. The batches of each kind are forgotten oldest first.
 """
 
 from bloomish import Key, Max, Program, _, const, here, notin, now, scratch, table, variables
@@ -23,7 +23,7 @@ MADE_UP_SECONDS = 120.0
 minute.
 """
 FORGOTTEN_AT_ONCE = 16
-"""The most batches of one kind that a round forgets. It adds at most one."""
+"""A round forgets at most this many batches of each kind, and adds at most one per kind."""
 
 
 class Answers(Program):
@@ -33,7 +33,7 @@ class Answers(Program):
     stored_answer = known_as("answers", table(
         id=Key(str), result=Result, given=bool, pinned=bool, batch=int, durable=True
     ))
-    horizon = table(position=Max(int), durable=True)    # all ids stored after it are remembered
+    horizon = table(position=Max(int), durable=True)    # ids stored after it are still known
     # An expired batch, which this round forgets unless it is in `held_batch`. The batch was made in
     # the round before `position`.
     expired_batch = scratch(given=bool, pinned=bool, number=int, position=int)
@@ -49,7 +49,7 @@ class Answers(Program):
     task_result = table(id=str, durable=True)           # the stored answers that belong to tasks
     # An expired batch that must not be forgotten yet.
     held_batch = scratch(pinned=bool, position=int)
-    # An overdue batch that a round could not forget anyway, so it asks for no round.
+    # An overdue batch that no round could forget yet. The leader starts no round for it.
     futile_batch = scratch(pinned=bool, position=int)
     sweep_wish = scratch(yes=bool)  # asks for a round, so that expired rows can be forgotten
 

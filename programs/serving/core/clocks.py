@@ -69,7 +69,7 @@ class ClockRules(Catalog, Clocks, Rounds, LogPort):
     ranked_offset = scratch(rank=int, offset=float)         # the live offsets in their order
     offset_count = scratch(count=int)                       # how many live offsets there are
     large_median = scratch(seconds=float)       # the lower median, if it is beyond the tolerance
-    # The seconds by which this replica's clock is taken to be behind.
+    # An estimate of how many seconds this replica's clock is behind.
     clock_error = scratch(seconds=float)
 
     clock_reading(member.replica, here, now()) <~ (

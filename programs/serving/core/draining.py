@@ -43,8 +43,8 @@ class Draining(Program):
     expected_change = scratch(yes=bool)     # a removal, an upgrade or an edit is near
     # An operator is about to remove this replica.
     leave_request = known_as("leave", input(request=str))
-    # A replica asks the leader to end an epoch in which it has drained for a change that was called
-    # off.
+    # This replica has drained, but the change was called off. So it asks the leader to end the
+    # epoch.
     reopen_request = sent_as("Draining.reopen", channel(to=Address, epoch=int))
 
 

@@ -96,7 +96,7 @@ class EditRules(Answers, Catalog, Edits, LoggedCalls, Requests):
         running_edit(id_, _) & Edits.delivered_change(id_, name, old, new)
     )
 
-    # --- the result. The refusal with the least rank counts, and compiled rules use the rank 0
+    # --- the result. The refusal with the lowest rank wins, and compiled rules use the rank 0
 
     LoggedCalls.logged.refusal(id_, -1, OTHER_VERSION) <= (
         running_edit(id_, edit) & notin(Catalog.version(edit.version))

@@ -1,4 +1,4 @@
-"""One result for each call, from the rows that the rules of its operation derive.
+"""Computes the result of each call from the rows that its operation's rules derive.
 
 A replica embeds this program twice: as `logged` for the calls of the log, and as `local` for the
 calls that it runs by itself. Compiled rules read `call` and `now`, and derive the other collections
@@ -23,7 +23,7 @@ class Evaluation(Program):
 
     call = scratch(id=str, operation=str, arguments=Any)    # a call that runs in this tick
     clock = scratch(time=Max(float))                    # `now` is the greatest time given here
-    # A rule refuses the call; the refusal with the least rank counts.
+    # A rule refuses the call; of several refusals, the client gets the one with the lowest rank.
     refusal = scratch(id=str, rank=int, reason=str)
     evidence = scratch(id=str, reason=str, row=Any)  # a row that conflicts, or breaks an invariant
     failure = scratch(id=str, reason=str)               # the call has broken a limit

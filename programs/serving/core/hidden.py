@@ -28,10 +28,11 @@ class Hidden(Program):
 
     # --- accepts
 
-    # A table that is hidden, or that has hidden columns. `text` is the declaration of what is
-    # hidden.
+    # A table that is hidden, or that has hidden columns. `text` is the declaration of the hidden
+    # table or columns.
     hidden_shape = table(table=Key(str), text=str, durable=True)
-    # The hidden cells of the rows with this key. Cells that have their defaults need no row.
+    # The hidden cells of the rows with this key. No row is stored if all these cells have their
+    # default values.
     hidden_row = table(table=Key(str), key=Key(Any), cells=Any, block=int, durable=True)
     drop_request = input(table=str)     # an operator drops one block of this table's hidden data
 

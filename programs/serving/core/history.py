@@ -20,8 +20,8 @@ body, command, me, name, rules, version = variables("body command me name rules 
 class History(Program):
     # --- provides
 
-    # A migration that has changed the rows, but that this version lacks. No operator has accepted
-    # that.
+    # A migration that has changed the rows and is missing from this version, unless an operator has
+    # accepted its absence.
     missing_migration = scratch(name=str)
 
     # --- accepts

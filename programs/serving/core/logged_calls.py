@@ -39,7 +39,8 @@ class LoggedCalls(Program):
     # The leader is about to log this call. Compiled rules tell the log which keys it touches.
     entering_call = scratch(command=Any, id=str, operation=str, arguments=Any)
     excluded_call = scratch(id=str)         # a delivered call that must not run
-    # The result that the sender gives to its client. If a call has several, the least one counts.
+    # The result that the sender gives to its client. If a call has several results, the one that
+    # sorts first is used.
     call_result = scratch(id=str, result=Result)
 
 

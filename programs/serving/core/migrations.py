@@ -8,7 +8,7 @@
    tables, and deletes the closing. With a problem, the outcome deletes the closing, and the
    replicas go on with the old version. They try again when all of them have been restarted.
 
-Every service has this module, because it is the old version that must close.
+Every service has this module, because the old version must log the closing.
 """
 
 from bloomish import (
@@ -52,7 +52,7 @@ class Migrations(Program):
     open_closing = scratch(attempt=int, mark=str)
     # At a beat of the leader: all members have drained for this upgrade.
     wanted_mark = scratch(mark=str)
-    # A mark in `wanted_mark` for which no member keeps this group from closing.
+    # The same as `wanted_mark`, but empty while any member is not ready for a new version.
     ready_mark = scratch(mark=str)
     # At a beat of the leader: the result of the leader's own trial of the migration.
     own_result = scratch(attempt=int, problem=str)

@@ -1,4 +1,4 @@
-"""How many free calls of each sender the log has. A *sender* is a replica with one disk.
+"""Tracks how many free calls of each sender are in the log. A *sender* is a replica with one disk.
 
 A sender numbers the calls that it answers early. Such a call is *final* once the base has counted
 its number. A service without free calls needs this module, too, because a token may come from an
@@ -31,7 +31,7 @@ class Progress(Program):
     last_free_call = scratch(number=Max(int))  # the number of this sender's last free call, or 0
     # At a start, a sender has skipped the numbers above `after`, up to `last`.
     own_skipped_span = table(sender=Key(Address), after=Key(int), last=Max(int), durable=True)
-    # The numbers above `after`, up to `last`, that a sender has skipped according to the log.
+    # According to the log, this sender has skipped the numbers above `after`, up to `last`.
     skipped_span = table(sender=Key(Address), after=Key(int), last=Max(int), durable=True)
 
 

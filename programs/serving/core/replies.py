@@ -1,4 +1,4 @@
-"""Gives each request exactly one reply: a result, and a token for the state behind that result."""
+"""Gives each request exactly one reply: a result, and a token naming the state that it saw."""
 
 from bloomish import Any, Program, _, notin, output, scratch, variables
 from bloomish.programs.log.port import LogPort
@@ -14,7 +14,7 @@ cluster, me, needs, number, position, request, result = variables(
 class Replies(Program):
     # --- provides
 
-    # A request ends in this tick. `position` and `needs` are those of its token.
+    # A request ends in this tick. `position` and `needs` go into the token of its reply.
     ending_request = scratch(request=str, result=Result, position=int, needs=Any)
 
     # --- accepts
@@ -30,7 +30,7 @@ class Replies(Program):
 
 
 class ReplyRules(Progress, Replies, Rounds, LogPort):
-    # What a token must name: this replica's last free call, if that call is still pending.
+    # The `needs` of a reply's token: this replica's last free call, if that call is still pending.
     own_needs = scratch(needs=Any)
 
     own_needs((Need(me, number),)) <= Replies.newest_free_call(number) & LogPort.sender(me)

@@ -37,7 +37,7 @@ class Requests(Program):
     recent_stall = table(one=Key(int), time=float)  # this process was paused until this time
     # A new request that is not turned away.
     timely_request = scratch(request=str, call=Call, token=Token)
-    # A query for which the base has all that its token names.
+    # A query that may run, because this replica has the state that its token names.
     ready_query = scratch(request=str, call=Call)
     ready_call = scratch(request=str, call=Call)    # the same for any other request
     fresh_request = scratch(request=str, call=Call)     # a ready call whose id is not remembered

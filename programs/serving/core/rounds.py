@@ -37,7 +37,7 @@ class RoundRules(Rounds, LogPort):
     )
 
     latest_clock = scratch(time=Max(float))     # the greatest clock up to the end of this round
-    # The total by which operators have set the time back. Empty if they never have.
+    # The total seconds by which operators have set the time back. Empty if they never have.
     setback_sum = known_as("setbacks", table(seconds=Max(float), durable=True))
 
     BASE = (Rounds.log_time, setback_sum)

@@ -80,7 +80,7 @@ class SessionRules(Clocks, Progress, Replies, Sessions, LogPort):
     skipped_call = scratch(sender=Address, number=int)  # a needed free call that is lost
     final_call = scratch(sender=Address, number=int)    # a needed free call that the base has
     unmet_need = scratch(request=str, sender=Address, number=int)   # the base lacks this call
-    # The needs that the last tick left unmet.
+    # The rows of `unmet_need` from the last tick.
     waiting_need = table(request=str, sender=Address, number=int)
 
     Sessions.request_need <= waiting_need
@@ -108,10 +108,10 @@ class SessionRules(Clocks, Progress, Replies, Sessions, LogPort):
 
     # --- give up
 
-    # A need that is unmet after `SESSION_PATIENCE`, although a majority is up.
+    # A needed free call that is still missing after `SESSION_PATIENCE`, although a majority is up.
     overdue_need = scratch(request=str, sender=Address, number=int)
     lost_need = scratch(request=str, sender=Address, number=int)  # a need that will never be met
-    # A request that cannot become ready, with all its lost needs.
+    # A request that can never become ready, with all its rows of `lost_need`.
     hopeless_request = scratch(request=Key(str), needs=Any)
 
     overdue_need(request, sender, number) <= (

@@ -2,7 +2,7 @@
 
 The id of a call is a hash of its key and its named arguments, so it changes with the parameters.
 The runtime therefore stores the earlier signature when the version changes. The signature is kept
-for as long as ids are.
+for as long as ids are remembered.
 
 1. A call with a given id gets these signatures instead of a result. A client of release 0.5.0 ends
    with the error that comes with them.
@@ -50,7 +50,7 @@ class SignatureRules(Answers, Clocks, Requests, Rounds, Signatures, LogPort):
 
     # A new request whose caller gave an idempotency key.
     keyed_request = scratch(request=str, call=Call)
-    # A request in `keyed_request`, unless this replica lacks the state.
+    # The same as `keyed_request`, but empty while the log at this replica is halted.
     usable_request = scratch(request=str, call=Call)
     recalled_id = scratch(request=str, id=str)  # a request that only looks up the result of this id
     signature_list = scratch(operation=str, texts=tuple)    # pairs of number and text

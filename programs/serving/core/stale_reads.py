@@ -1,4 +1,4 @@
-"""Limits how old the stale tables may be that a call reads outside the log.
+"""Limits the age of stale tables when a call reads them outside the log.
 
 A replica sends a *barrier*, a command that does nothing, through the log. Once the replica has
 applied that barrier, it has every change that was answered before the barrier was sent. So it is
@@ -50,7 +50,7 @@ class StaleReads(Program):
 class StaleReadRules(Replies, Requests, Sessions, StaleReads, LogPort):
     # --- send barriers
 
-    # A barrier without a result, and when it was sent.
+    # A barrier that has no result yet, and the time at which it was sent.
     open_barrier = table(request=str, time=float)
     # This replica has all changes from before this time.
     current_time = table(one=Key(int), time=float)

@@ -49,7 +49,7 @@ class SubmissionRules(
 
     # --- into the log
 
-    # A new call that needs a command, and has none under way.
+    # A new call that must go to the log, and for which no command is under way yet.
     arriving_call = scratch(id=Key(str), call=Call)
     # A call that is arriving or queued.
     unsent_call = scratch(id=str, call=Call, looked=int, behind=int, since=float)
@@ -107,7 +107,7 @@ class SubmissionRules(
     new_waiter = scratch(request=str, id=str)  # a request that begins to wait for the call `id`
     waiter = table(request=str, id=str, since=float)    # a request that waits since an earlier tick
     returned_waiter = scratch(request=str, id=str)      # a request whose call returns in this round
-    # A request whose call another command has already run.
+    # The stored result for a request whose call was already run by another command.
     stored_result = scratch(request=str, result=Result)
     abandoned_waiter = scratch(request=str)  # a request that can expect no result any more
     finished_waiter = scratch(request=str)              # a request that gets its reply in this tick

@@ -57,7 +57,8 @@ class BundleRules(Bundles, Clocks, Generations, PendingCalls, Progress, LogPort)
     bundle_end = scratch(covered=int)           # the calls up to this number fit into the bundle
     covered_list = scratch(calls=Any)           # the pending calls that fit, if there are any
     bundle_content = scratch(calls=Any)         # the calls that the bundle carries
-    # A log position that a call of a later bundle has seen, or may see.
+    # The current log position, and the position seen by each pending call that does not fit into
+    # this bundle.
     seen_position = scratch(position=int)
     bundle_floor = scratch(position=int)        # the least seen position: see `pins.py`
 

@@ -1,6 +1,6 @@
 """Escrow at one replica: it spends its rights on early calls, and gives them back.
 
-- A call is answered early if the rights of its replica cover it, less what pending calls spend.
+- A call is answered early if its replica has enough rights left after its pending calls.
 - A holder *yields* its rights if they are recalled, or idle. It notes that on its disk, and spends
   no more. When the log has its pending calls, it sends a command that deletes the rights.
 - After a start, a replica spends nothing until a majority has confirmed its disk. An older copy
@@ -41,7 +41,7 @@ class Escrow(Program):
 class EscrowRules(Catalog, Clocks, Escrow, LocalRuns, PendingCalls, Rights, LogPort):
     own_right = scratch(key=Any, grant=int, amount=int)     # a valid right of this replica
     owed_amount = scratch(key=Any, amount=int)  # how much of a key the pending calls spend
-    # A grant from which this replica spends no more.
+    # A grant that this replica has stopped spending, in order to give it back.
     yielded_grant = known_as("yielded", table(key=Any, grant=int, durable=True))
 
     own_right(key, grant, amount) <= (
@@ -57,7 +57,7 @@ class EscrowRules(Catalog, Clocks, Escrow, LocalRuns, PendingCalls, Rights, LogP
     # An amount that an early call wants, unless the call is refused or fails.
     demand = scratch(id=str, key=Any, amount=int)
     usable_amount = scratch(key=Any, amount=int)  # the rights that this tick's calls may spend
-    # A demand that the usable amount would cover if it were the only one.
+    # A demand that, taken alone, does not exceed `usable_amount`.
     modest_demand = scratch(id=str, key=Any, amount=int)
     total_demand = scratch(key=Any, amount=int)             # the sum of the modest demands
     # The sum of the modest demands up to this id, if they do not all fit.

@@ -1,10 +1,10 @@
 """Keeps an operator's edits apart from free calls, because the proofs of free calls ignore edits.
 
-An edit of a table that free calls depend on enters the log only when all members have drained, and
-counts only in that epoch. It then begins a new *generation*, as an upgrade does. Pending calls,
-bundles and escrow rights carry the name of their generation, and are void once it ends. That
-protects against a replica that runs on an older copy of its disk, and has forgotten that it
-drained: the log turns its calls away.
+If free calls depend on a table, an edit of that table enters the log only after all members have
+drained. The edit is valid only in that epoch. It then begins a new *generation*, as an upgrade
+does. Pending calls, bundles and escrow rights carry the name of their generation, and are void once
+it ends. That protects against a replica that runs on an older copy of its disk, and has forgotten
+that it drained: the log turns its calls away.
 """
 
 from bloomish import (

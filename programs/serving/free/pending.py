@@ -22,7 +22,7 @@ call, id_, last, me, name, number, saw, sender, size_, write, writes = variables
 class PendingCalls(Program):
     # --- provides
 
-    # A stored call that the base lacks, and can still get.
+    # A stored call that is not in the base yet, and is not lost.
     pending_call = scratch(number=int, id=str, saw=int, size=int, call=Pending)
     # A `Write` of a pending call. The view is the base with these writes, applied in their order.
     pending_write = known_as("unlogged", scratch(number=int, write=Any))

@@ -19,7 +19,7 @@ bundle, least, member, position, replica = variables("bundle least member positi
 class PinRules(Admissions, Answers, Bundles, LogPort):
     # The greatest floor that a replica has reported.
     replica_floor = known_as("floors", table(replica=Key(Address), position=Max(int), durable=True))
-    # An expired batch that this replica's floor has passed.
+    # The floor of `replica` has reached the `position` of an expired batch of pinned ids.
     passed_batch = scratch(replica=Address, position=int)
 
     BASE = (replica_floor,)

@@ -1,7 +1,7 @@
 """Closes a group to new calls, so that its locks are released and no new ones are taken.
 
 - Before an upgrade, a group turns away new commits. The version changes only after a command has
-  found no lock. So the writes of a commit always meet the tables that they were made for.
+  found no lock. So a commit's writes are always applied by the version that computed them.
 - For a backup, a group turns away all calls for some seconds. If all groups do so at once, and none
   has a lock, then no commit is under way, and their stores show one moment.
 

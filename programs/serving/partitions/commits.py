@@ -57,8 +57,8 @@ class Commits(Program):
 
 
 class CommitRules(Commits, Contacts, Debts, Locks, LoggedCalls, Rounds, LogPort):
-    # A commit that gets its keys in this group. A commit that must first go to its first group is
-    # excluded.
+    # A commit that gets its keys in this group, unless it was called outside its first group and
+    # must go there first.
     present_commit = scratch(id=str, commit=Commit, runs=bool)
     deciding_group = scratch(id=str, group=int)     # the group that will run a cleared commit
     next_group = scratch(id=str, group=int)  # the next higher group that has a key of the commit

@@ -1,7 +1,7 @@
 """Chooses the node of another group that gets a message.
 
-That node is the group's leader if it is known, or else the node whose last failure to answer is the
-oldest. The choice is only a hint: any member of a group takes a message, and passes it on to its
+That node is the group's leader if it is known, or else the node that has least recently failed to
+answer. The choice is only a hint: any member of a group takes a message, and passes it on to its
 leader.
 """
 
@@ -75,7 +75,7 @@ class ContactRules(Contacts, LogPort):
     last_miss = table(node=Key(Address), time=Max(float))   # when a node has last failed to answer
     # `last_miss` for every foreign node, or 0 if it has none.
     miss_time = scratch(group=int, node=Address, time=float)
-    # The node of a group whose last miss is the oldest.
+    # In each group, the node that has least recently failed to answer.
     best_guess = scratch(group=int, node=Address)
 
     leader_notice(node, me, leader) <~ (

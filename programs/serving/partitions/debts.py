@@ -45,7 +45,7 @@ class Debts(Program):
 class DebtRules(Catalog, Contacts, Debts, Rounds, RelayPort):
     # --- in the base
 
-    # A debt that is not paid. All debts below `low` were paid when this one was made.
+    # An unpaid debt. When it was made, all debts with numbers below `low` had already been paid.
     open_debt = known_as("debts", table(
         group=Key(int), number=Key(int), low=int, command=Command, durable=True
     ))
@@ -89,7 +89,7 @@ class DebtRules(Catalog, Contacts, Debts, Rounds, RelayPort):
     ))
     # The other group confirms that its log has the debt.
     receipt = sent_as("Debts.receipt", channel(to=Address, group=int, number=int))
-    # The receipts that this replica has for debts that are still open.
+    # This replica has got a receipt for this debt, but the base still lists the debt as open.
     known_receipt = table(group=int, number=int)
     repetition = scratch(yes=bool)                  # this tick sends old debts again
     last_mark = table(group=Key(int), number=int)   # `next_debt` at the last repetition

@@ -120,7 +120,7 @@ class EndingRules(
     # A replica of the deciding group tells the sender why the commit has failed.
     cause_notice = sent_as("Commits.cause", channel(to=Address, id=str, message=str))
     known_cause = table(id=str, message=str)  # a failure message that has arrived before its ending
-    # The exact message, which the client gets in place of a general one.
+    # The exact message of a commit's failure. The client gets it in place of a general message.
     failure_message = scratch(id=str, message=str)
 
     failed_commit(id_, commit.sender, message) <= (

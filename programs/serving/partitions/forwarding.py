@@ -135,7 +135,7 @@ class ForwardingRules(Catalog, Clocks, Contacts, Forwarding, Queries, Replies, R
 
     # --- in the first group. A message that the network repeats must not be a second attempt
 
-    # The request of another node arrives. Here it has the name `guest`.
+    # A request that another node has forwarded arrives. `guest` is its request id at this node.
     new_guest = scratch(guest=str, node=Address, request=str, call=Call)
     # A request whose result `node` waits for.
     open_guest = table(guest=str, node=Address, request=str)

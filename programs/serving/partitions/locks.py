@@ -42,7 +42,7 @@ class Locks(Program):
     visiting_commit = scratch(id=str, command=Command, commit=Commit, runs=bool)
     # A starting call, or a visiting commit that was made for this group's version.
     claiming_call = scratch(id=str, command=Command, call=Call)
-    # A call that has waited, and claims its keys again.
+    # A call that has waited in the queues, and now claims its keys again.
     resumed_call = scratch(position=int, id=str)
     # A key of a call in `spread_operation`, with the key's group.
     placed_key = scratch(id=str, key=Any, group=int)
@@ -60,7 +60,7 @@ class Locks(Program):
     spread_operation = const(operation=str)     # an operation whose keys may be in several groups
     # A locked key, and the commit that holds the lock.
     key_lock = known_as("locks", table(key=Key(Any), id=str, durable=True))
-    # While this holds, even a call with a single key must claim that key.
+    # Some key is locked, or some call waits. Then even a call with a single key must claim it.
     contention = scratch(yes=bool)
     # A call that this group turns away, so that its client retries. Of two reasons, the one that
     # sorts first counts.
@@ -134,7 +134,7 @@ class LockRules(Answers, Catalog, Contacts, Locks, LoggedCalls, Queries, Rounds,
     # --- resume a waiting call whose keys are all free. The log applies it before any new command
 
     queue_front = scratch(key=Any, position=int)    # the position of the first calls in a queue
-    # The number of unlocked keys in whose queue a call is first.
+    # For each waiting call: how many of its keys are unlocked and have it first in their queue.
     free_count = scratch(position=int, id=str, keys=int)
     # The command of a call that is first for all its keys, and finds them unlocked.
     next_command = scratch(position=int, id=str, command=Command)

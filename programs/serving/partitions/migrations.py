@@ -28,7 +28,7 @@ PATIENCE = 600
 
 
 class GroupMigrationRules(Closings, Contacts, Locks, Migrations, LogPort):
-    # A group has drained for this mark. `last` is the last attempt whose outcome it has.
+    # A group has drained for the upgrade `mark`. `last` is the last attempt whose outcome it knows.
     ready_notice = sent_as("GroupMigrations.ready", channel(
         to=Address, node=Address, group=int, mark=str, last=int
     ))

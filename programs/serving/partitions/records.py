@@ -10,8 +10,9 @@ VISIT, RUN, FINISH = "visit", "run", "finish"
 keys, and runs. `FINISH`: it has ended.
 """
 PAID, CLOSE = "paid", "close"
-"""The kinds of commands that report debts as logged by other groups, and that close a group to new
-calls.
+"""Kinds of commands: `PAID` reports debts that other groups have logged.
+
+`CLOSE` closes a group to new calls.
 """
 COMMIT = ".commit"
 """This suffix after the name of an operation selects the rules that run it as a commit."""

@@ -17,7 +17,7 @@ key, name, number, pause, rank, row, scan, since, until = variables(
 )
 
 AT_ONCE = 1000
-"""The most rows of one timer or task that are under way at once."""
+"""At most this many rows of one timer or task may have an attempt under way."""
 FIRST_PAUSE, LONG_PAUSE = 0.2, 30.0
 """The pause between two attempts begins at `FIRST_PAUSE` seconds, and doubles until it has reached
 `LONG_PAUSE`.

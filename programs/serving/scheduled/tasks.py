@@ -1,4 +1,4 @@
-"""Lists work for each row of a task that is due.
+"""Derives a row of `work` for each due row of a task.
 
 The runtime runs the function, calls the task with the result, and reports that it is done. The id
 of that call depends only on the cluster and the row. So only one result counts, even if the leader
