@@ -8,7 +8,7 @@
 - `witnesses.py`: whether the disk of a replica is an older copy.
 - `snapshots.py`: brings the state of one replica to another.
 - `repairs.py`: replaces the state of a replica whose rows are wrong.
-- `stalls.py`: what becomes of a command that some replicas cannot finish.
+- `stalls.py`: handles a command that some replicas cannot finish.
 - `versions.py`: which program the replicas run.
 - `rounds.py`: which commands share a tick.
 - `packing.py`: how commands, votes and snapshots fit into messages.

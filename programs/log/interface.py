@@ -112,8 +112,9 @@ cannot finish.
 STALLED_COMMAND = "stalled_command"
 """The collection with the rank of each stalled command, and the command itself."""
 MISSING_PROMISE = "missing_promise"
-"""For each command that this replica has renounced: its rank, and the members that have not
-renounced it.
+"""The collection of the commands that this replica has renounced.
+
+Each command is given by its rank, with the members that have not renounced it.
 """
 REPAIR, REPAIRS = "repair", "repairs"
 """During a repair, `REPAIR` has the replica whose state is copied, and for how many beats it has
@@ -135,7 +136,7 @@ LINE = "line"
 HEARD = "heard"
 """The table with the slot that each member has last reported."""
 TRUNCATING = ("bound", "silent")
-"""The collections that keep the log from deleting entries that an unsuspected member lacks."""
+"""These collections stop the log from deleting entries while a member that seems up lacks them."""
 LEADER, SUSPECT = "detector.leader", "detector.suspect"
 """The collections with the replica that seems to lead, and the replicas that seem to be down."""
 READY, FREE = "ready", "free"
@@ -181,8 +182,9 @@ DUE, DELIVER, SKIP = "due", "deliver", "skip"
 ranks of the commands that must not take effect.
 """
 KEEP = "keep"
-"""The collection of standing commands: a sender repeats each until the log has it, for as long as a
-rule derives it.
+"""The collection of standing commands.
+
+While a rule derives such a command, its sender repeats it until the log has it.
 """
 LOCAL_ORDER = "each node takes its own arrivals in turn"
 """The guarantee that `turns.py` declares in `protocol`. Two nodes need not deliver the same

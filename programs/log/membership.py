@@ -2,8 +2,8 @@
 
 - The replicas of an *epoch* decide the slots of the log from its first one on. A change of the
   replicas is an entry of the log, decided like any other. The next slot begins a new epoch, which
-  has the new replicas. Whatever the old ones have voted for in later slots is void.
-- One replica at a time joins or leaves. So each majority of an epoch meets each one of the next.
+  has the new replicas. Votes of the old epoch for later slots are void.
+- One replica at a time joins or leaves. So the majorities of consecutive epochs overlap.
 - A replica is a name and a *disk*. A node votes only in epochs that name its own disk. So a node
   that has lost its disk can never vote twice: it is a new replica, which has to be added.
 - The first epoch has the nodes of the roster, whose disks have no name. A node that comes later, or
@@ -84,7 +84,7 @@ class Watching(Members):
 
 
 class Epochs(Members):
-    """The replicas of the current epoch, as one of them knows them.
+    """One replica's view of the members of the current epoch.
 
     The leader of the log turns a row of `proposed` into an entry. A replica that applies that entry
     adds it to `configuration`.
@@ -173,8 +173,8 @@ class Epochs(Members):
         wishes(wish) & configuration(now) & (replicas == now.members)
         & (step(replicas, wish) == replicas)
     )
-    # Add replicas before removing any: until a new replica has the state, the old ones keep it
-    # safe.
+    # Add replicas before removing any: until a new replica has the state, only the old replicas
+    # have copies of it.
     next(max_(wish)) <= wishes(wish)
     wished(leader, wish, epoch) <~ next(wish) & Members.detector.leader(leader) & quorum(epoch, _)
     chosen(max_(wish)) <= wished(_, wish, epoch) & quorum(epoch, _)

@@ -8,7 +8,8 @@ is any tuple.
   identify a command, so repeating it has no effect.
 - A sender is a node and a disk. A node with a new disk numbers from 0 again, in a new *session*:
   the runtime writes its name into `disk_session`. Without that, the session is the node's name.
-- Each command carries a number below which all commands are in the log, or given up. So the memory
+- Each command carries a number `low`: its sender's commands below it are logged or given up. So the
+  memory
   that replicas need to recognise repetitions does not grow with the log.
 - A session expires when the log has 16 later ones of the same node. Replicas then forget
   it, and take no command of it again. A session's name begins with the time at which it began. So
@@ -98,7 +99,7 @@ class Ordering(Program):
 
     submission = channel(to=Address, session=Address, number=int, low=int, command=Any)
     logged = channel(to=Address, session=Address, number=int)
-    # The same as `logged`, for a session that is just the node's name.
+    # The same acknowledgement as `logged`, for a sender whose session is just its node's name.
     accepted = channel(to=Address, number=int)
 
 
@@ -208,7 +209,7 @@ class Acknowledging(Ordering):
 class Remembering(Program):
     """Remembers which commands a replica has seen.
 
-    Derive a session in `speaking`, and read from `expired` whether it has expired.
+    To ask whether a session has expired, derive it in `speaking`, and then read `expired`.
 
     A session expires only because of later sessions, and these are replaced only by still later
     ones. So an expired session stays expired, and the answer does not depend on when its rows are
@@ -359,8 +360,8 @@ class SequencedPeer(Sequenced, Outbox):
 class Windowed(Submitting):
     """Sends outstanding commands to the `target`.
 
-    It sends only the oldest commands, because the leader puts all that it has into one batch, and a
-    batch must fit into a frame.
+    It sends only the oldest commands, because the leader puts all waiting commands into one batch,
+    and a batch must fit into a frame.
     """
 
     target = scratch(replica=Address)
@@ -376,7 +377,7 @@ class Windowed(Submitting):
 
 
 class DetectingOutbox(Windowed):
-    """Sends commands to `Replicated` replicas: to the one that seems to lead."""
+    """Sends commands to the `Replicated` replica that seems to be the leader."""
 
     log = use(Watching)
     Windowed.target(replica) <= log.detector.leader(replica)
@@ -532,7 +533,7 @@ class Replicated(Replicating, Acknowledging, Remembering, InRounds):
     # An entry that is a repetition, or whose session has expired.
     void_entry = scratch(session=Address, number=int)
     ranked_command = scratch(rank=int, command=Any)
-    # These rows come from the log, and all members give up the same commands.
+    # These rows follow from the log, because all members give up the same commands.
     protocol(by="the log", regained=(stalled_entry, InRounds.abandoned_rank))
 
     InRounds.abandoned_rank(rank, reason) <= log.left_out(rank, reason)

@@ -1,8 +1,8 @@
 """Senders that keep the guarantees of a durable or FIFO channel when a log replaces the channel.
 
 - A *durable* sender has each command on its disk until the log has it.
-- A *FIFO* sender is durable, too. It sends the commands of a tick only when the log has those of
-  all earlier ticks. So it gets the commands of one tick into the log per round trip.
+- A *FIFO* sender is durable, too. It sends the commands of a tick only when the commands of all
+  earlier ticks are in the log. So each round trip logs the commands of one tick.
 
 Each class here replaces the class of `ordering.py` with which its name ends: `FifoOutbox` replaces
 `Outbox`.
@@ -59,8 +59,9 @@ class TickByTick(Lasting):
     target = scratch(replica=Address)
     earliest = scratch(first=int, lowest=int)
 
-    # After a start, all kept commands are outstanding again. Those that the log already has are no
-    # longer in `unsent`. Add them with `first = -1`, so that they are all sent together.
+    # After a start, all kept commands are outstanding again. But the commands that are already
+    # logged are no longer in `unsent`. Add them with `first = -1`, so that they are all sent
+    # together.
     Lasting.unsent(number, -1, low, command) <+ (
         Submitting.kept(command, number, low) & notin(Submitting.next(_)) & (number >= 0)
         & notin(Lasting.unsent(number, _, _, _))

@@ -13,9 +13,9 @@
 - With each beat of the failure detector, a replica reports how far it has come. A replica that is
   behind asks for the missing entries, or for a snapshot of the state if they are deleted: see
   `snapshots.py`.
-- Votes and entries are deleted below the *truncation point*: the slots that every unsuspected
-  replica has applied. An acceptor promises nothing to a leader that would need deleted votes. That
-  leader must catch up first. So a wrong suspicion costs a snapshot, and nothing else.
+- Votes and entries are deleted below the *truncation point*: every unsuspected replica has applied
+  the slots below that point. An acceptor promises nothing to a leader that would need deleted
+  votes. That leader must catch up first. So a wrong suspicion costs a snapshot, and nothing else.
 - The log decides who its replicas are: see `membership.py`. Each ballot begins with the epoch that
   it is for. Replicas only vote in their own epoch.
 
@@ -24,7 +24,8 @@ except the leader.
 
 It is safe if messages are lost, repeated, reordered or delayed, and if nodes crash and restart. It
 makes progress while a majority is up and connected. A replica that has lost its disk has no vote
-until it is added again. Neither has one with an older copy of its disk: see `witnesses.py`.
+until it is added again. A replica with an older copy of its disk has no vote either: see
+`witnesses.py`.
 
 Sources: Lamport, "Paxos Made Simple" (2001), section 3; van Renesse, Altinbuken, "Paxos Made
 Moderately Complex" (Computing Surveys 2015).
@@ -156,7 +157,7 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     # --- the acceptor: as in single-decree Paxos, with one promise for all slots
 
     offered = scratch(leader=Address, ballot=Ballot)
-    # The proposals that leaders ask this node to vote for, and those that it does vote for.
+    # The proposals that leaders ask this node to vote for, and the proposals that it accepts.
     wanted = scratch(leader=Address, ballot=Ballot, slot=int, batch=Batch)
     accepted = scratch(leader=Address, ballot=Ballot, slot=int, batch=Batch)
     votes_to_report = scratch(leader=Key(Address), ballot=Key(Ballot), votes=Votes)
@@ -196,8 +197,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     Witnesses.last_vote(slot) <= vote(slot, _)
     Witnesses.deleted_votes(first - 1) <= truncated(first)
 
-    # --- the leader: it uses its own ballot while that is the highest that it has heard of. Nothing
-    # --- here survives a crash, but the next ballot is always higher than the last one
+    # --- the leader: it uses its own ballot until it hears of a higher ballot. Nothing here
+    # --- survives a crash, but the next ballot is always higher than the last one
 
     campaign = table(ballot=Max(Ballot))
     leading = scratch(ballot=Ballot)
@@ -468,7 +469,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
         & Versions.halted(_) & notin(Snapshots.taking(_, _, _, _))
     )
 
-    # The leader gives no snapshot if another replica can, because making a snapshot takes time.
+    # The leader makes no snapshot if another replica can make it, because making a snapshot takes
+    # time.
     helped(True) <= (
         MultiPaxos.fetch(_, _, _) & leading(_) & truncated(lowest) & heard(other, slot)
         & (slot >= lowest) & (other != here) & notin(Epochs.detector.suspect(other))
@@ -501,7 +503,8 @@ class Log(MultiPaxos, Snapshots, Witnesses):
     # When a leader installs a snapshot, it loses the slots that it has decided but not applied. It
     # starts a new ballot to find them again.
     campaign(above(ballot, here)) <+ installed(_, _) & established(ballot) & promised(ballot)
-    # Forget all requested changes of members: the snapshot may skip the epoch that has made them.
+    # Forget all requested changes of members, because the snapshot may skip the epoch in which they
+    # took effect.
     Epochs.wishes(one) <- installed(_, _) & Epochs.wishes(one)
 
     # A new member with a later version cannot take the state until the others have switched, and

@@ -1,4 +1,4 @@
-"""The interface of a replicated log for a program's rules. `interface.py` is that for a runtime.
+"""The interface between a replicated log and a program's rules. A runtime uses `interface.py`.
 
 A program inherits `LogPort`, and names only the collections that are listed here. Most of them are
 aliases of the log's own collections, so the port copies no rows.
@@ -71,7 +71,7 @@ class LogPort(Program):
     snapshot_taker = order.copying  # (replica): the replica for which this tick makes a snapshot
     # (position, rows): a snapshot that replaces the state in this tick.
     new_snapshot = order.installed
-    # The version that this replica offers, if it is not the epoch's.
+    # The version that this replica offers, if it differs from the version of the epoch.
     next_version = scratch(version=str)
     dissenter = scratch(replica=Address)    # a member that has not offered this replica's version
     # A member with an older version, whose snapshots this new replica cannot take.
@@ -142,7 +142,7 @@ class RelayPort(LogPort):
 
     # --- provides
 
-    # The rows of `wanted_number` that the log has.
+    # The rows of `wanted_number` whose commands are already in the log.
     logged_number = scratch(session=Address, number=int)
 
     # --- accepts

@@ -88,7 +88,7 @@ def new_sender(sender: str, tables: Tables, session: str, to_send: set[int]) -> 
 
 
 def undecided(sender: str, logs: Sequence[str], tables: Tables, source: str) -> set[int]:
-    """Return the numbers of the kept commands of the replica `source` that its state lacks."""
+    """Return the numbers of the commands that replica `source` has kept but not yet applied."""
     ((session,),) = tables.get(sender + SESSION) or [(source,)]
     if not session:
         return set()  # an old export does not name its sender, and most commands are decided

@@ -93,10 +93,10 @@ class InRounds(Program):
     A program that reads `deliver` may derive `touched` from `entering`: the keys of a command, as a
     tuple.
 
-    If delivering them fails, the runtime finds out which commands are to blame, and inserts their
-    ranks into `skip`. The others are delivered. This happens at every replica, because all replicas
-    have delivered the same commands before. A command in `abandoned_rank` is left out in the same
-    way: see `stalls.py`.
+    If delivering the commands fails, the runtime finds out which commands are to blame, and inserts
+    their ranks into `skip`. The others are delivered. This happens at every replica, because all
+    replicas have delivered the same commands before. A command in `abandoned_rank` is left out in
+    the same way: see `stalls.py`.
     """
 
     entering = scratch(entry=Any, command=Any)      # an entry of the log, and its command

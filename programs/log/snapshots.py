@@ -1,9 +1,9 @@
-"""Snapshots: the state of a replica, for another one that is too far behind for the log.
+"""Snapshots: one replica's state, sent to a replica too far behind to catch up from the log.
 
 - A snapshot is the state of one tick, and is kept until nobody needs it. It travels in blocks of
   rows, each when the taker asks for it. So no message is large, and a broken connection costs one
   block.
-- Rows travel with marks, so that a set in a column of `Any` is still a set at the taker.
+- Sets in rows are marked for the transfer, so that a set in an `Any` column arrives as a set.
 - These rules derive and sort all rows at once. A real node only copies its tables, and derives a
   block when it is asked for: see `runtime/node/replica/snapshots.py`. Two such *copies* of the
   same state may differ in their order, so a taker never mixes them.
@@ -32,7 +32,7 @@ copy, other, replica, row, rows, slot, version = variables(
 )
 
 PATIENCE = 50
-"""A taker waits this many beats for a block. The other replicas wait as long for a taker."""
+"""A taker waits this many beats for a block. Other replicas wait equally long for a taker."""
 
 
 class Snapshots(Versions):

@@ -39,7 +39,7 @@ position, rank, ranks, reason, replica, slot, wish = variables(
 class Stalls(Repairs):
     """A command is named by the position of its round, and by its rank: see `rounds.py`.
 
-    A program that embeds this derives `stalled_command`, and does not deliver what is `left_out`.
+    A program that embeds this derives `stalled_command`, and skips the commands in `left_out`.
     """
 
     protocol(by=("the log", "a command is given up by all members or by none"))

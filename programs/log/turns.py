@@ -1,13 +1,13 @@
 """A local order: one node takes the commands that arrive there in turn. It sends no message.
 
-Two orders for the last item reach a shard in one tick, and both see that item. So the shard puts
-them into a queue, and its rules read one after the other. Commands that touch different keys share
-a tick: see `rounds.py`.
+Suppose that two purchases of the last item reach a shard in one tick. Both would see the item in
+stock. So the shard puts them into a queue, and its rules read one after the other. Commands that
+touch different keys share a tick: see `rounds.py`.
 
 - The queue is durable. A command enters it in the tick in which its message arrives, and leaves it
   in the tick in which it takes effect. So a crash loses no command, and repeats none.
-- Commands of an earlier tick come first. Those of one tick are sorted. So two nodes that get the
-  same commands in the same ticks deliver them in the same order.
+- Commands of an earlier tick come first. Commands of the same tick are sorted. So two nodes that
+  get the same commands in the same ticks deliver them in the same order.
 """
 
 from bloomish import (

@@ -6,7 +6,7 @@ A replica with an older copy of its disk has forgotten votes. It cannot know tha
   with the greatest promise and the last voted slot. The disk keeps the last mark of each start
   that a witness may still know.
 - At each beat, a replica tells its mark to the other members, the *witnesses*. A mark leaves the
-  replica only when its disk has it. So a power failure takes nothing that a witness knows.
+  replica only when its disk has it. So a power failure cannot erase a mark that a witness knows.
 - A witness replaces its mark of a replica only by a later one of the same start, or when the
   replica has checked the old one. A replica whose disk lacks that mark is *stale* for good.
 - After a start, a replica *abstains* until a majority has confirmed its disk. It waits a moment
@@ -165,8 +165,8 @@ class Witnesses(Epochs):
     last_marks(start, ballot, slot) <- (
         last_marks(start, ballot, slot) & Epochs.voting(_) & notin(other_witness(_))
     )
-    # A mark of a forgotten start counts as fitting. Only a witness whose own disk went back in time
-    # can have one.
+    # A mark from a start that this replica has forgotten is accepted. A witness can have such an
+    # old mark only if its own disk went back in time.
     fitting_mark(witness, mark) <= (
         recalled_mark(witness, mark) & forgotten_below(least) & (mark.start < least)
     )

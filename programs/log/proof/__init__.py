@@ -6,7 +6,7 @@
 - `promises.py`: a leader has heard of all earlier votes of its quorum.
 - `decisions.py`: one batch is chosen for each slot, whichever members its epoch has.
 - `positions.py`: all replicas count the rounds of the batches alike.
-- `reads.py`: a read waits for all that was decided before it began.
+- `reads.py`: a read waits for every decision that was made before it began.
 - `claims.py`: what is proved.
 
 Each row of a lemma is a violation, so a lemma is named after what never happens. The comment above

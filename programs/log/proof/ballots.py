@@ -16,7 +16,7 @@ sent = as_record(cast, Cast)
 
 
 class Replicas(Assumed):
-    """What holds of each replica by itself."""
+    """Lemmas about the state of a single replica."""
 
     # These tables begin with a row, and no rule deletes it.
     row_missing = lemma(node=Address).using("synced_row_missing")
@@ -47,7 +47,7 @@ class Replicas(Assumed):
     held(node, ballot) <= Seen.promised(node, ballot)
     held(node, ballot) <= Seen.campaign(node, ballot)
 
-    # A replica promises, or campaigns with, no ballot of an epoch that it has not reached.
+    # A replica promises a ballot, or campaigns with it, only after reaching that ballot's epoch.
     ballot_ahead = lemma(node=Address).using("row_missing unknown_members bad_epoch false_snapshot")
     ballot_ahead(node) <= (
         held(node, ballot) & Seen.configuration(node, now) & (ballot.epoch > now.epoch)
@@ -56,7 +56,7 @@ class Replicas(Assumed):
         held(node, ballot) & (ballot.epoch > 0) & notin(Seen.configuration(node, _))
     )
 
-    # A replica promises, or campaigns with, a ballot only if it is a member of that ballot's epoch.
+    # A replica promises a ballot, or campaigns with it, only as a member of that ballot's epoch.
     ballot_of_stranger = lemma(node=Address).using("unknown_members")
     ballot_of_stranger(node) <= (
         held(node, ballot) & (ballot.epoch > 0) & notin(Seen.member(ballot.epoch, node))
@@ -128,7 +128,7 @@ class Replicas(Assumed):
 
 
 class Ballots(Replicas):
-    """What holds of leaders and their proposals."""
+    """Lemmas about leaders and their proposals."""
 
     used = scratch(node=Address, ballot=Ballot)
     used(node, ballot) <= Seen.has_won(node, ballot, _, _)

@@ -60,8 +60,8 @@ class Decisions(Promises):
         & (higher > ballot) & (higher.epoch == ballot.epoch) & (other != batch)
     )
 
-    # Take the lowest later ballot that proposes another batch than a decision. Its leader would
-    # have taken that batch from a still lower such ballot, which is a contradiction.
+    # Suppose that, after a decision, some higher ballots propose a different batch. The lowest of
+    # them must have taken its batch from an even lower one of them, which is a contradiction.
     first_rival = lemma(ballot=Ballot).implied_by(
         "quorums_apart vote_ignored two_proposals never_proposed unelected"
     )
@@ -74,7 +74,8 @@ class Decisions(Promises):
         & (higher >= ballot) & (higher.epoch == ballot.epoch) & (other != batch)
     )
 
-    # Of two decisions for a slot, the later one was such a proposal, so it has the same batch.
+    # If a slot is decided twice, the later decision comes from a later proposal. So both decisions
+    # have the same batch.
     two_chosen = lemma(slot=int).implied_by("overruled never_proposed")
     two_chosen(slot) <= (
         Seen.chosen(epoch, slot, batch) & Seen.chosen(epoch, slot, other) & (batch != other)

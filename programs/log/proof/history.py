@@ -1,4 +1,4 @@
-"""What the claims about the log see, and all that they assume."""
+"""The state that the claims about the log can read, and all their assumptions."""
 
 from typing import NamedTuple
 
@@ -156,7 +156,7 @@ class Assumed(Seen):
     )
     wrong_ballot(node) <= above_calls(_, node, higher) & (as_record(higher, Ballot).leader != node)
 
-    # The first free slot is above all voted ones, and not below the first one that was asked for.
+    # The first free slot is above all voted slots, and not below the first requested slot.
     wrong_free_slot = contract(slot=int)
     wrong_free_slot(end) <= after_calls(_, first, end) & (end < first)
     wrong_free_slot(end) <= after_calls(votes, _, end) & each(slot, _, votes) & (slot >= end)

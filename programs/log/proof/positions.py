@@ -20,14 +20,13 @@ next_base, next_number, next_slot, other_base, other_number, other_slot = variab
 
 
 class Positions(Epochs):
-    """From the batches of slots to the commands of rounds."""
+    """Lemmas that link the batch of each slot with the commands of each round."""
 
     cursor = scratch(position=int, slot=int, base=int)
     cursor(1, 1, 1) <= Seen.founders(_)
     cursor(number, slot, base) <= Seen.has_moved(_, _, _, _, number, slot, base)
 
-    # A move of the cursor passes an inserted round, or else a round of the batch that is certain
-    # for its slot.
+    # The cursor moves past an inserted round, or else past a round of its slot's `certain` batch.
     bad_move = lemma(node=Address).using("uncertain_log", after="two_certain")
     bad_move(node) <= (
         Seen.has_moved(node, number, slot, base, next_number, next_slot, next_base)
@@ -134,7 +133,7 @@ class Positions(Epochs):
         Seen.has_taken(node, number, _, _, batch) & either(is_inserted(number), batch.size <= 0)
     )
 
-    # Of the cursors with one position, only one has a batch with rounds.
+    # If several cursors have the same position, only one of them is at a batch that has rounds.
     two_sources = lemma(position=int).implied_by(
         "false_source cursors_cross cursor_between two_certain"
     )

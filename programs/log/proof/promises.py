@@ -52,7 +52,7 @@ class Promises(Ballots):
     )
 
     running = scratch(node=Address, ballot=Ballot)      # a node that campaigns, and has not won yet
-    # The votes that such a node must hear of before it may count their acceptor.
+    # The votes that a `running` node must hear of before it may count their acceptor's promise.
     owed = scratch(node=Address, ballot=Ballot, acceptor=Address, slot=int, voted=Ballot)
     # A vote whose page has arrived.
     paged = scratch(node=Address, ballot=Ballot, acceptor=Address, slot=int)
@@ -148,7 +148,7 @@ class Promises(Ballots):
 
     # A vote that a member of the ballot's quorum cast in a lower ballot.
     earlier_vote = scratch(ballot=Ballot, slot=int, voted=Ballot)
-    # A batch that was proposed in the ballot of such a vote, or between that ballot and `ballot`.
+    # A batch proposed in the ballot of an `earlier_vote`, or between that ballot and `ballot`.
     inherited = scratch(ballot=Ballot, slot=int, batch=Batch, voted=Ballot)
 
     earlier_vote(ballot, slot, earlier) <= (

@@ -1,4 +1,4 @@
-"""A read waits for all that was decided before it began.
+"""A read waits for every decision that was made before it began.
 
 A read *begins* in the tick in which a replica first gets its question. A *poll* asks the members
 whether they have promised a higher ballot. Of the decisions before a read,
@@ -34,7 +34,7 @@ class Beginnings(Positions):
         & was_decided(ballot, slot)
     )
 
-    # These tables remember only what has happened.
+    # These tables record only events that have really happened.
     decision_invented = lemma(ballot=Ballot)
     decision_invented(ballot) <= (
         was_decided(ballot, slot) & notin(Seen.has_decided(_, ballot, slot, _, _, _))
@@ -70,7 +70,7 @@ class Beginnings(Positions):
 
 
 class Polls(Beginnings):
-    """From the answers to a poll to the slot at which a read is answered."""
+    """Lemmas that link the answers to a poll with the slot at which a read is answered."""
 
     # A leader polls in a ballot that it has won, and never twice with one number.
     poll_reused = lemma(node=Address).using("unelected win_forgotten")
