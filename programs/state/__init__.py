@@ -1,8 +1,8 @@
 """State that the instances of a service share: maps, locks, queues, counters and others.
 
 Each structure is a short program of its own. `Map`, `Lock`, `Queue` and `Limiter` need one order
-for their calls, so `--coordinate` puts one log before them. The other structures never wait, and
-work on each side of a network partition.
+for their calls, so `--coordinate` sends these calls through one log. The other structures never
+wait, and work on each side of a network partition.
 """
 
 from bloomish import Cluster, Program, const, use
@@ -32,7 +32,7 @@ class QuickPuts(Program):
 
     A subclass of `State` lacks this by default, because its rules may read `map.change`, and would
     then miss those puts. If they do not, write `class Shop(QuickPuts, State)`.
-    Clients look for the constant `unextended`.
+    Clients use `map.put_item` only if the program has the constant `unextended`.
     """
 
     unextended = const(yes=bool)

@@ -1,13 +1,13 @@
-"""Barriers: questions that wait together share one place in a log.
+"""Barriers: reads (*questions*) that wait at the same time share one entry of a log.
 
 A question must see everything that was acknowledged before it was asked. So a replica sends a
 *mark*, a command that does nothing, through the log. When the mark comes back, the replica has
 applied all those earlier writes. Then its own copy answers all questions that were waiting when the
 mark left. Later questions wait for the next mark.
 
-A program that embeds `Barrier` derives `ask`, and answers what is in `ready`. It sends each tag of
-`sent` through the log, and derives `back` when the tag returns. A mark can get lost if the replica
-takes the state from another one instead of the log. So it is sent again after a while.
+A program that embeds `Barrier` derives `ask`, and answers the questions in `ready`. It sends each
+tag of `sent` through the log, and derives `back` when the tag returns. A mark can get lost if the
+replica takes the state from another one instead of the log. So it is sent again after a while.
 
 Source: Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 6.4, for reads that share
 the cost of one round.

@@ -1,8 +1,8 @@
 """Deadlines: the replicas agree through the log on when a deadline has passed.
 
 A command carries its deadline, which the replica that took the request has computed. Each replica
-compares the deadlines with its own clock, and says in the log what is due. So all replicas stay
-equal, whatever their clocks say. A wrong clock only makes things happen early or late.
+compares the deadlines with its own clock, and logs which deadlines have passed. So all replicas
+stay equal, whatever their clocks say. A wrong clock only makes things happen early or late.
 """
 
 from typing import Any as Expression
@@ -19,7 +19,7 @@ GRAIN = 0.125
 
 
 def rounded_up(time: Expression) -> Expression:
-    """Return the deadline for a time."""
+    """Return the time rounded up to a multiple of `GRAIN`."""
     return (time // GRAIN + 1) * GRAIN
 
 

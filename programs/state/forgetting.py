@@ -1,6 +1,7 @@
 """A shared table that forgets a deleted row when all members have seen the deletion.
 
-A deleted row is a *tombstone*: a value that is greater than those that it deletes. Each value has a
+A deleted row is a *tombstone*: a value that is greater than the values that it replaces. Each value
+has a
 *stamp*, which grows with it. As in `shared.py`, no read and no write waits for another replica.
 
 - The first member asks all members to store a tombstone. When all have answered, and all of them
@@ -46,7 +47,7 @@ class Shared(Doubt):
 
     replicas = scratch(node=Address)
     dead = scratch(key=Any, stamp=float, grave=Any)
-    # A value that has arrived; a tombstone made from `grave` would delete it.
+    # A value from another replica. `grave` is the data for a tombstone that would delete it.
     told = scratch(key=Any, stamp=float, writer=Address, grave=Any)
     written = scratch(key=Any, stamp=float)
     bury = scratch(key=Any, grave=Any)
@@ -89,7 +90,7 @@ class Shared(Doubt):
     horizon(stamp) <= greeted(_, _, _, stamp)
     missed(node, stamp) <= warn(_, node, stamp)
 
-    # --- the keys that replicas have written while they were no members
+    # --- the keys that replicas have written while they were not members
 
     wrote = channel(to=Address, node=Address, key=Any, durable=True)
     outside = table(key=Any, node=Address, durable=True)

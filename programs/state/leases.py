@@ -1,9 +1,9 @@
-"""Leases: what a client holds ends when the client is silent for too long.
+"""Leases: a client loses its lock or job when it is silent for too long.
 
 Clocks of different machines are never compared. Each replica measures how long it has known a
-renewal, with its own timer. When that is longer than the lease, it says so in the log. If a new
-renewal comes before that in the log, the lease goes on. The client measures from the moment before
-it asked for the renewal. So the client is the first to know that its lease has ended.
+renewal, with its own timer. When that time exceeds the lease, the replica logs an expiry. If a new
+renewal reaches the log first, the lease goes on. The client measures from the moment before it
+asked for the renewal. So the client is the first to know that its lease has ended.
 
 A program that embeds `Leases` derives `live`, and sends each row of `lapsed` through the log. When
 that row is delivered, the program ends the lease, unless it has been renewed meanwhile.

@@ -8,7 +8,7 @@ The program gets the tables of the service, and an input for each operation, wit
 A call is sent to all replicas, and each runs it on its own tables.  So `bloomish check` flags the
 answers, and `--coordinate` gives the calls of all services in the program one log.
 
-This costs less than a service that runs alone, and does less:
+A service inside a program is cheaper than one that runs alone, but has fewer features:
 
 - Every call is ordered.  Its id is its `request`, and no answer is remembered.
 - `now()` is the clock of the replica that got the call.  Only a rule that reads the call has it.
@@ -48,8 +48,8 @@ REFUSAL, REPLICAS = "calls.refusal", ir.Atom("replicas", (NODE,))
 class replicate:
     """Declare a service in the class body of a program.  The methods declare outputs.
 
-    `mark` is a call that changes nothing.  With it, queries share one place in the log, as in
-    `barrier.py`.  Otherwise each query has its own.
+    `mark` is a call that changes nothing.  If it is given, waiting queries share one log entry, as
+    in `barrier.py`.  Otherwise each query has its own entry.
     """
 
     def __init__(self, service: type[Service], mark: Atom | None = None) -> None:
@@ -120,7 +120,7 @@ class replicate:
         return result
 
     def watch(self, query: Operation) -> Collection:
-        """Return a view with the arguments and the answer of all calls that a query could get.
+        """Return a view with all possible arguments of a query, each with its answer.
 
         If the query's first parameter is named `call`, it is the id of another call, and the view
         gives that call its answer.
@@ -208,7 +208,7 @@ class replicate:
         return any(mentions(rule, ir.Now) for rule in reading)
 
     def _call(self, name: str, node: ir.Expr, args: Sequence[ir.Expr] = ()) -> ir.Atom:
-        """Return an atom that matches, at any replica, the calls that `node` got from clients."""
+        """Return an atom for the calls that clients sent to `node`.  It matches at any replica."""
         stamp = (STAMP,) if self._is_stamped(name) else ()
         args = args or [WILD for _ in self._collections[name].columns]
         return ir.Atom(f"calls.{name}", (WILD, node, ID_, *stamp, *args))

@@ -1,4 +1,4 @@
-"""Sets from which a replica removes only what it has seen.
+"""Observed-remove sets: a removal cancels only the additions that its replica has seen.
 
 Each replica numbers its additions of an item in ascending order, with the time in microseconds if
 that is high enough. A replica that removes the item notes the numbers that it has seen. If somebody

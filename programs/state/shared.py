@@ -1,8 +1,7 @@
 """A table that all replicas share, and in which the greatest value of each key wins.
 
 No replica waits for another one. A row that is new to a replica goes to all others, and none of
-these messages gets lost. If a replica starts without its disk, the others send it all that they
-have.
+these messages gets lost. If a replica starts without its disk, the others send it all their rows.
 
 A program that embeds `Shared` says what its keys are, and which lattices its values are. It inserts
 into `rows`. Nobody deletes rows. Without a lattice, replicas could keep different values for a key,
@@ -46,10 +45,10 @@ class Doubt(Program):
 
 
 class Disk(Doubt):
-    """Names this replica with its disk.
+    """Gives this replica a name that also identifies its disk.
 
-    An older copy of the disk has forgotten some of what it wrote under that name. So while the disk
-    is in doubt, the replica uses a new name, which lasts until its next start.
+    An older copy of the disk lacks some of the writes that were made under that name. So while the
+    disk is in doubt, the replica uses a new name, which lasts until its next start.
     """
 
     disk = table(since=float, durable=True)
