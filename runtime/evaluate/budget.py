@@ -18,7 +18,7 @@ from bloomish.ir.service import BUDGET, METERED, SERVING
 
 
 class Budget(NamedTuple):
-    """The collections in `metered` may hold `values` values, plus as many as `tables` hold.
+    """The `metered` collections may hold `values` values, plus the number of values in `tables`.
 
     A row counts as at least two values.  Each match of an aggregate counts as three.
     """

@@ -3,8 +3,8 @@
 A long value occurs in the changes of many tables: a log stores it as a vote, as an entry and as a
 row, and later removes each of these.  So the engine packs a *reference* with a serial number in its
 place. *Joined* changes are the changes of several tables in one byte string.  They begin with the
-*definitions* of their serial numbers, unless the journal already has those.  A long value is bytes,
-a text, or a packed tuple without references, such as a batch of commands.
+*definitions* of their serial numbers, unless the journal already has these definitions.  A long
+value is bytes, a text, or a packed tuple without references, such as a batch of commands.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class Place(NamedTuple):
 
 
 class LongValues:
-    """The long values that some joined changes define.
+    """The long values whose definitions were read from joined changes.
 
     Each is unpacked only when it is looked up.
     """

@@ -33,8 +33,9 @@ FRAME_MAXIMUM = 16 * MIB
 """Larger frames are refused.  A single row may need a frame above FRAME_LIMIT."""
 FRAME_VERSION = 1
 RECENT = 3.0
-"""The seconds for which a failed search for due rows is remembered.  The leader soon repeats the
-search.
+"""A failed search for due rows is remembered for this many seconds.
+
+The leader soon repeats the search.
 """
 
 
@@ -171,7 +172,7 @@ class Received:
 
 @dataclass(frozen=True, slots=True)
 class Held:
-    """Describes rows that another evaluator holds: those of `collection` at its next tick.
+    """Refers to the rows that `collection` has in another evaluator at its next tick.
 
     For each column, `places` gives the column of that collection that fills it.  Where it gives
     None, the value comes from `constants`.
@@ -244,7 +245,7 @@ class Evaluator(Protocol):
     def resend(self) -> int:
         """Queue all standing sends again.  Return how many rows they are.
 
-        Those on durable channels are left out, because such a channel repeats its rows itself.
+        Sends on durable channels are left out, because such a channel repeats its rows itself.
         """
 
     def resend_stood(self) -> tuple[int, int]:
@@ -262,13 +263,13 @@ class Evaluator(Protocol):
         """Free the rows of all other collections.  No tick may follow."""
 
     def save_memory(self, thrift: int, at_once: bool) -> None:
-        """From now on, free unused values once their size is `2 ** -thrift` of the used ones.
+        """From now on, free unused values at `2 ** -thrift` times the size of the used values.
 
         With `at_once`, also free all unused values before the next series of ticks.
         """
 
     def unbuilt_indexes(self) -> int:
-        """Return about how many bytes the indexes need that rules build at their first use."""
+        """Estimate the bytes of the indexes that are not built yet, and will be at first use."""
 
     def hide(self, outputs: Set[str]) -> None:
         """From now on, let ticks report only that these outputs have changed, without rows."""

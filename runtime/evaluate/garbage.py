@@ -16,7 +16,7 @@ def collect_regularly() -> None:
 
     Python collects after some number of new objects, and the command line raises that number.  But
     a closed TLS connection is a few objects in a cycle, with buffers of half a megabyte.  A process
-    that makes little else would keep hundreds of them.
+    that allocates few other objects would keep hundreds of these buffers.
     """
 
     def collect() -> None:

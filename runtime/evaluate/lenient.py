@@ -1,7 +1,7 @@
 """Finds the *lenient* rules, which skip a match that they cannot compute instead of failing.
 
 These are the rules with which the leader looks for due rows, so one bad row does not stop a timer.
-Under `notin` or an aggregate, a missing match could make a row due that is not.  So the rules there
+Under `notin` or an aggregate, a missing match could wrongly make a row due.  So the rules there
 are not lenient, and fail the whole search.
 """
 

@@ -47,7 +47,7 @@ class Cause(Enum):
 
 @dataclass(frozen=True)
 class Fault:
-    """A call of a function that this machine has not finished."""
+    """A function call that this machine could not finish."""
 
     name: str
     args: tuple[Any, ...]
@@ -149,7 +149,7 @@ class FunctionWatch:
         return next((one.cause for one in self.faults if one.message in message), None)
 
     def let_run(self) -> None:
-        """Interrupt nothing more in this tick, and forget what was interrupted."""
+        """Stop interrupting for the rest of this tick, and forget the earlier interruptions."""
         self.interrupts = False
         self.faults = [one for one in self.faults if one.cause is Cause.ERROR]
 
@@ -163,11 +163,11 @@ class Unfinished(Exception):
 
 
 WATCH: ContextVar[FunctionWatch | None] = ContextVar("watch", default=None)
-"""The watch of the replica whose tick runs."""
+"""The `FunctionWatch` of the replica that is running a tick."""
 
 
 def _mark(name: str, args: tuple[Any, ...]) -> int:
-    """Return a number for a call that is the same in the next process, and is not 0.
+    """Return a nonzero hash of a call.  The hash stays the same after a restart.
 
     For a tuple or a set, only its length counts.  That is quick, and the order of a set differs
     between processes.

@@ -1,7 +1,7 @@
 """Makes the engine, which is written in Rust, an `Evaluator`.
 
 The engine runs the plan of a program (`runtime/evaluate/plan`).  Everything that happens for every
-row or tick is in Rust.  The engine calls back into Python only for what is rare: to convert
+row or tick is in Rust.  The engine calls back into Python only for rare tasks: to convert
 values, to read unusual frames, and to write error messages.  These calls use the code of the
 reference evaluator, so both evaluators accept the same rows and report the same errors.
 """
@@ -162,7 +162,7 @@ class NativeEvaluator:
         self.engine.wake_after(waking)
 
     def select(self, selections: Sequence[Selection], work: int = 0) -> list[Iterator[list[Row]]]:
-        """Return the steps of each selection, or raise TooBig."""
+        """For each selection, return an iterator over batches of its rows, or raise TooBig."""
         selecting = NativeSelections(self.engine, work or WORK)
         return [*map(selecting.steps, selections)]
 

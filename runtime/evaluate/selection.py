@@ -28,13 +28,13 @@ AMONG = "in"
 SIZE = "#"
 """A prefix: `#name` is a collection with one row, which holds the number of rows of `name`."""
 WORK = 32_000_000
-"""The most work that a node does at once to copy the rows of a request.
+"""The limit on the work that a node does in one go to copy the rows of a request.
 
 Looking at a row costs the number of its columns (at most 8) plus the number of tests.  Copying a
 value costs 4.
 """
 LIMIT = 10_000
-"""The greatest limit that a node applies.  A client applies greater ones itself."""
+"""The greatest `limit` of a selection that a node applies.  The client applies a greater one."""
 STEP = 0.002
 """About how many seconds one step of a selection takes in the engine."""
 STEP_ROWS = 500

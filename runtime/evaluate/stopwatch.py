@@ -45,9 +45,9 @@ class Stopwatch:
         self._has_interrupted = False
         self._watcher: threading.Thread | None = None
         self.why_to_end: Callable[[int, float], str] = lambda rule, seconds: ""
-        """The engine asks this during a long join that belongs to no call.  "" lets it go on."""
+        """The engine calls this in a long join outside any call.  Return "" to let it go on."""
         self.spare_memory: Callable[[], int | None] = lambda: None
-        """The engine asks this if the ordered calls of a tick need many bytes.  None allows all."""
+        """The engine calls this if a tick's ordered calls need much memory.  None is no limit."""
 
     def enforce(self, limits: Callable[[str], float]) -> None:
         """Set the time limits: `limits` maps a call's id to its seconds.  "" means any call."""

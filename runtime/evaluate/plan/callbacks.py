@@ -1,7 +1,8 @@
 """The Python functions that the engine calls, by number.
 
-The reference evaluator's compiler makes these functions, so both evaluators compute the same.  A
-plan has only recipes for them.  So pickle can write it, and another process can use it.
+The reference evaluator's compiler makes these functions, so both evaluators get the same results.
+A plan stores only recipes for making the functions.  So a plan can be pickled, and another process
+can use it.
 """
 
 from __future__ import annotations

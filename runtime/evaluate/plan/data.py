@@ -153,7 +153,7 @@ class RulePlan:
 
     name: str
     head: int
-    each_tick: bool  # if false, the rule runs only for changes of what it reads
+    each_tick: bool  # if false, the rule runs only when a relation in its body changes
     registers: int
     names: dict[int, str]  # the variable in each register, for printed plans
     args: list[HeadValue]
@@ -280,7 +280,7 @@ class FactsPlan:
 
 @dataclass
 class BudgetPlan:
-    """What the metered relations may hold: see `runtime/evaluate/budget.py`."""
+    """The limit on the size of the metered relations: see `runtime/evaluate/budget.py`."""
 
     values: int = 0
     tables: list[int] = field(default_factory=list)

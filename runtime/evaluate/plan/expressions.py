@@ -122,7 +122,7 @@ class Compiler:
                 assert_never(expr)
 
     def _form(self, expr: ir.Expr) -> ir.Type | None:
-        """Return a type that the value certainly has, so that its items need no check; or None."""
+        """Return the type that the value certainly has, or None.  Its items then need no check."""
         if isinstance(expr, ir.Var) and expr in self._stored:
             return self._types[expr.name]
         return expr.type if isinstance(expr, ir.Field) else None

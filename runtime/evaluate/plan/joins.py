@@ -269,7 +269,7 @@ class _Steps:
         self._atom_step("rows", place, relation, ordered, lookup, binds, equal, in_order)
 
     def _order(self, atom: ir.Atom, spec: RelationPlan, known: dict[int, Data]) -> Order | None:
-        """Return how to read an atom in sorted order, if it asks for that, and it saves rows."""
+        """Return how to read an atom in sorted order, if requested and if fewer rows are read."""
         planned, advice = self._planned, atom.order
         if advice is None or spec.ephemeral or not planned.rule.each_tick:
             return None

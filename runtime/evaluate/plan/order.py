@@ -1,8 +1,8 @@
 """The order in which a plan joins: which literal should run next, among those that can.
 
 Atoms without variables come first, because they are tested only once.  Then come assignments,
-atoms with known columns, `each`, and all other atoms.  An `each` goes before an atom whose key it
-completes, because that atom may have many rows with a part of the key.
+atoms with known columns, `each`, and all other atoms.  If an `each` binds the rest of an atom's
+key, it goes before that atom, because a partial key may match many rows.
 
 Rows are looked up by any value that is known, even a computed one.  If that computation fails, the
 failure counts only if every other literal matches.  To find that out, the engine scans instead, for
@@ -19,7 +19,7 @@ from bloomish.runtime.evaluate.plan.expressions import equals_exactly
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
 
 _BEFORE_PARTIAL_KEYS = (2, True)
-"""A rank below that of every atom that is found by its key, and above that of all other atoms."""
+"""This rank is worse than a lookup by the whole key, and better than any other atom."""
 
 
 def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, ...]:
@@ -84,7 +84,7 @@ def _is_guard(planned: PlannedRule, atom: ir.Atom) -> bool:
 
 
 def _completes_a_key(planned: PlannedRule, each: ir.Each, bound: Names) -> bool:
-    """Return whether the elements of `each` complete a key of which only a part is known so far."""
+    """Return whether the elements of `each` bind the rest of an atom's partly known key."""
     for atom, relation in planned.rule.body:
         if is_positive(atom) and not planned.relations[relation].ephemeral:
             key = set(range(planned.relations[relation].key))

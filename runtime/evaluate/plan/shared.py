@@ -68,8 +68,8 @@ class SharedPlans:
         return planned
 
     def _shared(self, program: ir.Program, externals: Externals) -> _Shared:
-        # Skip the cache on disk: the plan holds the lattices' bottoms, which its key does not
-        # cover.
+        # Skip the cache on disk: the plan holds the bottom values of the user's lattices, and the
+        # cache key does not cover them.
         if program.lattices:
             return self._read(program, externals, "")
         rosters = str(sorted(self._rosters.items()))

@@ -68,7 +68,7 @@ TESTING = (*COMPARISONS, "and", "or")
 
 
 def computes(rule: ir.Rule) -> bool:
-    """Return whether a rule can make values that are in none of the rows that it reads."""
+    """Return whether a rule can compute new values, which do not occur in the rows it reads."""
     return any(
         not isinstance(part, (*LEAVES, ir.Here))
         and not (isinstance(part, ir.Binary) and part.op in TESTING)
@@ -606,7 +606,7 @@ class TickRun:
     # ----------------------------------------------------- 3. the next tick
 
     def _derived(self, op: ir.Operator) -> Iterator[tuple[ir.Rule, list[Row]]]:
-        """Yield the rules with an operator that derive rows, and these rows."""
+        """Yield each rule with the operator `op` that derives rows, together with its rows."""
         for rule, rows in self._fire(self._node._last_rules.get(op, ())):
             if rule.name in self._node._ephemeral:
                 self._stirred.add(rule.head)
@@ -666,7 +666,7 @@ class TickRun:
         return tuple({identity(row): row for group in rows for row in group}.values())
 
     def _again(self, tables: dict[str, Relation], staged: dict[str, Staged]) -> bool:
-        """Return whether the next tick would start with other rows than this one."""
+        """Return whether the next tick would start with different rows than this tick did."""
         if any(self._db[name].rows for name in self._node._waking):
             return True
         if any(any(difference(tables[name], self._db[name])) for name in tables):
@@ -689,7 +689,7 @@ class TickRun:
     def _sends(self) -> tuple[dict[str, Relation], list[tuple[str, Row]]]:
         """Return the sends that are still derived, and the rows to send now.
 
-        Events are sent at each tick, the others when they are new.
+        Events are sent at each tick.  Other rows are sent only when they are new.
         """
         schemas = self._node._schemas
         standing: dict[str, Relation] = {}

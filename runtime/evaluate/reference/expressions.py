@@ -375,7 +375,7 @@ def is_number(value: Any) -> bool:
 
 
 def whole(value: int) -> int:
-    """Return an int if it fits into 64 bits; raise Failure."""
+    """Return the int if it fits into 64 bits.  Otherwise raise Failure."""
     if INT_MIN <= value <= INT_MAX:
         return value
     raise Failure(f"int overflow: {value} does not fit 64 bits")

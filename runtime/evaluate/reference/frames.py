@@ -1,4 +1,4 @@
-"""Frames, in which nodes send each other rows, written and read with the msgpack package.
+"""Writes and reads frames with the msgpack package.  Nodes send each other rows in frames.
 
 A frame is the MessagePack array [1, sender, {wire name: [row, ...], ...}].  Channels and rows are
 sorted.  A set is a sorted array, a map an array of [key, value], and a bottom is nil.
@@ -29,7 +29,7 @@ class _Map:
 
 
 class _Extension:
-    """A MessagePack extension, that is not a value of the language."""
+    """A MessagePack extension that is not a value of the language."""
 
     def __init__(self, code: int) -> None:
         self.code = code

@@ -1,7 +1,7 @@
 """The matches of a rule's body: which rows and elements agree.
 
 `BodyPlan` puts the literals into an order and runs them as steps.  Each step takes the matches so
-far, and returns those that agree with one more literal.
+far, and returns the matches that also satisfy one more literal.
 """
 
 from __future__ import annotations
@@ -125,7 +125,7 @@ class BodyPlan:
     def _may_bind(self, name: str, expr: ir.Expr) -> bool:
         """Return whether an assignment may run before the literals that range over its variable.
 
-        In the quick order it may if both sides have the same plain type, because `==` then means
+        The quick order allows that if both sides have the same plain type, because `==` then means
         identical values.
         """
         if name not in self._ranged:

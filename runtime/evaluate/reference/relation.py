@@ -106,7 +106,7 @@ class Relation:
         """Relations with the same version hold the same rows."""
         self._shared = False
         self._indexes: dict[object, Any] = {}
-        """What was computed from the rows: indexes, and the sorted rows."""
+        """A cache of the indexes, and of the sorted rows."""
         for row in rows:
             self.insert(row)
 

@@ -71,7 +71,7 @@ class RuleEvaluator:
         waited = (a.collection for a in self._atoms if not a.negated and a.at is None)
         events = (name for name in waited if not schemas[name].persists)
         self.event = next(events, "")
-        """A collection without which the rule derives nothing, and which is often empty."""
+        """A non-persistent collection in the body.  If it is empty, the rule derives nothing."""
         self._moment = expressions.moment if mentions(rule, *MOMENTARY) else None
         self._last: tuple[object, list[Row]] = None, []
 
@@ -197,7 +197,7 @@ class RuleEvaluator:
             raise self.failed(str(failure), plan, match) from failure
 
     def _ranks(self, rows: Sequence[list[Any]]) -> dict[int, Callable[[list[Any]], int]]:
-        """Return for each `index(v, per=g)` the function from a row's values to the rank of its v.
+        """For each `index(v, per=g)`, return a function that maps a row to the rank of its `v`.
 
         Without `per`, all rows have the same g, None.
         """
