@@ -9,7 +9,7 @@ use std::alloc::{GlobalAlloc, Layout, System};
 /// A block of at least this many bytes comes from the system's allocator.
 const LARGE: usize = 1 << 18;
 
-/// Ask Linux for huge pages if a block is very large. Then a lookup in it waits less for memory.
+/// Ask Linux for huge pages if a block is very large. Huge pages make lookups in it faster.
 fn in_huge_pages(block: *mut u8, size: usize) -> *mut u8 {
     #[cfg(target_os = "linux")]
     if size >= 16 * LARGE && !block.is_null() {

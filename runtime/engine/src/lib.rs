@@ -20,8 +20,8 @@
 //! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/tables.py` |
 //! | read a store | `store/pages.rs` | `sqlite3` |
 //!
-//! Python also takes over what is unusual: a question that comes again or does not fit its columns,
-//! and a set or a Decimal on its way to SQLite.
+//! Python also handles the unusual cases: a question that is repeated or does not fit its columns,
+//! and a set or a Decimal that is written to SQLite.
 
 mod allocator;
 

@@ -34,8 +34,8 @@ struct Search<'s> {
     seen: Seen,
     /// Rows from this id on are not seen.
     cap: u32,
-    /// Set if the search may stop at the first row of each match: no other row exists, or no other
-    /// row is needed.
+    /// Set if one row is enough for each partial match, because no second row can exist or is
+    /// needed.
     single: bool,
 }
 
@@ -53,7 +53,7 @@ impl Search<'_> {
             }
     }
 
-    /// Does the row have the values that the atom asks for, besides those of the lookup?
+    /// Does the row match the atom in the columns that the lookup has not already compared?
     #[inline(always)]
     fn passes(&self, regs: Registers, id: u32) -> bool {
         let value = |column: u16| self.relation.row(id)[usize::from(column)];

@@ -41,7 +41,7 @@ impl Index<u16> for Registers<'_> {
 }
 
 pub struct Batch<'b> {
-    /// A column for each register. The columns after them are room for later batches.
+    /// A column for each register. Further columns are spare room for later batches.
     pub columns: &'b mut [Column],
     /// The lanes whose matches have passed all steps so far.
     pub lanes: Lanes,
@@ -82,8 +82,8 @@ impl Batch<'_> {
         Batch { columns: self.columns, lanes, trail: self.trail }
     }
 
-    /// Return a new batch with a lane for each result of a step. It gets the `carried` registers
-    /// of the match that the result belongs to. `width` is the number of registers.
+    /// Return a new batch with a lane for each result of a step. Each lane gets a copy of the
+    /// `carried` registers of the match that led to its result. `width` is the number of registers.
     pub fn spread<'n>(&'n mut self, width: usize, carried: &[u16], trail: &'n Trail) -> Batch<'n> {
         let (old, new) = self.columns.split_at_mut(width);
         for &reg in carried {

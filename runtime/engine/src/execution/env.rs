@@ -56,7 +56,7 @@ pub struct Env<'a> {
     /// A cache of the last conversion: a value, a type of the plan, and the converted value. Many
     /// matches of a rule read fields of the same argument of a call.
     pub last_fitted: ((Word, *const Type), Option<Word>),
-    /// How many values this tick has derived, and how many it may derive on an empty node.
+    /// How many values this tick has derived. `allowed` is the limit for a node that holds no rows.
     pub derived: usize,
     pub allowed: usize,
     /// How many of the derived values count towards the budget of a service's calls.
@@ -119,8 +119,8 @@ impl Env<'_> {
         unsafe { self.gil.worked(work) };
     }
 
-    /// Count a string or a tuple that `+` is about to make towards the limit of the tick, if it has
-    /// more than `LONG` bytes.
+    /// Called before `+` makes a string or a tuple. If the result has more than `LONG` bytes, count
+    /// it towards the limit of the tick.
     pub fn spend(&mut self, bytes: usize) -> Result<(), String> {
         if bytes > LONG {
             self.derived += bytes / size_of::<Word>();
@@ -171,8 +171,8 @@ impl Env<'_> {
         from_python(self.interner, &value)
     }
 
-    /// Add the time since the clock was last read to a call. Return the call's record if it has now
-    /// exceeded its time limit.
+    /// Charge a call with the time since the last clock reading. Return the call's record if it has
+    /// now exceeded its time limit.
     pub fn charge(&mut self, call: Word, rule: usize) -> Option<&Overdue> {
         let (gil, interner, stopwatch) = (self.gil, &*self.interner, &self.externals.stopwatch);
         let ask = |what| {
@@ -251,7 +251,7 @@ impl Env<'_> {
         Ok(self.interner.float(value))
     }
 
-    /// Apply an operator to values that the engine cannot compute with itself.
+    /// Let Python apply an operator, for operands that the engine does not handle.
     pub fn python_arithmetic(&mut self, op: Arith, a: Word, b: Word) -> Result<Word, String> {
         if let Some((_, result)) = self.last_computed.filter(|last| last.0 == (op, a, b)) {
             return Ok(result);

@@ -296,7 +296,8 @@ fn scalars(env: &mut Env, op: Arith, a: Word, b: Word) -> Eval {
     }
 }
 
-/// A float holds every int up to this one exactly, so their quotient is rounded only once.
+/// Every int up to this limit is exact as a float. So the quotient of two such ints is rounded only
+/// once.
 const EXACT: i64 = 1 << 53;
 
 fn ints(env: &mut Env, op: Arith, x: i64, y: i64) -> Eval {

@@ -1,8 +1,9 @@
 //! Runs one join plan: each step takes a batch of partial matches, extends or filters them, and
 //! passes them on.
 //!
-//! A plan runs in one of several modes (`Mode`): to find what can be derived now, to find what may
-//! have depended on removed rows, or to test whether one given row can be derived.
+//! A plan runs in one of several modes (`Mode`): to find the rows that can be derived now, to find
+//! the rows that may have depended on removed rows, or to test whether one given row can be
+//! derived.
 //!
 //! A condition that cannot be computed fails the tick only if all other literals match. So the
 //! result never depends on the order of the literals.
@@ -52,7 +53,7 @@ pub enum Mode {
     /// present, and a negated atom sees only rows that were there throughout the tick.
     Lost,
     /// Find each match that came or went exactly once. Literals left of the driver see the current
-    /// rows, and those right of it see the rows at the start of the tick.
+    /// rows, and literals right of it see the rows at the start of the tick.
     Between,
 }
 
@@ -124,7 +125,8 @@ pub struct Exec<'a, 'e> {
     pub relations: &'a [Relation],
     pub env: &'a mut Env<'e>,
     pub out: &'a mut Vec<Word>,
-    /// Why a computation has failed, while the run tests the other literals for that match alone.
+    /// The error of a failed computation. It is held back while the run tests the other literals
+    /// for that one match.
     pending: Option<String>,
     /// The registers that have no value because of that failure.
     unknown: Vec<u16>,
@@ -460,7 +462,7 @@ impl Exec<'_, '_> {
 
     // -------------------------------------------------------------- failures
 
-    /// Continue with one match after a failed computation, which should have set `binds`. The
+    /// Continue with one match after a computation has failed to set the registers in `binds`. The
     /// failure counts only if all other literals match.
     #[cold]
     fn postpone(&mut self, at: usize, message: String, binds: &[u16], batch: Batch) -> Run<()> {
@@ -550,12 +552,13 @@ impl Exec<'_, '_> {
         Err(Box::new(Fail { origins, rows, message: message.into() }))
     }
 
-    /// Return literal, relation and id of each row of a match so far, in the order of the literals.
+    /// Return (literal, relation, row id) for each row of a partial match, in the order of the
+    /// literals.
     fn matched(&self, batch: &Batch, lane: usize) -> Vec<(u16, usize, u32)> {
         let mut rows = Vec::new();
         batch.trail.inspect(|trail| trail.follow(lane, &mut rows));
         for step in self.job.steps.iter() {
-            // `trail` does not record the row of a relation that has only one.
+            // If a relation has only one row, `trail` does not record that row.
             let Step::Rows(atom) = step else { continue };
             if rows.iter().all(|(other, _)| other.literal != atom.literal) {
                 rows.extend(self.relations[atom.relation].lone().map(|id| (atom, id)));

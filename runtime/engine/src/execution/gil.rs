@@ -1,8 +1,8 @@
 //! Lets the other threads of the process run Python during a long tick.
 //!
 //! A short tick keeps the interpreter lock, because getting it back can take milliseconds. A tick
-//! releases the lock when it has worked for a while without Python, and takes it again for Python.
-//! The native loop releases it from the start.
+//! releases the lock when it has worked for a while without Python, and takes it again when it
+//! needs Python. The native loop releases it from the start.
 
 use pyo3::ffi::{PyEval_RestoreThread, PyEval_SaveThread, PyThreadState};
 use pyo3::prelude::*;

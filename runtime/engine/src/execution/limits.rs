@@ -38,10 +38,11 @@ impl Limits {
 /// The calls of a tick may always use this many bytes. Beyond that, the engine asks Python how much
 /// memory is free.
 const FREE: usize = 16 << 20;
-/// The views count only for calls that need more bytes themselves. A smaller call may have been
-/// answered before it entered the log, so it must not fail on a guess.
+/// The estimated memory of views is charged only if the calls themselves need more than this many
+/// bytes. A smaller call may have been answered before it entered the log, so it must not fail on a
+/// guess.
 const SMALL: usize = 1 << 20;
-/// A row that a view loses takes so many bytes until the tick is over.
+/// A row that is removed from a view occupies this many bytes until the tick is over.
 const LOST: usize = 32;
 /// The bytes of a row in an index, and in each of its orders.
 const INDEXED: usize = 32;
@@ -98,8 +99,8 @@ impl Role {
     }
 }
 
-/// A table, and the views that follow it. They change in the tick after a write. No call can fail
-/// in that tick, so their need is estimated together with the write.
+/// A table, and the views that depend on it. The views change in the tick after a write, when the
+/// call can no longer fail. So their memory is estimated at the time of the write.
 pub struct Followers {
     table: usize,
     views: Vec<usize>,
@@ -119,7 +120,7 @@ impl Followers {
         Followers { table, views }
     }
 
-    /// Return about how many bytes the views need if so many rows of the table come or go.
+    /// Return about how many bytes the views need if the table gains or loses `rows` rows.
     ///
     /// For each of these rows, each view may gain a row, and lose its average share of rows.
     pub fn bytes(&self, relations: &[Relation], rows: usize) -> usize {
@@ -129,7 +130,7 @@ impl Followers {
     }
 }
 
-/// Return about how many bytes the indexes need that rules will build when they first read them.
+/// Estimate the bytes of the indexes that are not built yet. A rule builds an index at first use.
 pub fn unbuilt_indexes(plan: &Plan, relations: &[Relation]) -> usize {
     let mut missing = HashSet::new();
     for rule in &plan.rules {
@@ -159,7 +160,7 @@ pub struct Memory {
     pub role: Role,
     /// The bytes that the calls of this tick need so far.
     pub needed: usize,
-    /// The bytes that views will need for their writes.
+    /// The bytes that views will need to follow the writes of these calls.
     pub for_views: usize,
     /// The bytes that the replica can spare; `None` until Python has been asked.
     spare: Option<u64>,

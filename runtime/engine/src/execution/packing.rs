@@ -1,5 +1,5 @@
 //! Native versions of `edited_rows` and of the functions in `programs/log/packing.py`. The Python
-//! versions say what they mean.
+//! versions define the results.
 
 use crate::execution::turns::{size_of, LARGEST};
 use crate::values::interner::Interner;

@@ -10,7 +10,7 @@ use std::time::Instant;
 
 /// After this many matches or scanned rows, a run looks at the clock.
 const WORK: usize = 1 << 12;
-/// The same interval for a run that belongs to no call. Few runs do that much work.
+/// Like `WORK`, but for a run that belongs to no call. Few runs do that much work.
 const LONG_WORK: usize = 1 << 22;
 /// Python is asked for the limit of a call when the call has taken this many seconds.
 const BRIEF: f64 = 0.01;
@@ -58,8 +58,8 @@ impl Stopwatch {
         self.work >= WORK
     }
 
-    /// Add the time since the clock was last read to a call. Return whether the call has exceeded
-    /// its limit.
+    /// Charge a call with the time since the last clock reading. Return whether the call has
+    /// exceeded its limit.
     pub fn charge(&mut self, call: Word, limit: impl FnOnce() -> f64) -> bool {
         let now = Instant::now();
         let elapsed = now - self.last.replace(now).unwrap_or(now);

@@ -1,6 +1,6 @@
 //! Arranges the commands of a log in turns, as the function `batched` of `programs/log/rounds.py` does.
 //!
-//! That function says what the result means. This version is faster, because it makes no Python
+//! That function defines the result. This version is faster, because it makes no Python
 //! objects.
 
 use crate::values::interner::Interner;

@@ -24,13 +24,14 @@ const KEPT_BUFFERS: usize = 4;
 const CHANGED: u8 = 1;
 const USED: u8 = 2;
 
-/// Something that a tick may have to do, with the number of its plan.
+/// A piece of work in a tick. The number selects the rule, stratum, table or other part of the
+/// plan.
 #[derive(Clone, Copy)]
 pub enum Task {
     /// Run a rule whose relation is empty at the start of each tick, and not recursive.
     Event(u32),
-    /// Like `Event`, but run the rule only if the selector with this number finds a value with this
-    /// bit.
+    /// Like `Event`, but run the rule only if `bit` is set in the result of `selector`. The bit
+    /// stands for the name that the rule matches: see `selectors.rs`.
     Selected {
         rule: u32,
         selector: u16,
@@ -65,12 +66,12 @@ pub struct Agenda {
     undriven: Vec<u64>,
     /// How many entries are rules.
     rules: usize,
-    /// The facts that come at other ticks than the first.
+    /// The facts that are inserted at a later tick than the first.
     pub later_facts: Vec<usize>,
     selectors: Vec<Selector>,
     /// For each rule: how its rows count towards the memory of ordered calls.
     pub roles: Vec<Role>,
-    /// For each table plan: the views that follow the table.
+    /// For each table plan: the views that depend on the table.
     pub followers: Vec<Followers>,
 }
 

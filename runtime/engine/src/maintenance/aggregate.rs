@@ -234,9 +234,9 @@ const INTS: Word = 0;
 struct Tallies {
     groups: Relation,
     counts: Vec<Tally>,
-    /// For each group and column: the change of a sum, and the best value gained for `min` or
-    /// `max`. For a sum, `best` holds the type of the added values instead: `INTS`, or one of the
-    /// added scalars.
+    /// For each group and column, `sums` has the change of a sum, and `best` has the best value
+    /// gained for `min` or `max`. For a sum, `best` holds the type of the added values instead:
+    /// `INTS`, or one of the added scalars.
     sums: Vec<i128>,
     best: Vec<Word>,
     /// For each group and column: the best value lost for `min` or `max`.
@@ -374,7 +374,8 @@ impl Tallies {
                 }
                 (AggregateName::Sum, _) => return None,
                 _ if all_new => self.best[at],
-                // The known extreme has gone, or a better value has come and gone within the tick.
+                // The stored minimum or maximum was removed, or a better value was added and
+                // removed again within the tick.
                 _ if lost != NONE && better(env.interner, column.name, lost, known) == lost => {
                     return None;
                 }

@@ -1,7 +1,8 @@
 //! The state of one node, and its ticks.
 //!
-//! A tick takes what arrived and what the last tick staged, runs the rules to their fixpoint, and
-//! decides what the next tick starts with. A tick that fails leaves no trace.
+//! A tick takes the rows that have arrived and the rows that the last tick staged. It runs the
+//! rules to their fixpoint, and computes the rows with which the next tick starts. A tick that
+//! fails leaves no trace.
 
 use crate::execution::env::{Env, Externals, Overdue};
 use crate::execution::exec::{Fail, Run};
@@ -23,7 +24,8 @@ use pyo3::prelude::*;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// Rules may copy what arrives this many times before it counts towards the limit of a tick.
+/// Each arriving value raises the limit of a tick by this much, so that rules can copy the arriving
+/// rows a few times.
 const STAGES: usize = 4;
 /// After a failed tick, an event relation with more rows than this frees its memory, because the
 /// tick may have failed for lack of memory.
@@ -46,8 +48,8 @@ pub struct Engine {
     pub queue: Vec<Vec<Word>>,
     /// For each table plan: the changes that the next tick starts with.
     pub pending: Vec<Change>,
-    /// For each table plan: the keys that the next tick must check again, because one operator
-    /// removes what another one inserts.
+    /// For each table plan: the keys that the next tick must check again, because one rule deletes
+    /// a row that another rule inserts.
     pub contested: Vec<Vec<Word>>,
     /// For each staged plan: its events, and the changes of its view.
     pub staged: Vec<(Vec<Word>, Change)>,
@@ -286,7 +288,8 @@ impl Engine {
     /// the time `patience`.
     ///
     /// Stop after a tick that sends to this node, or whose rows must not share a frame with those
-    /// of a later tick. With `until_sent`, stop after any tick that sends. Stop before a tick that would fail, unless it is the first.
+    /// of a later tick. With `until_sent`, stop after any tick that sends. Stop before a tick that
+    /// would fail, unless it is the first tick.
     pub fn run(
         &mut self,
         gil: &Gil<'_>,
@@ -356,7 +359,7 @@ impl Engine {
         }
     }
 
-    /// Give `take` the rows removed from and added to each durable table since the last call.
+    /// Call `take` with the rows that each durable table has lost and gained since the last call.
     pub fn take_durable(
         &mut self,
         mut take: impl FnMut(usize, [&Relation; 2], &Interner, &mut LongValues),
@@ -432,8 +435,8 @@ impl Engine {
         for &table in self.tables.iter().filter(|&&table| !self.contested[table].is_empty()) {
             self.work.recheck(&agenda, table);
         }
-        // The first tick after a restart has no limit, because it must derive at once all that many
-        // earlier ticks had derived.
+        // The first tick after a restart has no limit, because it must derive, in one go, the rows
+        // that were built up over many earlier ticks.
         let allowed = match self.loaded && number == 1 {
             true => usize::MAX,
             false => {

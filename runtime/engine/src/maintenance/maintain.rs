@@ -69,8 +69,8 @@ pub enum Source<'s> {
 enum Caps {
     /// The rows from before the first round.
     Before,
-    /// A literal to the left of this one sees the rows from before the previous round. A literal to
-    /// its right also sees the rows that the previous round derived.
+    /// A literal to the left of the given literal sees the rows from before the previous round. A
+    /// literal to its right also sees the rows that the previous round derived.
     Around(u16),
 }
 
@@ -241,7 +241,7 @@ impl Fixpoint<'_, '_> {
         Ok(true)
     }
 
-    /// Fail if a rule computes new values from those that it has computed before.
+    /// Fail if a recursive rule computes new values from its own earlier results.
     fn refuse_endless(&self, stratum: &StratumPlan) -> Run<()> {
         let computes = |&&rule: &&usize| self.plan.rules[rule].full.computes;
         match stratum.rules.iter().find(computes) {
@@ -465,8 +465,8 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Does a quick test show that merging a row into the row with its key would change nothing? In
-    /// a search for shortest paths, that holds for most rows.
+    /// A quick test: would merging this row into the stored row with the same key change nothing?
+    /// In a search for shortest paths, most merges change nothing.
     #[inline(always)]
     fn is_beaten(&self, head: usize, row: &[Word]) -> bool {
         let (spec, relation) = (&self.plan.relations[head], &self.relations[head]);
@@ -693,8 +693,8 @@ impl Fixpoint<'_, '_> {
         self.bring_back(stratum)
     }
 
-    /// Empty `suspects`, and remove those that have lost their support. In a recursive stratum,
-    /// return their ids for each relation.
+    /// Check each row in `suspects`, and delete it from its relation if it has lost its support.
+    /// This empties `suspects`. In a recursive stratum, return the deleted ids for each relation.
     fn remove_unsupported(
         &mut self,
         stratum: &StratumPlan,
@@ -800,7 +800,8 @@ impl Fixpoint<'_, '_> {
             if !stratum.rules.iter().any(|&rule| may_derive(&plan.rules[rule])) {
                 continue;
             }
-            // A row that the tick began with must not change in place: a store would miss that.
+            // A row that the tick began with must not change in place, because the store would miss
+            // the change.
             self.work.hi[head] = self.relations[head].len();
             for id in self.relations[head].removed_so_far().to_vec() {
                 let row = self.relations[head].row(id).to_vec();
@@ -834,8 +835,8 @@ impl Fixpoint<'_, '_> {
     }
 }
 
-/// Merge the sets that a batch adds to the same key, because each merge with a table row copies
-/// that row. The set is the last column, and the others are the key.
+/// If a batch adds several sets to the same key, merge them first, because each merge with a table
+/// row copies that row. The set is the last column, and the other columns are the key.
 fn gather_sets(env: &mut Env, rows: &mut Vec<Word>, arity: usize) {
     if rows.len() < 8 * arity {
         return;

@@ -168,7 +168,7 @@ impl Engine {
             digest.take(2, place, self.rows_hash(events.chunks_exact(arity)));
             if let Some((source, base)) = spec.view {
                 debug_assert!(change.new.len() % arity == 0);
-                // The rows of the view are the base of the next tick.
+                // At the next tick, the relation `base` will hold the current rows of `source`.
                 digest.take(3, place, self.rows_hash(self.relations[source].rows()));
                 debug_assert!(self.relations[base].arity == arity);
             }
@@ -269,7 +269,7 @@ fn translate(
             let items = each(items);
             into.sorted_set(&items)
         }
-        // A number is found as quickly in the interner, so `known` need not grow.
+        // Interning a number is as fast as looking it up in `known`, so numbers are not cached.
         Value::Int(value) => return into.int(value),
         Value::Float(value) => return into.float(value),
         Value::Str(text) => into.str(text.read(&mut [0; 9])),

@@ -34,8 +34,8 @@ fn merges(env: &mut Env, spec: &RelationPlan, old: &[Word], row: &mut [Word]) ->
 }
 
 impl Fixpoint<'_, '_> {
-    /// Compute how the next tick changes a table: without the rows that are deleted or replaced,
-    /// and with those that are inserted. `keys` gets the keys that the next tick must check again.
+    /// Compute which rows of a table are deleted, replaced or inserted at the start of the next
+    /// tick. `keys` gets the keys that the next tick must check again.
     pub fn stage_table(
         &mut self,
         table: &TablePlan,
@@ -166,8 +166,8 @@ impl Fixpoint<'_, '_> {
         keys
     }
 
-    /// Find the row that the next tick holds for a key. Return whether one operator removes what
-    /// another one inserts. The key must then be checked again at the next tick.
+    /// Find the row that the next tick holds for a key. Return whether one rule deletes a row that
+    /// another rule inserts. The key must then be checked again at the next tick.
     fn staged_row(
         &mut self,
         table: &TablePlan,
@@ -209,7 +209,7 @@ impl Fixpoint<'_, '_> {
         Ok(masked)
     }
 
-    /// Merge a row of `source` into the one that the next tick will hold in `head`.
+    /// Merge a row of `source` into `staged`, the row that `head` will hold at the next tick.
     fn add(&mut self, head: usize, staged: &mut StagedRow, source: usize, id: u32) -> Run<()> {
         let relation = &self.relations[source];
         let is_old = source == head && id < relation.start();

@@ -22,7 +22,7 @@ const AT_ONCE: usize = 4 << 20;
 /// The socket of the client, the number of the request, and when it came.
 pub type Question = (RawFd, i64, f64);
 
-/// The questions that the current run has read and not answered, by name.
+/// The questions that the current run has read but not yet answered, by name.
 ///
 /// Python reads them during a tick, too, when it needs the time-out of a call.
 #[pyclass(frozen)]

@@ -1,4 +1,4 @@
-//! Decides how many ticks share a commit, and what may leave before the sync.
+//! Decides how many ticks share a commit, and which messages may leave before the disk sync.
 //!
 //! `runtime/node/step/core.py` defines that policy, and explains it. This file repeats its ordinary
 //! part, function by function. `tests/runtime/node/step/test_native_core.py` requires equal decisions.
@@ -77,7 +77,7 @@ pub struct Core<'a, D> {
 }
 
 impl<D: Driver> Core<'_, D> {
-    /// Take a tick, and those that follow it directly.
+    /// Run one tick, and the further ticks that follow it directly.
     pub fn tick(&mut self) -> Run<Series> {
         self.offer();
         self.driver.delivery().accept();
@@ -201,8 +201,8 @@ impl<D: Driver> Core<'_, D> {
 
     /// Move the rows of durable channels into the outbox, and return frames with the other rows.
     ///
-    /// From the first receiver on that may not belong to the cluster, the frames stay unchanged,
-    /// and Python must finish the series.
+    /// Stop at the first receiver that is not known to belong to the cluster. Its frame and all
+    /// later frames stay unchanged, and Python must finish the series.
     fn without_durable_rows(&mut self, frames: Frames) -> Frames {
         let mut rest = Vec::new();
         for (to, frame) in frames {

@@ -53,8 +53,8 @@ pub struct Delivery {
     waiting: HashMap<Name, Waiting>,
     order: VecDeque<Name>,
     offered: usize,
-    /// For each sender: its latest stream, and by number the FIFO messages that arrived before
-    /// their predecessors were taken.
+    /// For each sender: its latest stream, and the FIFO messages that must wait until their
+    /// predecessors are taken. These messages are keyed by number.
     early: HashMap<String, (String, HashMap<i64, Waiting>)>,
     owed: BTreeSet<(String, String)>,
 }

@@ -12,7 +12,7 @@ use std::os::fd::RawFd;
 /// The most bytes that one read takes. Python reads frames that are longer.
 pub const READ: usize = 1 << 18;
 
-/// Who encrypts a connection: the engine, or the lender if its flag is set.
+/// Who encrypts a connection: the engine, or Python's lender. `Lender(false)` means no encryption.
 #[derive(FromPyObject)]
 enum Tls {
     Engine(TlsSession),
@@ -23,8 +23,7 @@ enum Tls {
 #[derive(Default)]
 pub struct Link {
     tls: Option<Tls>,
-    /// On a connection from a peer: the peer's name, and the bytes with which its frames of rows
-    /// begin.
+    /// On a connection from a peer: the peer's name, and the prefix of its frames of rows.
     pub peer: Option<(String, Vec<u8>)>,
     /// On a connection from a client: the prefix of the names of its questions.
     pub session: Option<String>,

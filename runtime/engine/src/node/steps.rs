@@ -23,7 +23,8 @@ use std::os::fd::RawFd;
 /// The first bytes of an acknowledgement, `[6, number]`.
 const ACK: &[u8] = b"\x92\x06";
 
-/// When a run must end, in seconds from its start, and what its rules read as the time.
+/// The time limits of a run, in seconds from its start, and the time that its rules read as
+/// `now()`.
 #[derive(FromPyObject)]
 pub struct Times {
     /// When the next timer of Python's event loop is due.
@@ -74,7 +75,8 @@ pub struct Steps<'a> {
     pub engine: &'a mut Engine,
     pub post: &'a Post,
     pub policy: &'a Policy,
-    /// The inputs that take questions, those that take inserts now, and the outputs with answers.
+    /// The inputs that take questions. The next fields list the inputs that take inserts now, and
+    /// the outputs with answers.
     pub inputs: &'a [String],
     pub insertable: &'a [String],
     pub answering: &'a [usize],
@@ -125,7 +127,7 @@ impl Steps<'_> {
         }
     }
 
-    /// Commit what durable channels have changed, if that is due. A slow disk is left to Python.
+    /// Commit the changes of durable channels, if a commit is due. A slow disk is left to Python.
     fn commit_messages(&mut self, is_due: bool) {
         if !self.outlet.delivery.is_unfinished() || self.outlet.links.need_python {
             return;
@@ -138,7 +140,8 @@ impl Steps<'_> {
         }
     }
 
-    /// Put what has arrived on a socket into the next tick. Return `None` if Python must read it.
+    /// Put the rows that have arrived on a socket into the next tick. Return `None` if Python must
+    /// read it.
     fn read(&mut self, socket: RawFd, room: &mut [u8]) -> Option<()> {
         let link = self.outlet.links.read(socket, room)?;
         let (mut rest, mut confirmations) = (&link.unread[..], Vec::new());
@@ -255,8 +258,8 @@ impl Steps<'_> {
         }
     }
 
-    /// Are all rows that the series shows either answers or updates for watchers, so that Python
-    /// need not read them? A hidden output shows no rows.
+    /// Is every output row of the series either an answer or an update for watchers? Then Python
+    /// need not read these rows. A hidden output shows no rows.
     fn is_only_for_clients(&self, series: &Series) -> bool {
         let all = series.shown.iter().flat_map(|tick| [&tick.events, &tick.added, &tick.removed]);
         all.flatten().all(|(output, rows)| {

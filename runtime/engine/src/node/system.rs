@@ -20,7 +20,7 @@ fn seconds(clock: libc::clockid_t) -> f64 {
 }
 
 /// Wait on the epoll instance of Python's event loop. This consumes no event, so the event loop
-/// still sees what the engine leaves unread.
+/// still sees the sockets that the engine leaves unread.
 ///
 /// Return the sockets that can be read, and whether the event loop has any other work.
 pub fn wait(poller: RawFd, seconds: f64) -> (Vec<RawFd>, bool) {

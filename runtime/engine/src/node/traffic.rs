@@ -8,7 +8,8 @@ use hashbrown::HashMap;
 
 /// The outcomes that are counted without their reasons.
 const USUAL: [&str; 3] = ["ok", "refused", "declined"];
-/// A new reply is compared with this many of the newest entries, to find one that it can join.
+/// A new reply is compared with this many of the newest entries. If an entry is equal, only its
+/// count goes up.
 const RECENT: usize = 16;
 
 /// A count of equal replies: (input, name, outcome, reason, seconds taken, count).

@@ -139,7 +139,7 @@ pub struct StratumPlan {
     pub recursive: bool,
 }
 
-/// A table, and the relations that hold what is staged for it.
+/// A table, and the relations that hold its staged changes for the next tick.
 #[derive(FromPyObject)]
 pub struct TablePlan {
     pub relation: usize,
@@ -153,7 +153,7 @@ pub struct TablePlan {
 }
 
 impl TablePlan {
-    /// Return the relations that hold what is staged.
+    /// Return the relations that hold the staged changes.
     pub fn sources(&self) -> impl Iterator<Item = usize> + '_ {
         let plus = self.plus.iter().map(|(relation, _)| relation);
         self.minus.iter().chain(&self.replace).chain(plus).copied()
@@ -198,8 +198,8 @@ pub struct OutputPlan {
     pub shares: Option<String>,
 }
 
-/// The budget of a service's calls. The metered relations may hold `values` values, plus as many as
-/// `tables` hold.
+/// The budget of a service's calls. The metered relations may hold `values` values, plus the number
+/// of values in `tables`.
 #[derive(FromPyObject)]
 pub struct BudgetPlan {
     pub values: usize,

@@ -29,7 +29,7 @@ pub struct Atom {
     pub relation: usize,
     /// Set if the relation belongs to the stratum that is being computed.
     pub same: bool,
-    /// Set if only rows older than the head may support it, as in recursive views.
+    /// Set if the atom matches only rows that are older than the head row, as in recursive views.
     pub ordered: bool,
     pub access: Access,
     pub columns: Box<[u16]>,
@@ -131,7 +131,7 @@ pub struct Steps {
     pub indexes: Vec<UsedIndex>,
     /// Set if the plan reads relations of its own stratum.
     pub recursive: bool,
-    /// Set if the head can have values that are in none of the rows.
+    /// Set if the head can have newly computed values, which occur in no row of the body.
     pub computes: bool,
 }
 

@@ -14,8 +14,8 @@ use pyo3::types::{PyBytes, PyList, PyTuple};
 
 /// A context, a callback and its future: see `runtime/client/waking.py`.
 type Waiter<'py> = (Any<'py>, Any<'py>, Any<'py>);
-/// The waiters of the requests that a message has completed, and a message with the remaining
-/// answers, which Python must handle.
+/// The result of reading a message: the waiters of the completed requests, and a new message with
+/// the answers that Python must handle.
 type Taken<'py> = (Vec<Waiter<'py>>, Bound<'py, PyBytes>);
 
 enum Asked {

@@ -71,7 +71,7 @@ impl Delivery {
         }
     }
 
-    /// Return whether the frame is a message.
+    /// Handle a frame, and return whether it was a message of a durable channel.
     fn _receive(&mut self, peer: &str, frame: &[u8]) -> bool {
         self.0.receive(peer, frame, |_| true).is_some()
     }

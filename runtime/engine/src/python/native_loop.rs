@@ -169,8 +169,8 @@ impl NativeLoop {
 }
 
 impl NativeLoop {
-    /// Add the long values that Python has written to `known`. A different dictionary means that
-    /// the journal was emptied.
+    /// Update `known` with the long values that Python has written to the journal. A different
+    /// dictionary means that the journal was emptied.
     fn follow(&mut self, long: Bound<'_, PyDict>) -> PyResult<()> {
         if !self.long.as_ref().is_some_and(|same| same.is(&long)) {
             self.known.clear();

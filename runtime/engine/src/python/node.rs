@@ -99,8 +99,8 @@ pub struct Node {
     pub post: Post,
     /// `conform(collection, rows) -> rows`. It raises `RowRefused`.
     conform: Py<PyAny>,
-    /// `odd_frame(node, bytes) -> Received`: the full decoder, for frames that the fast one does
-    /// not take.
+    /// `odd_frame(node, bytes) -> Received`: the full decoder, for frames that the fast decoder
+    /// rejects.
     odd_frame: Py<PyAny>,
     /// Classes of `bloomish.runtime.evaluate.evaluator`.
     tick_class: Py<PyAny>,
@@ -205,7 +205,7 @@ impl Node {
         Ok(dict)
     }
 
-    /// Return a `Series` of Python.
+    /// Convert a series to Python's class `Series`.
     pub fn done<'py>(
         &self,
         py: Python<'py>,

@@ -66,7 +66,7 @@ pub struct Service {
     token: Option<(Object, Vec<u8>)>,
     /// Ids for further calls of the batch. They ascend, so that the leader need not sort the calls.
     ids: std::vec::IntoIter<Py<PyString>>,
-    /// How many ids the current batch has taken. The next one will probably need as many.
+    /// How many ids the current batch has taken. The next batch will probably need as many.
     taken: usize,
 }
 

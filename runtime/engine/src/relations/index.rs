@@ -11,7 +11,7 @@ use crate::relations::table::Table;
 use crate::values::word::{hash_words, Word};
 use std::hint::black_box;
 
-/// With fewer buckets, reading ahead takes more time than it saves.
+/// In an index with fewer buckets than this, prefetching takes more time than it saves.
 const LARGE: usize = 1 << 13;
 
 #[derive(Clone, Copy, Default)]

@@ -26,12 +26,13 @@ const UNNAMED: u64 = 0;
 const GONE: u8 = 1;
 /// The row is also out of the hash table and the indexes, and only takes room.
 const DEAD: u8 = 2;
-/// The row left and came back within the tick, so nothing changed for others.
+/// The row was removed and inserted again within the tick, so readers see no change.
 const BACK: u8 = 4;
 
 /// How many rows are read ahead, before the first of them is used.
 const AHEAD: usize = LANES;
-/// A relation with fewer rows is probably in the processor's cache, which other processes use too.
+/// A relation with fewer rows than this is probably in the processor's cache. The limit is low,
+/// because other processes share that cache.
 const CACHED: usize = 1 << 9;
 /// A list of about this size keeps its memory for the next tick.
 const KEPT_ROOM: usize = 1024;
@@ -307,13 +308,14 @@ impl Relation {
         self.table.reserve(rows);
     }
 
-    /// Insert a row. If one with the same key is there, return that one's id as the error.
+    /// Insert a row. If a row with the same key exists, return its id as the error.
     pub fn insert(&mut self, row: &[Word], rank: u64) -> Result<u32, u32> {
         debug_assert_eq!(row.len(), self.arity);
         unrolled!(width = self.key, self.insert_by(&row[..width], row, rank))
     }
 
-    /// Insert the rows whose keys are new. Return each row whose key belongs to a different row.
+    /// Insert the rows whose keys are new. Return the rows that differ from the stored row with the
+    /// same key.
     pub fn insert_all(&mut self, rows: &[Word], rank: u64, origin: u32) -> Vec<Word> {
         let (before, mut others) = (self.len(), Vec::new());
         for rows in rows.chunks(AHEAD * self.arity) {
@@ -330,7 +332,7 @@ impl Relation {
         others
     }
 
-    /// Add rows to the words and the hash table. The compiler unrolls this for constant widths.
+    /// Add rows to `data` and to the hash table. The compiler unrolls this for constant widths.
     #[inline(always)]
     fn append(&mut self, rows: &[Word], key: usize, arity: usize, others: &mut Vec<Word>) {
         let count = rows.len() / arity;
@@ -533,7 +535,8 @@ impl Relation {
         self.state[id as usize] = GONE | DEAD;
     }
 
-    /// Pair removed rows with equal rows that came, because together they change nothing.
+    /// Find the rows that this tick has removed and inserted again, so that they do not count as
+    /// changes.
     pub fn settle(&mut self) {
         if self.removed.is_empty() || self.len() == self.start {
             return;

@@ -2,7 +2,8 @@
 //! defines them.
 //!
 //! A selection first copies the words of all rows that may pass. That is quick, and later ticks do
-//! not change the copy. What takes longer happens in short steps, between which the node goes on.
+//! not change the copy. The slower work then happens in short steps, and the node keeps running
+//! between them.
 
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;

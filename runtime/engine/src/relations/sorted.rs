@@ -74,7 +74,7 @@ impl Sorted {
         }
     }
 
-    /// Return rank and id of the rows of a bucket that have one of these ranks, the least first.
+    /// Return (rank, id) for each row of a bucket whose rank is in the given range, lowest first.
     pub fn rows(
         &self,
         bucket: u32,

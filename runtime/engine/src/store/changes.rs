@@ -14,7 +14,7 @@ use pyo3::types::PyBytes;
 use std::ops::Range;
 use std::vec::IntoIter;
 
-/// A part ends after this many bytes, even if it has few rows.
+/// The result of `part` ends after about this many bytes, even if it has few rows.
 const LONG: usize = 1 << 16;
 
 /// Where a row is: the number of its commit, and its bytes there.

@@ -17,7 +17,8 @@ use std::io::Write;
 const DEEPEST: usize = 16;
 const BYTES: &str = "{\"bytes\":\"";
 pub const SET: &str = "{\"set\":";
-/// A scalar begins so. Its class and its text follow: `{"$date":"2030-01-31"}`.
+/// The JSON of a scalar begins with this prefix. Its class and its text follow:
+/// `{"$date":"2030-01-31"}`.
 pub const TAG: &str = "{\"$";
 /// The characters that have a short escape, and the letter of each.
 const ESCAPES: [(u8, u8); 7] = [

@@ -16,7 +16,7 @@ use pyo3::prelude::*;
 use pyo3::pybacked::PyBackedBytes;
 use pyo3::types::PyTuple;
 
-/// The first byte of the pages of such a table.
+/// The first byte of an inner page, and of a leaf page, in a `WITHOUT ROWID` table.
 const INNER: u8 = 2;
 const LEAF: u8 = 10;
 /// No sound tree of SQLite is this deep. The limit stops the walk if a damaged tree has a cycle.
@@ -32,8 +32,8 @@ const LONG: usize = 1 << 20;
 /// A reader reports its progress each time that it has read this many rows.
 const NEWS: usize = 10_000;
 
-/// Whether a column has floats, whether it has bools, what translates its values, and their shape
-/// if they are JSON.
+/// A stored column: whether it has floats, whether it has bools, the Python function that decodes
+/// its values, and the shape of the values if they are JSON.
 #[derive(FromPyObject)]
 struct Column(bool, bool, Option<Py<PyAny>>, Option<(Py<PyAny>,)>);
 
@@ -59,7 +59,8 @@ impl Column {
         }
     }
 
-    /// Return the word of a cell, unless its value must be converted. Most need no Python.
+    /// Return the word of a cell, or `None` if its value must be converted to the column's type.
+    /// Most cells are read without a call into Python.
     fn word(&self, py: Python, interner: &mut Interner, cell: Cell, type_: &Type) -> Option<Word> {
         match (self.string(cell, type_), cell, type_) {
             (Some(text), ..) => Some(interner.str(text)),
@@ -106,7 +107,7 @@ pub struct Pages {
     progress: Py<PyAny>,
     /// A hash of the bytes of the rows that this pass has read.
     seen: u64,
-    /// In the second pass: the hash of the first one, and what to raise if the file has changed.
+    /// In the second pass: the hash of the first pass, and what to raise if the file has changed.
     checked: Option<(u64, Py<PyAny>)>,
     /// How many rows `digest` has found.
     pub rows: usize,
@@ -272,7 +273,7 @@ fn page(reader: &Bound<'_, PyAny>, number: usize) -> Option<PyBackedBytes> {
     page.extract::<PyBackedBytes>().ok().filter(|page| page.len() >= SMALLEST_PAGE)
 }
 
-/// Append the record of a cell. The rest of a long one is in a chain of further pages.
+/// Append the record of a cell. The rest of a long record is in a chain of further pages.
 fn record(
     mut cell: &[u8],
     page_size: usize,
@@ -313,7 +314,8 @@ fn varint(rest: &mut &[u8]) -> Option<usize> {
     Some(bytes.iter().fold(0, |number, &byte| number << 7 | usize::from(byte & 0x7F)))
 }
 
-/// Append the values of a record, as they were written. Its header has the kind of each.
+/// Append the values of a record, as they were written. The record's header gives the kind of each
+/// value.
 fn cells<'b>(record: &'b [u8], columns: &[Column], found: &mut Vec<Cell<'b>>) -> Option<()> {
     let (mut header, mut body) = record.split_at_checked(varint(&mut { record })?)?;
     varint(&mut header)?;

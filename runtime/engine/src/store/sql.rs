@@ -1,7 +1,7 @@
 //! Translates packed changes for SQLite, and sums their digests.
 //!
-//! `runtime/store/tables.py` defines both. It also takes over at a long value that is only in a
-//! journal, and at a set whose elements have no `Rank`.
+//! `runtime/store/tables.py` defines both. That Python code also handles a long value that is only
+//! in a journal, and a set whose elements have no `Rank`.
 
 use crate::store::cells::Cell;
 use crate::store::digest::{put_digits, Sum};
@@ -66,7 +66,7 @@ impl Translator {
     }
 
     /// Return for each table in some joined changes: its name, the removed rows, the added rows,
-    /// and what they add to its digest. Leave out the rows unless they are `wanted`.
+    /// and the change of its digest. Return the rows only if `wanted` is set.
     fn translate<'py>(
         &self,
         py: Python<'py>,

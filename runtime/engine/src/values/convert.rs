@@ -121,7 +121,8 @@ pub fn row_to_python<'py>(
     PyTuple::new(py, row.iter().map(|&word| InPython(interner, word)))
 }
 
-/// A value that is converted when a tuple takes it. That saves a vector for each tuple.
+/// A value that is converted only when it is put into a Python tuple. So building the tuple needs
+/// no temporary vector.
 struct InPython<'i>(&'i Interner, Word);
 
 impl<'py> IntoPyObject<'py> for InPython<'_> {

@@ -1,4 +1,4 @@
-//! The interner holds each value that does not fit into a word exactly once.
+//! The interner stores the values that do not fit into a word. It keeps one copy of each value.
 //!
 //! Entries have no reference counts. A sweep frees them: the engine marks the values that its rows
 //! hold ([`Interner::mark`]), and frees the rest. It sweeps when as many values have been added as
@@ -94,7 +94,7 @@ struct Entry {
 
 /// About how many words a small value takes.
 const WORDS_PER_VALUE: usize = 16;
-/// Do not sweep below this many new values.
+/// No sweep begins until at least this many new values have been added.
 const SWEEP_FLOOR: usize = 1 << 14;
 /// A tick that frees values visits at least this many entries. It does not visit all of them,
 /// because ten million entries would take a second.
@@ -110,8 +110,8 @@ const UNWRAPPED: u32 = u32::MAX;
 pub struct Interner {
     entries: Vec<Entry>,
     free: Vec<u32>,
-    /// The handles of the values, by hash. Most values are new, and this kind of table finds that
-    /// out with the fewest cache misses.
+    /// The handles of the values, by hash. Most lookups are for new values, and this kind of table
+    /// detects a missing value with the fewest cache misses.
     table: HashTable<u32>,
     /// A bit for each value that a sweep must keep. There are no marks between sweeps.
     marks: Vec<u64>,
@@ -272,8 +272,8 @@ impl Interner {
         }
     }
 
-    /// Grow the hash table. Its own growth would visit `entries` in random order, with a cache miss
-    /// for each entry.
+    /// Grow the hash table. If the table grew by itself, it would visit `entries` in random order,
+    /// with a cache miss for each entry.
     #[cold]
     fn grow(&mut self, more: usize) {
         let Interner { entries, table, .. } = self;

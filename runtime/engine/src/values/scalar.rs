@@ -63,7 +63,8 @@ impl Scalar {
         fits.then_some((number as u64) << SHIFT | u64::from(self.code) << 3 | SCALAR)
     }
 
-    /// Return the value as a multiple of `10^exponent`, if it is one that fits.
+    /// Return the value in units of `10^exponent`. Return `None` if that is not a whole number, or
+    /// if it overflows.
     #[inline(always)]
     fn in_units(self, exponent: i32) -> Option<i128> {
         if self.exponent == exponent || self.number == 0 {
@@ -76,7 +77,7 @@ impl Scalar {
         }
     }
 
-    /// Return the value as an int, if it is one.
+    /// Return the value as an `i64`, if it is a whole number that fits.
     pub fn whole(self) -> Option<i64> {
         self.in_units(0)?.try_into().ok()
     }
@@ -113,7 +114,7 @@ impl Scalar {
         (self.exponent == 0 && range.contains(&self.number)).then_some(self)
     }
 
-    /// Read what Python's `str` makes of a decimal.
+    /// Parse a decimal in the format of Python's `str`.
     pub fn parse(text: &str) -> Option<Scalar> {
         Scalar::parse_amount(text.as_bytes()).or_else(|| Scalar::parse_any(text))
     }

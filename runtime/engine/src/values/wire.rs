@@ -14,7 +14,7 @@ use std::ops::Range;
 pub const VERSION: u8 = 1;
 /// How deep arrays from the network may nest.
 const DEEPEST: usize = 64;
-/// From this many tuples on, it pays to intern them together.
+/// With at least this many tuples, interning them together is faster than one by one.
 const MANY: usize = 16;
 /// Larger frames are rejected unread, as in the `Evaluator` interface.
 pub const LARGEST: usize = 16 << 20;
@@ -53,8 +53,8 @@ pub fn put_int(out: &mut Vec<u8>, value: i64) {
     }
 }
 
-/// Write a length after the smallest possible header: `fix` (which ends at `limit`), 8, 16 or 32
-/// bits.
+/// Write a length with the smallest MessagePack header that can hold it. A length below `fix.1`
+/// fits into the byte `fix.0`. `codes` has the header bytes for lengths of 8, 16 and 32 bits.
 #[inline(always)]
 pub fn put_length(out: &mut Vec<u8>, length: usize, fix: (u8, usize), codes: [Option<u8>; 3]) {
     if length < fix.1 {
@@ -114,7 +114,8 @@ pub fn put_word(out: &mut Vec<u8>, interner: &Interner, word: Word) {
     }
 }
 
-/// Write an extension: the exponent in one byte, and the number in 8 or 16.
+/// Write a scalar as a MessagePack extension: the exponent in one byte, then the number in 8 or 16
+/// bytes.
 #[inline(never)]
 fn put_scalar(out: &mut Vec<u8>, value: Scalar) {
     let width = if i64::try_from(value.number).is_ok() { 8 } else { 16 };
@@ -171,7 +172,7 @@ impl<'w> Writer<'w> {
     }
 }
 
-/// Return what a frame of rows has before its map of channels.
+/// Return the first bytes of a frame of rows, up to its map of channels.
 pub fn start_of_frame(sender: &str) -> Vec<u8> {
     let mut start = Vec::new();
     put_array(&mut start, 3);

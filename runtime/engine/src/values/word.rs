@@ -183,7 +183,8 @@ pub fn alike(a: Word, b: Word) -> bool {
     a & TAG == SCALAR && (a ^ b) & HEAD == 0
 }
 
-/// Compare two small ints, short strings or scalars, if their words are in the order of the values.
+/// Compare two small ints, short strings or scalars by their words alone. Return `None` if the
+/// words do not determine the order.
 #[inline(always)]
 pub fn cmp_at_sight(a: Word, b: Word) -> Option<Ordering> {
     if is_small_int(a | b) {
@@ -251,8 +252,8 @@ impl std::hash::Hasher for MixerState {
     }
 }
 
-/// Evaluate an expression with a constant in the place of a small width. The compiler then unrolls
-/// the loops over the words of a row.
+/// Evaluate an expression with the row width as a compile-time constant, if the width is small. The
+/// compiler then unrolls the loops over the words of a row.
 macro_rules! unrolled {
     ($width:ident = $value:expr, $body:expr) => {
         match $value {
