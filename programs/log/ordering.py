@@ -9,8 +9,7 @@ is any tuple.
 - A sender is a node and a disk. A node with a new disk numbers from 0 again, in a new *session*:
   the runtime writes its name into `disk_session`. Without that, the session is the node's name.
 - Each command carries a number `low`: its sender's commands below it are logged or given up. So the
-  memory
-  that replicas need to recognise repetitions does not grow with the log.
+  memory that replicas need to recognise repetitions does not grow with the log.
 - A session expires when the log has 16 later ones of the same node. Replicas then forget
   it, and take no command of it again. A session's name begins with the time at which it began. So
   a wrong clock can keep a new session out, but cannot let a command count twice.
