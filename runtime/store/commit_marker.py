@@ -100,7 +100,7 @@ class CommitMarker:
         self.has_written()
 
     def has_written(self) -> None:
-        """Go on to the other slot, and sync the file if that is due."""
+        """Switch to the other slot after a write.  Sync the file at most once per `SYNC_EVERY`."""
         self.next_slot ^= SECTOR
         now = time.monotonic()
         if now - self._synced >= SYNC_EVERY:

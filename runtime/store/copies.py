@@ -1,8 +1,8 @@
-"""Copies the files of a store in pieces, while its node goes on.
+"""Copies the files of a store in pieces, while its node keeps running.
 
-A *copy* has the files as a crash at one moment would leave them.  So its receiver opens it like any
-other store: that checks each row, and replays the journals.  Backups, restores and the snapshots of
-large services all travel this way.
+A *copy* has the files as a crash at one moment would leave them.  So the receiver opens it like any
+other store, which includes checking each row and replaying the journals.  Backups, restores and the
+snapshots of large services all travel this way.
 
 The large SQLite file is not copied at that moment.  It stays as it is, because SQLite keeps later
 changes in its write-ahead log until the copy is closed.  The other files are small, and go into a
@@ -23,7 +23,7 @@ from bloomish.runtime.store.errors import StoreError
 ENDINGS = (".sqlite", ".sqlite-wal", ".1.journal", ".2.journal", ".mark")
 """The files of a store, in their order in a copy."""
 PIECE = 1 << 20
-"""How many bytes travel together."""
+"""The size of one piece of a copy, in bytes."""
 UNSYNCED = 8 * PIECE
 """A new copy is synced each time this many bytes have been written.  One long sync at its end would
 hold up the commits of each node on the same disk.
@@ -35,7 +35,7 @@ class StoreCopy:
 
     `database` is the descriptor of the SQLite file that the store has open.  The copy does not open
     the file itself, because closing any descriptor of it would release the store's lock. `sizes`
-    says how many bytes of each file count.
+    says how many bytes of each file belong to the copy.
     """
 
     def __init__(
@@ -133,7 +133,7 @@ def sync_file(path: Path) -> None:
 def put_in_place(fresh: Path, path: Path) -> None:
     """Replace the store at `path` by the closed store `fresh`, which has a higher commit number.
 
-    A crash leaves the old one or the new one.
+    A crash leaves either the old store or the new one.
     """
     require_whole(fresh, path)
     for ending in (".sqlite", ".mark"):

@@ -146,7 +146,8 @@ class Database:
         self._describe(address, program, values, own)
         self._digests = dict.fromkeys(self.tables, 0)
         self._found: dict[str, tuple[int, _engine.Pages]] = {}
-        """The tables that the engine has checked: their digest, and its reader."""
+        """For each table that the engine has checked: its digest, and the engine's reader for it.
+        """
         self._thread = futures.ThreadPoolExecutor(1, "commit")
         self._jobs: set[futures.Future[None]] = set()
         """The jobs that the database's thread has not finished."""
@@ -249,7 +250,10 @@ class Database:
     def _parse_state(
         self, meta: Mapping[str, str]
     ) -> tuple[CommitId, dict[str, int], Omitted | None]:
-        """Return the last commit, the digests, and what is omitted.  Check their checksum."""
+        """Return the last commit, the table digests and the `Omitted` rows, as stored in META.
+
+        Raise StoreError if they do not match their checksum.
+        """
         try:
             state, _, note = meta["state"].partition(" omits ")
             number, checksum, proof, *rest = state.split(" ")
@@ -284,7 +288,10 @@ class Database:
     def _selected(
         self, db: sqlite3.Connection, table: StoredTable, digest: int, wanted: bool
     ) -> Iterator[list[Row]]:
-        """Let SQLite read a table, many rows at a time.  Raise StoreError if some differ."""
+        """Read a table through SQLite, and yield its rows in batches.
+
+        Raise StoreError if the rows do not match the table's `digest`.
+        """
         found = count = 0
         progress = progress_of("loaded" if wanted else "checked", table)
         try:
@@ -346,8 +353,9 @@ class Database:
         run(SET_META, self._program)
         run(SET_META, (RELEASE, __version__))
         run("COMMIT")
-        # The last process may have been killed before it synced its last commit.  We have read
-        # this commit, so others may hear of it, and the marker will name it: sync it now.
+        # The last process may have been killed before it synced its last commit.  Sync that commit
+        # now, because this node has read it: other nodes may hear of it, and the marker will name
+        # it.
         run("PRAGMA wal_checkpoint(TRUNCATE)")
         # The read-only connection left this file.  It is not needed with an exclusive lock.
         self.path.with_name(self.path.name + "-shm").unlink(missing_ok=True)
@@ -411,7 +419,7 @@ class Database:
         return copy
 
     def in_thread(self, work: Callable[[], None]) -> futures.Future[None]:
-        """Let another thread work on the file.  Nobody may use the file until that has ended."""
+        """Run `work` in the database's thread.  Nobody else may use the file until it ends."""
         todo = [work]  # a failed `submit` may still queue the work, which must not run twice
         try:
             job = self._thread.submit(lambda: todo.pop()())
@@ -429,13 +437,14 @@ class Database:
         if self._db.in_transaction:
             try:
                 self._db.execute("ROLLBACK")
-            except sqlite3.Error as fault:  # the next start undoes it
+            except sqlite3.Error as fault:  # the next start rolls the transaction back
                 raise self._error(fault) from fault
 
     def _write_rows(self, table: StoredTable, old: list[SqlRow], new: list[SqlRow]) -> None:
         insert = partial(insert_rows, self._db, quoted(table.sql_name))
         if old and new and table.key is not None:
-            # Replace a row whose key stays: that is one statement instead of two.
+            # If a removed row and an added row have the same key, replace the row.  That takes one
+            # statement instead of two.
             key = table.key
             old_keys, new_keys = set(map(key, old)), set(map(key, new))
             if old_keys == new_keys:
@@ -463,7 +472,7 @@ class Database:
         return " ".join([str(last.number), last.checksum.hex(), proof, *digests]) + _note(omitted)
 
     def rows(self) -> dict[str, Iterator[Row]]:
-        """Return the rows of each table.  They are read while they are used, before any write."""
+        """Return an iterator over the rows of each table.  Consume them before any write."""
         try:
             reader = committed_pages(self._db, self._file)
             return {name: self._rows(table, reader) for name, table in self.tables.items()}

@@ -1,4 +1,4 @@
-"""Creates files that only their owner can read, and says why a disk takes no data.
+"""Creates files that only their owner can read, and explains why a write to the disk fails.
 
 SQLite reports most problems of a disk as "disk I/O error" or "unable to open database file".  A
 user who takes this for a damaged file may put back an old copy, and then a replica forgets its
@@ -51,7 +51,7 @@ def sync_folder(folder: Path) -> None:
 
 
 def disk_problem(fault: Exception, path: Path) -> str:
-    """Return what is wrong with the disk, and the help.  Return "" if the disk is not to blame."""
+    """Return what is wrong with the disk, with a help line, or "" if the disk is not to blame."""
     if isinstance(fault, sqlite3.Error):
         code = getattr(fault, "sqlite_errorcode", sqlite3.SQLITE_ERROR)
         if code & 0xFF not in _OF_THE_DISK or code in _OF_THE_CONTENT:

@@ -1,7 +1,7 @@
 """Writes an SQLite file anew, so that it keeps no byte of a deleted row.
 
 `PRAGMA secure_delete` is not enough.  When SQLite rebalances its pages, it leaves copies of some
-rows in the gaps, and no deletion finds these.
+rows in the unused space of pages, and deleting the rows does not overwrite these copies.
 """
 
 from __future__ import annotations

@@ -4,10 +4,10 @@ Format 2 has the same SQL tables and digests, but no journals, and it does not h
 the types of its columns come from the program that runs now; without one, they are guessed.  Its
 logs have another layout:
 
-- A ballot had no epoch.  All old ballots belong to the first one, whose replicas are the roster.
+- A ballot had no epoch.  All old ballots belong to the first epoch, whose replicas are the roster.
 - A slot held commands instead of turns.  Each command gets a turn of its own, so its number stays.
 
-Votes and entries are converted alike at each replica.  So what was decided stays decided.
+Every replica converts votes and entries in the same way, so decided commands stay decided.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ ANY, BOOL, INT, STR = ir.Plain("Any"), ir.Plain("bool"), ir.Plain("int"), ir.Pla
 PLAIN = {"INTEGER": INT, "REAL": ir.Plain("float"), "TEXT": STR, "BLOB": ir.Plain("bytes")}
 PAXOS = ("promised", "vote", "log", "applied", "current", "floor")
 SEQUENCER = ("free", "seen", "lows", "unstored", "log", "applied")
-"""The tables by which the two kinds of logs are recognised."""
+"""The tables that identify a sequencer's log, as `PAXOS` identifies a Paxos log."""
 OLD_BALLOT = ir.Lattice("Max", (ir.TupleOf((INT, ir.Plain("Address"))),))
 MOST_GUESSES = 4096
 
@@ -87,7 +87,7 @@ def read_format_2(path: Path, program: ir.Program | None) -> OldStore:
 class _Table:
     name: str
     columns: Sequence[tuple[str, str]]
-    """Their names and SQL types."""
+    """The name and the SQL type of each column."""
     rows: list[SqlRow]
     digest: int
 
@@ -120,8 +120,8 @@ def _read(db: sqlite3.Connection, path: Path) -> tuple[int, list[_Table]]:
 def _converted(number: int, stored: Sequence[_Table], program: ir.Program | None) -> OldStore:
     declared = _declared_types(program)
     names = {table.name for table in stored}
-    # A file that `coordinate -o` printed at that time has its own copy of the old log, whose rows
-    # stay.
+    # A program file that `coordinate -o` printed in a release with format 2 contains its own copy
+    # of the old log's rules.  So the rows of that log are not converted.
     paxos = _logs(names, PAXOS)
     paxos = [p for p in paxos if declared.get((f"{p}promised", "ballot")) != OLD_BALLOT]
     sequencers = [p for p in _logs(names, SEQUENCER) if (f"{p}log", "command") not in declared]

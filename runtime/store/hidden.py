@@ -1,11 +1,12 @@
-"""Hides what an earlier version does not know, and brings it back when a version declares it.
+"""Hides the tables and columns that a rollback removes, and restores them in a later version.
 
-This happens at a switch, before `upgrade.py` looks at the tables.  Each affected table first gets
-back its hidden columns.  It then gets the columns of the new version, and those that this version
-lacks are hidden again.  `serving/core/hidden.py` keeps them meanwhile.
+This happens when a replica switches versions, before `upgrade.py` looks at the tables.  Each
+affected table first gets back its hidden columns.  It then gets the columns of the new version, and
+the columns that this version lacks are hidden again.  `serving/core/hidden.py` keeps the hidden
+data until a version declares it.
 
-Only cells that differ from their defaults are kept.  The engine finds these, so a rollback takes
-time for the rows that the later version has written, and not for all rows.
+Only cells that differ from their defaults are kept, and the engine finds these cells.  So the time
+of a rollback depends on the rows that the later version has written, and not on all rows.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ class _Move:
 
     @property
     def name(self) -> str:
-        """What the old version calls the table."""
+        """The name of the table in the old version."""
         table = self.stored or (self.part and self.part.shape)
         assert table is not None
         return table.name
@@ -83,7 +84,10 @@ class _Move:
 def _moves(
     old: ir.Program, new: ir.Program, parts: Mapping[str, HiddenPart], is_rollback: bool
 ) -> Iterator[_Move]:
-    """Yield a move for each table that has or gets hidden parts, or is hidden or restored."""
+    """Yield a `_Move` for each table that needs one.
+
+    A table needs one if it has or gets hidden columns, or if the whole table is hidden or restored.
+    """
     before, after = user_tables(old), user_tables(new)
     later = {old_name(table, after): table for table in before.values()} if is_rollback else {}
     for name, target in after.items():
@@ -283,7 +287,8 @@ def _split(
     """Return the rows without the columns to hide, and the hidden cells that are not defaults."""
     width, defaults = len(table.columns), tuple(one.default[0] for one in hiding)
     if size == width and not any(one.key for one in table.columns):
-        # Without a key, rows that differ only in hidden columns are one row meanwhile.
+        # If the table has no key, rows that differ only in hidden columns merge into one row while
+        # these columns are hidden.
         visible, cells = [], []
         key_of = row_key(table)
         for _, same in groupby(in_order(selected(rows)), key_of):

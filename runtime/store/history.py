@@ -28,7 +28,7 @@ from bloomish.runtime.store.shapes import durable_tables
 
 
 def applied_migrations(writer: ir.Program | None, tables: Tables) -> set[str]:
-    """Return the migrations that the rows of a version have been through.
+    """Return the names of the migrations that have been applied to the rows of `writer`.
 
     A replica that has missed a migration has no row for it in `FINISHED` until it gets a snapshot.
     """

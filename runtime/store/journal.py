@@ -51,7 +51,7 @@ def next_commit(last: CommitId, content: bytes) -> CommitId:
 
 
 def read_journal(path: Path, last: CommitId) -> Iterator[tuple[CommitId, bytes]]:
-    """Yield the commits after this one, with their content, up to the first damaged record."""
+    """Yield each commit after `last` with its content, up to the first damaged record."""
     if not path.exists():
         return
     with path.open("rb") as file:
@@ -77,7 +77,7 @@ class Recovered:
         self.last = last
         self.contents: list[bytes] = []
         self._long: dict[int, tuple[Path, Place, int]] = {}
-        for path in (*paths, paths[0]):  # the second may come first
+        for path in (*paths, paths[0]):  # the second journal may hold the earlier commits
             first = _HEADER.size
             for commit, content in read_journal(path, self.last):
                 places, tables = split_changes(content)
@@ -130,7 +130,7 @@ class Journal:
 
     @property
     def size(self) -> int:
-        """How many bytes its commits have."""
+        """The total size of the journal's commits, in bytes."""
         return self._end
 
     @property
@@ -164,7 +164,7 @@ class Journal:
     def synced(self, content: bytes) -> int:
         """Note that the last written commit is on disk.
 
-        Return its weight: the room that it uses.
+        Return how many bytes of the journal's `room` the commit uses.
         """
         places, tables = split_changes(content)
         first = self._end + _HEADER.size
@@ -192,7 +192,7 @@ class Journal:
         if self.must_erase:
             os.ftruncate(self.file, 0)
             self.allocated, self.must_erase = 0, False
-        if self.allocated > 2 * ROOM:  # after long values, or a very long commit
+        if self.allocated > 2 * ROOM:  # the file has grown for long values or a very large commit
             os.ftruncate(self.file, STEP)
             self.allocated = STEP
 
@@ -204,7 +204,7 @@ class Journal:
 
 
 def _write(file: int, data: bytes, place: int) -> None:
-    """Write all of the data.  A disk that becomes full takes a part of it first."""
+    """Write all of the data.  A single write may store only a part if the disk is nearly full."""
     done = os.pwrite(file, data, place) if data else 0
     while done < len(data):
         done += os.pwrite(file, memoryview(data)[done:], place + done)

@@ -1,8 +1,8 @@
 """Runs the new migrations of a version on the tables of the version before.
 
-Each migration takes the stored tables that it declares, and replaces those that it writes.  A table
-that it declares and nobody has any more is dropped.  The result is a program with the tables so
-far, and their rows.  `upgrade.py` takes these over as it takes over any other tables.
+Each migration reads the stored tables that it declares, and replaces the tables that it writes.  A
+declared table is dropped if the new version no longer has it.  The result is a program with the
+migrated tables, and their rows.  `upgrade.py` then converts these tables like any others.
 """
 
 from __future__ import annotations
@@ -69,8 +69,8 @@ def rounded_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[s
 def migrated_program(old: ir.Program, new: ir.Program, is_backup: bool = False) -> ir.Program:
     """Return the old program with the tables that the new migrations leave.
 
-    Raise UpgradeRefused if one of these does not declare the tables as they are.  A backup may be
-    older than some of these tables.
+    Raise UpgradeRefused if a migration declares a table differently from how it is stored.  With
+    `is_backup`, a declared table may be missing, because the backup may be older than the table.
     """
     state = _Migrating(old, new, None, Externals(), is_backup)
     return state.run(new_migrations(old, new)).program()
@@ -111,8 +111,8 @@ def _refuse(problems: Iterable[str]) -> None:
 def edited_migrations(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield the migrations that have already run, and that the new version has edited.
 
-    An edit of the rules is allowed if the tables that they write have changed, because older
-    backups must still be migrated.
+    A migration's rules may be edited if the tables that it writes have changed, because the
+    migration must still work on older backups.
     """
 
     def tables(migration: ir.Migration) -> set[object]:
@@ -171,7 +171,7 @@ def at_switch(
 ) -> tuple[ir.Program, dict[str, Iterable[Row]]]:
     """Run the new migrations for a replica whose log has switched to another version.
 
-    A replica that is behind has other rows than those on which the migration was tried.  It gets
+    A replica that is behind does not have the rows on which the migration was tried.  So it gets
     empty tables, and answers nothing until it has a snapshot.
     """
     if not needs_trial(old, new):
@@ -288,7 +288,8 @@ class _Migrating:
                 f"the migration `{migration.name}` declares the table {name}, which the data lacks"
                 "\n  help: name a stored table, or delete a migration that this data does not need"
             )
-        if self._is_backup:  # the declaration fits the later versions, so it must stay as it is
+        # Do not advise an edit of the declaration, because later versions fit it as it is.
+        if self._is_backup:
             _refuse(misfits(stored, table))
         if any(misfits(stored, table)):
             raise UpgradeRefused(
@@ -308,7 +309,7 @@ class _Migrating:
         return (was.name == by) == is_split and (keeps_first_column(stored, table) or not is_split)
 
     def _kept(self, table: ir.Collection) -> Iterable[Row]:
-        """Return the rows of a table that a migration uses, and does not declare."""
+        """Return the rows of a table that a migration uses without declaring its old shape."""
         name = self._stored(table)
         if name not in self.shapes:
             return first_rows(self._new, table, self._values) if self._has_rows else []

@@ -1,12 +1,14 @@
 """Moves the changes in a full journal to SQLite, a little with each commit.
 
-All at once, they would take 0.1 seconds or more, and the node would do nothing else meanwhile.
-So each commit takes a *share* of the steps.  In a running node, the database's thread takes it.
-That thread changes no journal, and nobody else uses the database until the share is done.
+Moving them all at once would take 0.1 seconds or more, and the node would do nothing else
+meanwhile.  So each commit takes a *share* of the steps.  In a running node, the database's thread
+takes it.  That thread changes no journal, and nobody else uses the database until the share is
+done.
 
-Long values are expensive for SQLite, and those of a log are deleted within a second or two.  So a
-journal with long values waits a little.  SQLite then *omits* such rows if the next journal has
-removed them already.  It notes which ones, and the changes of the next journal begin with them.
+Long values are expensive for SQLite, and the long values in a replicated log are deleted within a
+second or two.  So a journal with long values waits a little before it is moved.  The move then
+*omits* each row with a long value that the next journal has already removed.  The SQLite file
+records the omitted rows, and the changes of the next journal begin by adding them.
 """
 
 from __future__ import annotations
@@ -60,7 +62,7 @@ class Moving:
         self._steps = self._all()
 
     def _all(self) -> Iterator[bool | None]:
-        """Take the steps of the move, one for each item.  A step that only waited yields True."""
+        """Take one step of the move per iteration.  Yield True if the step only waited."""
         journal, later = self._journal, self._later
         changes = NetChanges(self._database.tables, self._find)
         for content in journal.contents:
@@ -118,7 +120,8 @@ class Moving:
 
         The steps are paced so that all are done when `room` more bytes have been committed.
 
-        No commit counts for more than the mean size.  Otherwise a large one would stall the node.
+        A commit never counts as larger than the mean commit size.  Otherwise a large commit would
+        stall the node.
         """
         self._written, self._commits = self._written + written, self._commits + 1
         self._owed += min(written, self._written // self._commits)

@@ -30,7 +30,7 @@ class NetInPython:
         self._rows: dict[str, dict[object, list[Row | None]]] = {}
 
     def add(self, joined: bytes) -> None:
-        """Take the changes of the next commit."""
+        """Merge the changes of the next commit into the net effect."""
         for name, (removed, added) in unpack_changes(joined, self._find):
             key, rows = self._tables[name].row_key, self._rows.setdefault(name, {})
             for row in removed:
@@ -55,7 +55,7 @@ class NetInPython:
 
 
 class NetChanges:
-    """The changes of many commits together.  The engine translates only the rows that are left.
+    """The net changes of many commits.  The engine translates only the remaining rows for SQL.
 
     `add` takes the changes of a commit without its long values.  `find` returns the long values.
     With `only_long`, the engine leaves out the rows that have no long value.

@@ -14,7 +14,7 @@ from struct import Struct
 from typing import IO
 
 PageReader = Callable[[int], bytes]
-"""Returns the page with a number.  The first one has the number 1."""
+"""A function that returns the page with a given number.  Numbers start at 1."""
 LARGEST_COPY = 256 << 20
 """A larger file is not copied into memory."""
 _LOG_HEADER = Struct(">16x8s8x")
@@ -24,7 +24,7 @@ _FRAME_HEADER = Struct(">II8s8x")
 
 
 def committed_pages(db: sqlite3.Connection, file: IO[bytes]) -> PageReader:
-    """Return a reader of the last commit.  Nobody may write while it is used.
+    """Return a reader of the pages as of the last commit.  Nobody may write while it is in use.
 
     If a process closes a file, it loses all its locks on that file.  So `file` must stay open for
     as long as `db` needs its lock.
@@ -46,7 +46,7 @@ def committed_pages(db: sqlite3.Connection, file: IO[bytes]) -> PageReader:
 
 
 def copied_pages(db: sqlite3.Connection) -> PageReader:
-    """Return a reader of a copy, which also has what the open transaction has written."""
+    """Return a reader of an in-memory copy of the database, including the open transaction."""
     size = pragma_number(db, "page_size")
     copy = db.serialize() if size * pragma_number(db, "page_count") <= LARGEST_COPY else b""
     return lambda number: copy[(number - 1) * size : number * size]

@@ -59,7 +59,7 @@ class Postponed:
         return self._result.done()
 
     def finish(self) -> None:
-        """Wait for the end of the work.  Each call raises what that has raised."""
+        """Wait until the work has ended.  If it raised an exception, every call raises it again."""
         self._result = self._result or outcome_of(self._work)
         self._result.result()
 
@@ -111,7 +111,7 @@ class RewritableDatabase(Database):
         old_digests: Mapping[str, int],
         rows: Mapping[str, Iterable[Row]],
     ) -> dict[str, int]:
-        """Write the tables that change.  Return the digests of all."""
+        """Write the tables that change.  Return the digests of all tables."""
         run, digests = self._db.execute, dict.fromkeys(self.tables, 0)
         staying = {
             name
@@ -175,7 +175,7 @@ class RewritableDatabase(Database):
         )
 
     def _digested(self, tables: Sequence[StoredTable]) -> Iterator[tuple[StoredTable, int]]:
-        """Yield tables with the digest of their rows."""
+        """Yield each table with the digest of its rows."""
         reader = copied_pages(self._db) if tables and ENGINE else None
         for table in tables:
             if found := reader and self._digest_of_pages(self._db, reader, table):

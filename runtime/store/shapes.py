@@ -1,4 +1,4 @@
-"""Says whether the rows of an old table fit a new one, and gives them its columns."""
+"""Checks whether the rows of an old table fit a new table, and converts them to its columns."""
 
 from __future__ import annotations
 
@@ -140,7 +140,7 @@ def misfits(old: ir.Collection | None, new: ir.Collection) -> Iterator[str]:
 
 
 def kept_tables(old: ir.Program, new: ir.Program) -> Iterator[tuple[ir.Collection, ir.Collection]]:
-    """Yield the tables that both programs have, as the old one and the new one declare them."""
+    """Yield (old declaration, new declaration) for each table that both programs have."""
     before = durable_tables(old)
     for table in durable_tables(new).values():
         if (name := old_name(table, before)) in before:
@@ -155,7 +155,7 @@ def widened(old: ir.Collection, new: ir.Collection) -> Iterator[tuple[int, ir.Co
 
 
 def rounded(old: ir.Collection, new: ir.Collection, rows: Iterable[Row]) -> Iterator[str]:
-    """Yield the columns whose new type would change the value in some row."""
+    """Yield a problem for each column whose new type would change a stored value."""
     for place, column in widened(old, new):
         conform, type_ = Values().conform(column.type), type_text(column.type)
         for value in map(itemgetter(place), rows):
@@ -180,7 +180,7 @@ def _keeps_values(old: ir.Type, new: ir.Type) -> bool:
 def converted(
     old: ir.Collection, new: ir.Collection, rows: Iterable[Row], values: Values
 ) -> Iterable[Row]:
-    """Return rows of an old table with the columns of the new one: `rows`, if nothing changes."""
+    """Convert rows of the `old` table to the `new` columns.  Return `rows` if nothing changes."""
     sources = source_places(old, new)
     if old.columns == new.columns and sources == list(range(len(sources))):
         return rows

@@ -1,7 +1,8 @@
 """Gives the free pages of an SQLite file back to the disk, a few at a time.
 
-SQLite keeps the pages of deleted rows for later ones.  It can return them in small steps only if
-the file was created for that.  A file of an older release is copied once, when its node starts.
+SQLite keeps the pages of deleted rows, to reuse them for later rows.  It can release them in small
+steps only if the file was created with incremental vacuum.  So a file of an older release is copied
+once, when its node starts.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ def shrink_at_once(db: sqlite3.Connection, path: Path) -> None:
 
 
 def shrink(db: sqlite3.Connection, path: Path) -> bool:
-    """Take one step.  Return whether another one is due."""
+    """Take one step of shrinking the file.  Return whether another step is needed."""
     if _is_wasteful(db) and pragma_number(db, "auto_vacuum") == _INCREMENTAL:
         db.executescript(f"PRAGMA incremental_vacuum({STEP})")  # `execute` would free one page
         return True

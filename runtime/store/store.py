@@ -85,8 +85,8 @@ class Lent(NamedTuple):
 class Store:
     """The durable tables of one node.
 
-    `apply` keeps changes in memory, and `commit` writes them.  `start_commit` does that while the
-    caller goes on.
+    `apply` keeps changes in memory, and `commit` writes them to disk.  `start_commit` does the same
+    without blocking the caller.
 
     `own` are tables of bloomish itself.  They are added to a file that lacks them.  If this store
     is new and replaces another one, `number` is the last commit number of that store.
@@ -261,7 +261,7 @@ class Store:
 
     @property
     def is_slow(self) -> bool:
-        """Whether most of the last syncs took so long that `start_commit` is better."""
+        """Whether most recent syncs were so slow that the caller should prefer `start_commit`."""
         return self._slow_syncs.bit_count() > 4
 
     def start_commit(self) -> int:
@@ -410,9 +410,10 @@ class Store:
             self._journal.clear()
 
     def tidy(self) -> bool:
-        """Take a short step towards smaller files.  Return whether another one is due.
+        """Take a short step towards smaller files.  Return whether another step is needed.
 
-        Commits move a full journal along, but after a large deletion there may be no more commits.
+        Each commit moves a part of a full journal to SQLite.  This method is needed too, because
+        after a large deletion there may be no more commits.
         """
         try:
             if self._is_rewriting:
@@ -542,7 +543,7 @@ class Store:
 
     def set_note(self, name: str, text: str) -> None:
         """Save a text on disk."""
-        self._finish_moving()  # so that no changes of rows are on their way
+        self._finish_moving()  # so that no row changes are being written at the same time
         self._database.set_note(name, text)
 
     @property

@@ -1,8 +1,8 @@
 """Syncs a file in another thread, so that the node can go on meanwhile.
 
 The thread reads the number of a file from a socket, and syncs it.  It answers with 0 or the error's
-number, and with the seconds that the sync has taken.  The engine's thread is the better one: a
-Python thread must wait until a tick is over.
+number, and with the seconds that the sync has taken.  The engine's native thread is preferred,
+because a Python thread must wait until a tick is over.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ class Syncer:
 
     def close(self) -> None:
         """End the thread."""
-        self.socket.shutdown(socket.SHUT_RDWR)  # a fork may have the socket, too
+        self.socket.shutdown(socket.SHUT_RDWR)  # a forked process may also hold the socket
         self.socket.close()
 
 

@@ -56,7 +56,7 @@ class SqlColumn:
     as_written: Callable[[Any], Any]
     """Turns a value that SQL returns into the value that was written.  SQL returns 1 for True."""
     shape: tuple[object] | None = None
-    """For JSON: see `_shape`."""
+    """For a JSON column: the result of `_shape` for its type."""
 
 
 @dataclass(frozen=True)
@@ -236,7 +236,7 @@ def row_key(collection: ir.Collection) -> Callable[[Row], object]:
 
 
 def _exact(value: object) -> object:
-    """Return a key that tells values apart even if Python finds them equal, as 1 and True."""
+    """Return a key that distinguishes values which Python finds equal, such as 1 and True."""
     return value if type(value) is str else order_key(value)
 
 
@@ -244,7 +244,7 @@ def _plain_column(type_: ir.Type, key: bool) -> SqlColumn | None:
     """Return the column of a type that SQL has, or None if the values become JSON."""
     plain: ir.Type = type_
     if isinstance(type_, ir.Lattice) and type_.name in ("Max", "Min"):
-        plain = type_.args[0]  # their bottom is None, which is NULL in SQL
+        plain = type_.args[0]  # the bottom of these lattices is None, which is NULL in SQL
     elif isinstance(type_, ir.Plain) and type_.of and is_optional(type_) and not key:
         plain = type_.of  # a primary key cannot be NULL
     return _PLAIN.get(plain.name) if isinstance(plain, ir.Plain) else None

@@ -4,7 +4,8 @@ Each line is a row as JSON, so any tool can change the data between two versions
 
     {"table": "stock", "row": {"item": "nut", "amount": 3}}
 
-Protocols keep promises in their tables.  So all tables are written, and a node gets back its own.
+Protocols keep their promises, such as votes, in tables.  So an export has all tables, and a node
+must import its own export.
 """
 
 from __future__ import annotations
@@ -180,8 +181,8 @@ def _added_tables(
 ) -> dict[str, list[Row]]:
     """Return the facts of the tables that the exporting program did not have.
 
-    A table with facts is never empty unless a rule deletes from it.  So if the text has no row of
-    it, a later release or a later version of the program has added the table.
+    A table with facts is never empty unless a rule deletes from it.  So if the imported text has no
+    row of such a table, a later release or a later version of the program has added the table.
     """
     emptied = {rule.head for rule in program.rules if rule.op == "<-"}
     return {
@@ -233,7 +234,7 @@ def _parse(
 
 
 def _entries(lines: Iterable[str]) -> Iterator[tuple[int, str, dict[str, Any], object]]:
-    """Yield line, table, cells and digest of each row.  Tools such as `jq` also write arrays."""
+    """Yield (line, table, cells, digest) for each row.  Also accept arrays, as `jq` writes them."""
     for number, value, fault in json_records(enumerate(lines, 1)):
         for entry in value if isinstance(value, list) else [value]:
             match entry:

@@ -1,7 +1,7 @@
 """Turns packed changes into rows for SQL, and into changes of digests.
 
-The engine does that without unpacking them, unless they have a set or a scalar.  Python also reads
-the long values of a journal.
+The engine does this without unpacking the changes, unless they contain a set or a scalar.  Python
+translates those changes, and also reads the long values of a journal.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class Translator:
         return [*map(SqlChanges._make, found)] if found else self.in_python(joined, find)
 
     def digests(self, commits: Sequence[Mapping[str, bytes]]) -> dict[str, int]:
-        """Return what some changes add to the digest of each table."""
+        """Return, for each table, the amount that these commits add to its digest."""
         long = referred_to(*commits)
         joined = join_changes(*commits, known=long)
         found = self._engine and self._engine.translate(joined, long, False)

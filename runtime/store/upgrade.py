@@ -1,10 +1,10 @@
 """Opens the store of a node whose program has changed since the file was written.
 
-The file holds the program that wrote it.  If that program has other durable tables, those that
-differ are rewritten in one transaction.  New tables get the program's facts, and
-new columns their defaults.  Nothing is dropped silently: what the new program cannot hold is a
-reason to refuse the start, unless a rollback hides it (`hidden.py`).  A file of an older format is
-copied into a new one.
+The file holds the program that wrote it.  If that program has other durable tables, the tables that
+differ are rewritten in one transaction.  New tables get the program's facts, and new columns their
+defaults.  Nothing is dropped silently: what the new program cannot hold is a reason to refuse the
+start, unless a rollback hides it (`hidden.py`).  A file of an older format is copied into a new
+one.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ from bloomish.version import __version__
 log = logging.getLogger("bloomish.store")
 
 OFFERED = "offered"
-"""The note with the versions of the program that a replica has offered to its log."""
+"""The name of the note that lists the program versions which a replica has offered to its log."""
 TIME, BATCHES = f"{SERVING}.agreed", f"{SERVING}.batches"
 """Two tables of a service: the agreed time of its log, and the batches of its call ids."""
 Migrate = Callable[[ir.Program, Tables], tuple[ir.Program, Tables]]
@@ -174,7 +174,7 @@ def converter(
     def convert(tables: Tables) -> Tables:
         past = with_past_version(old, new, tables)
         between, moved = migrate(old, tables) if migrate else (old, tables)
-        if migrate and CLOSING not in durable_tables(old):  # its log has switched without a trial
+        if migrate and CLOSING not in durable_tables(old):  # the log has switched without a trial
             for problem in rounded_rows(between, new, moved):
                 log.warning("%s: the new version rounds numbers: %s", path, problem.split("\n")[0])
         return {**upgraded(between, new, moved, values, path), **past}
@@ -226,7 +226,8 @@ def _migrate(
     except sqlite3.Error as fault:
         raise store_error(path, fault) from fault
     if not old.number:
-        path.with_suffix(".mark").unlink(missing_ok=True)  # the new file's commit 0 differs
+        # The old marker does not match the new file's commit 0.
+        path.with_suffix(".mark").unlink(missing_ok=True)
     replace_store(path, address, program, values, own, rows, old.number, {})
 
 
@@ -256,7 +257,8 @@ def replace_store(
     new.close()
     require_whole(fresh, path)
     if not number:
-        # A file that is lost or damaged leaves its log and journals.  A start might replay them.
+        # A lost or damaged SQLite file leaves its log and journals behind.  Delete them, because a
+        # start might replay them.
         for pattern in (f"{path.name}-*", f"{path.stem}.[12].journal"):
             for leftover in path.parent.glob(pattern):
                 leftover.unlink()
@@ -319,13 +321,13 @@ def _earlier_signatures(changes: Sequence[tuple[str, Change]], tables: Tables) -
     for name, change in changes:
         if change.is_recalled or has_keys:
             found.append((name, number, time, change.text))
-        else:  # no id is left to recall
+        else:  # no remembered call id needs the old signatures
             found = [row for row in found if row[0] != name]
     return found
 
 
 def _has_keys(tables: Tables) -> bool:
-    """Return whether a service remembers a key that a caller gave."""
+    """Return whether a service remembers any idempotency key that a caller gave."""
     return bool(selected(tables.get(BATCHES, ()), [Comparison(0, "==", True)]))
 
 
@@ -390,7 +392,7 @@ def _check_shapes(old: ir.Program, new: ir.Program, path: Path) -> None:
 
 
 def unfit_rows(old: ir.Program, new: ir.Program, tables: Tables) -> Iterator[str]:
-    """Yield each thing that the new program would lose.
+    """Yield a problem for each piece of stored data that the new program would lose.
 
     It may lose remembered idempotency keys, digits of numbers, or rows that a rollback has hidden.
     """
@@ -418,7 +420,8 @@ def check_history(old: ir.Program, new: ir.Program, store: Store) -> None:
 def check_restore(old: ir.Program, new: ir.Program, tables: Tables) -> None:
     """Raise UpgradeRefused if the rows of a backup would mean something else to a program.
 
-    Many versions may lie between the two, and no old client is left.  So names may differ.
+    Many versions may lie between `old` and `new`, and no client of the old version is left.  So
+    names may differ between the two.
     """
     goes_back = is_rollback(old, new, tables)
     problems = [*misread_rows(old, new, tables), *hidden_conflicts(old, new, tables, goes_back)]

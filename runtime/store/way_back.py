@@ -1,8 +1,9 @@
 """Says whether a service can go back from a later version to an earlier one.
 
-The way back is open if the later version has only added and renamed things.  Going back is then a
-*rollback*: `hidden.py` keeps what the earlier version does not know.  Only a version that has run
-before counts as an earlier one.  Any other version that lacks a column may lack it by mistake.
+Going back is allowed if the later version has only added and renamed things.  It is then called a
+*rollback*, and `hidden.py` keeps the data that the earlier version does not know.  Only a version
+that has run before counts as an earlier version.  Any other version that lacks a column may lack it
+by mistake.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from bloomish.runtime.store.shapes import (
 )
 
 GUIDE = "docs/how-to/roll-back.md"
-"""The page that says what to do if the way back is closed."""
+"""The page that says what to do if a rollback is not possible."""
 
 
 def has_run(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
@@ -41,7 +42,7 @@ def has_run(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
 
 
 def is_rollback(old: ir.Program, new: ir.Program, tables: Tables) -> bool:
-    """Return whether going from `old` to `new` is a rollback that the way back allows."""
+    """Return whether going from `old` to `new` is an allowed rollback."""
     can_hide = any(one.name == HIDDEN_ROWS for one in new.collections)
     return can_hide and has_run(old, new, tables) and not any(obstacles(new, old))
 
@@ -86,7 +87,7 @@ def _of_tables(
 def _of_columns(
     old: ir.Collection, new: ir.Collection, services: tuple[Written, Written]
 ) -> Iterator[str]:
-    """Yield why the rows of a later table do not fit the earlier one, without their new columns."""
+    """Yield why the later table `new`, ignoring its added columns, does not fit `old`."""
     places, tables = source_places(old, new), [*zip((old, new), services, strict=True)]
     pairs = zip(places, new.columns, strict=True)
     kept = [(old.columns[place], one) for place, one in pairs if place is not None]

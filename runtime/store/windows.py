@@ -1,7 +1,8 @@
 """Refuses a new version of a stream's program if the stored progress does not fit its windows.
 
-A store says up to which window each rule has emitted, and lacks the rows of these windows.  With
-other windows, that number would skip results.  A new rule would emit its first window only in part.
+For each rule, a store records the last window that the rule has emitted, and it no longer has the
+rows of emitted windows.  If the windows changed, that record would make the rule skip results.  A
+new rule would emit its first window only in part.
 """
 
 from __future__ import annotations
