@@ -7,7 +7,7 @@ It is the same node that `bloomish node` runs.  It has a thread of its own, and 
 need no interpreter lock.  So the node and the program hardly delay each other.  The `async` tasks
 of a service run in the event loop of the program.
 
-After a fork, the node stays in the first process, and the others become its clients.
+After a fork, the node stays in the first process, and the forked processes become its clients.
 """
 
 from __future__ import annotations
@@ -60,7 +60,8 @@ class JoinedNode(RemoteNode):
         def starts(node: Node) -> None:
             loop.call_soon_threadsafe(self._started, node)
 
-        # In this thread, because the user's file may set signal handlers, or be imported right now.
+        # Load the program in this thread, because the user's file may set signal handlers, or this
+        # thread may be in the middle of importing it.
         program = node_program(self._file, self._name, options.data)
         options, told = replace(options, task_loop=loop), self._told_to_stop
         node = keep_running(self._file, self._name, options, self._listener, told, starts, program)
@@ -107,7 +108,7 @@ class JoinedNode(RemoteNode):
         return await local_connection(self._node.transport, receiver, self._thread.loop)
 
     async def open(self) -> None:
-        """Start the node.  If others must start first, return at once: the requests wait for them.
+        """Start the node.  If other nodes must start first, return at once, and let requests wait.
 
         Waiting here would block Ctrl-C, which web servers ignore until their application has
         started.

@@ -1,4 +1,4 @@
-"""Opens the socket on which a node listens, and refuses what is unsafe."""
+"""Opens the socket on which a node listens, and refuses unsafe configurations."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bloomish.runtime.network.forks import not_inherited
 from bloomish.runtime.network.transport import open_listener
 
 OWN_NAME = "127.0.1.1"
-"""What Debian and Ubuntu write into /etc/hosts for the name of the machine itself."""
+"""The address that Debian and Ubuntu give to the machine's own host name in /etc/hosts."""
 
 
 def node_listener(

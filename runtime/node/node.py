@@ -79,7 +79,8 @@ class Node:
         """The node has stopped because its log demands this version of the program."""
         self._on_stop = on_stop
 
-        # This breaks a circle: three parts of the node call a part that is created after them.
+        # These functions break a dependency cycle.  Three parts of the node call a part that is
+        # created after them.
         def send_early(frames: Frames) -> None:
             sender.send(frames)
 
@@ -165,7 +166,7 @@ class Node:
         """Take no more ticks.  A reason means that the node has failed."""
         if self.stopped is None:
             self.commits.before_stop(has_failed=bool(reason))
-        if self.stopped is not None:  # also if that commit has failed
+        if self.stopped is not None:  # also true if the commit above has failed
             return
         self.stopped = reason
         for periodic in self._periodics:

@@ -78,7 +78,7 @@ if TYPE_CHECKING:
 LINGER = 3.0
 """For how many seconds a process that has run tasks may outlive its node."""
 LAST_WORDS = 0.1
-"""For how many seconds a replica tries to send its queued rows before it switches."""
+"""For how many seconds a replica tries to send its queued rows before it switches versions."""
 DESCRIPTORS = 1 << 15
 """How many open files the process of a node asks for."""
 
@@ -276,7 +276,7 @@ def _open_store(newest: Version, name: str, options: NodeOptions) -> tuple[Versi
 async def begin(node: Node, clocks: ClockWatch | None = None) -> None:
     """Let a node take its first tick.  A new replica first finds out whether it founds its log.
 
-    The node must listen already, because the other replicas ask the same.
+    The node must already be listening, because the other replicas ask it the same question.
     """
     if node.founding is not None and not node.founding.begun:
         explaining = asyncio.create_task(node.founding.explain())
@@ -430,7 +430,7 @@ async def keep_running(
     that with a snapshot that has come as a file.  Each time, `starts` gets the node before it
     begins.  The caller may have loaded the `program` already.
     """
-    # Load once, because somebody may replace the files.
+    # Load the program only once, because somebody may replace its files while the node runs.
     declared, newest = program or node_program(file, name, options.data)
     loaded = dict(declared.rosters), newest
     logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
@@ -489,7 +489,7 @@ async def _run(
     stopped: asyncio.Event,
     begun: Callable[[], object],
 ) -> None:
-    """Run a node until it stops.  The listener stays open, so that nobody is refused meanwhile."""
+    """Run a node until it stops.  The listener stays open, so a restart refuses no client."""
     loop = asyncio.get_running_loop()
     assert isinstance(node.transport, Transport)
     await node.transport.listen(listener.dup())

@@ -193,7 +193,7 @@ class Administration:
         reply(client, request, page)
 
     def _replay(self, session: ClientSession, request: int, numbers: Sequence[int] | None) -> None:
-        """Put rejected rows into the next tick again."""
+        """Replay rejected rows: put them into the next tick."""
         core = self._node.core
         rows = core.rejected_rows.take(numbers)
         arrivals = core.evaluator.arrivals()

@@ -1,4 +1,4 @@
-"""What a node remembers of a client, so that a lost connection does no harm.
+"""The state that a node keeps for a client, so that a lost connection does no harm.
 
 `runtime/client/session.py` explains how both sides use it.
 """
@@ -21,8 +21,9 @@ LONGEST = 60.0
 TIMEOUTS = 1_000
 """How many changes of a client's time-out a node keeps."""
 _KEEPING, _NUMBER = 48, 9
-"""The bytes that Python needs to keep an answer beyond its content, and the bytes of a request's
-number in a message."""
+"""_KEEPING: the memory overhead of each kept answer, in bytes.  _NUMBER: the size in bytes of a
+request's number in a message.
+"""
 _REPLY, _ANSWERS = int(Kind.REPLY), int(Kind.ANSWERS)  # a member of an Enum takes long to look up
 
 
@@ -137,7 +138,7 @@ class ClientSession:
         self.prefix = str(name or id(self))
 
     def confirm(self, answers: int) -> None:
-        """Forget answers that the client has."""
+        """Forget the first `answers` answers, because the client has received them."""
         for _ in range(min(answers - self._confirmed, len(self._unconfirmed))):
             self._size -= len(self._unconfirmed.popleft())
             self._confirmed += 1
@@ -161,7 +162,7 @@ def _answers_message(output: str, numbers: list[int], rows: list[bytes]) -> byte
 
 
 def _reply(output: str, number: int, row: bytes) -> bytes:
-    """Return a reply with a packed row, or an error if no client would take it."""
+    """Return a reply with a packed row, or an error if the reply is too large for a client."""
     body = pack((_REPLY, number, None, (output, None)))[:-1] + row
     if len(body) <= FRAME_MAXIMUM:
         return body

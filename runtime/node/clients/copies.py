@@ -66,11 +66,11 @@ class Copies:
         return name
 
     def offer(self, name: str) -> list[object]:
-        """Return what a client needs to read a copy."""
+        """Return the data that a client needs to read the copy with this `name`."""
         return [name, self._used(name).copy.sizes]
 
     def close(self, name: str) -> None:
-        """Close a copy, unless that has happened."""
+        """Close a copy if it is still open."""
         if found := self._open.pop(name, None):
             found.copy.close()
 

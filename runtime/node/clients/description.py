@@ -13,7 +13,7 @@ from bloomish.ir.service import ANSWER, MAY_TAKE_LONG, boundary_input, page_inpu
 
 
 class Description:
-    """A program as plain data.  It is made when the first client comes."""
+    """A program described as plain data.  It is computed when the first client connects."""
 
     def __init__(self, program: ir.Program) -> None:
         self._program = program

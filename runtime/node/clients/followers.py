@@ -1,4 +1,4 @@
-"""Answers `bloomish backup --follow`: gives entries of the log, and notes how old the backup is."""
+"""Answers `bloomish backup --follow`: sends log entries, and records the age of the backup."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ class Report(NamedTuple):
 
 
 def report_of(core: Core, cluster: str, wish: Wish, clock: float) -> Report | None:
-    """Return what a replica answers, or None if it lacks the state of its log."""
+    """Return a replica's answer to a backup request, or None if it lacks its log's state."""
     evaluator, log = core.evaluator, next(core.logs.states(), None)
     if log is None or not log.members or log.slot < log.epoch:
         return None

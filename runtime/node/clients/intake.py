@@ -60,7 +60,7 @@ class Quota:
 
 
 class OpenQuestions:
-    """The questions of one client that have no answer.  `count` finds them, which takes time."""
+    """Tracks the unanswered questions of one client.  `count` counts them, which is slow."""
 
     def __init__(self, count: Callable[[], int]) -> None:
         self._count = count
@@ -72,7 +72,7 @@ class OpenQuestions:
         self.refuses = False
 
     def add(self, client: ClientConnection, questions: int, size: int) -> None:
-        """Note questions that the node has taken.  Let the client wait if they are too many."""
+        """Count questions that the node has taken.  Pause the client if too many are open."""
         self._new, self._new_bytes = self._new + questions, self._new_bytes + size
         if (self._new > OPEN // 8 or self._new_bytes > OPEN_BYTES // 8) and self._is_full():
             client.hold("open questions")

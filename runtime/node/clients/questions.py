@@ -84,7 +84,7 @@ class Questions:
         return name in self.asked
 
     def answering(self, question: str) -> list[str]:
-        """Return the outputs that rules can reach with a request id from the input `question`."""
+        """Return the outputs into which rules can carry a request id from the input `question`."""
         carriers = {
             one.name
             for one in self._program.collections
@@ -107,7 +107,7 @@ class Questions:
         return max((session.timeout_of(number) for session, number, _ in asked), default=LONGEST)
 
     def ask(self, name: str, session: ClientSession, number: int, input_: str) -> None:
-        """Wait for the answer to a request."""
+        """Record a question, so that a later tick's answer is sent to its session."""
         self.asked[name] = (session, number, time.monotonic())
         if self._traffic.counts_calls:
             self._traffic.asked(name, input_)

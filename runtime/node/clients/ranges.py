@@ -4,11 +4,12 @@ The first column of such a view names an object, such as a map.  The second one 
 
 A client that follows a range reads it once, and gets a *cursor*.  Then it asks again and again for
 the changes after its cursor.  The node keeps the recent changes of an object, and nothing about a
-client but its question.  So a slow client costs no memory, and a lost connection loses no change.
+client except its pending request.  So a slow client costs no memory, and a lost connection loses no
+change.
 
-The engine finds a range by looking at all keys.  If that is slow twice, the node sorts the object's
-rows, and keeps them in order for as long as clients ask.  If many requests are queued, they wait
-until the rows are sorted.
+The engine finds a range by looking at all keys.  If this search is slow twice, the node sorts the
+object's rows, and keeps them in order for as long as clients ask.  If many requests are queued,
+they wait until the rows are sorted.
 """
 
 from __future__ import annotations
@@ -53,8 +54,9 @@ REST = 4
 """If answering followers took 1 ms, the next answers wait 4 ms, so that answers cannot starve
 ticks."""
 CROWD = 16
-"""If more requests than this wait for an object that is being sorted, a search for each would take
-longer than the sort."""
+"""If more requests than this are queued for an object that is being sorted, they wait for the sort,
+because a search for each request would take longer.
+"""
 STEP = 1000
 """How many sorted rows are sent at once."""
 LEAST: Key = ()
@@ -136,7 +138,7 @@ class _Followed:
         self._size = 0
         self.rows: SortedRows | None = None
         self.sorting = False
-        """Whether the rows are being sorted, or are too many for that."""
+        """Whether the rows are being sorted, or are too many to keep sorted."""
 
     def add(self, changes: list[Change]) -> None:
         """Remember the changes of a tick, and forget old ones."""
@@ -403,7 +405,7 @@ class Ranges:
                 client.send(pack([Kind.REPLY, request, None, None]))
 
     def changed(self, view: str, added: Sequence[Row], removed: Sequence[Row]) -> None:
-        """Note what a committed tick has done to a view that is followed."""
+        """Record the rows that a committed tick has added to a followed view or removed from it."""
         objects = self.followed[view]
         by_object: dict[object, dict[Key, Row]] = {}
         for rows, width in ((removed, 2), (added, None)):
@@ -456,7 +458,7 @@ class Ranges:
 
 
 def _source(program: ir.Program, view: str) -> str:
-    """Return the table of which a view is a copy, because that has indexes; or else the view."""
+    """If `view` only copies a table, return that table, which has indexes.  Else return `view`."""
     match [rule for rule in program.rules if rule.head == view]:
         case [ir.Rule(op="<=", body=(ir.Atom(negated=False) as atom,)) as rule]:
             if atom.args == rule.args and len({*filter(_is_variable, atom.args)}) == len(atom.args):

@@ -1,4 +1,4 @@
-"""Answers `select` and `program` in short steps, between which the node goes on.
+"""Answers `select` and `program` in short steps, so that the node can work between them.
 
 All rows of one request are copied at the same moment, between two ticks.  After each step, the
 node has at least as much time for its own work as the step has taken.

@@ -34,7 +34,7 @@ def refuse(
 
 
 class Replies:
-    """Sends the answers that have rows, or that take a while."""
+    """Sends the replies that include rows, and the replies that take a while to compute."""
 
     def __init__(self, core: Core) -> None:
         self._core = core
@@ -56,7 +56,7 @@ class Replies:
     def reply_later(
         self, client: ClientConnection, request: int, work: Coroutine[Any, Any, object]
     ) -> None:
-        """Reply with the result of some work, during which the node goes on."""
+        """Run some work without blocking the node, and then reply with its result."""
 
         async def answer() -> None:
             try:

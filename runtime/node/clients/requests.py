@@ -72,7 +72,7 @@ REMEMBERED = 60.0
 
 
 class Host(Life, Protocol):
-    """What the answers to clients need from their node."""
+    """The parts of a node that `ClientRequests` needs to answer clients."""
 
     core: Core
     founding: Founding | None
@@ -378,7 +378,7 @@ class ClientRequests:
         session.send_again()
 
     def _confirm(self, client: ClientConnection, request: int, answers: int) -> None:
-        """Forget answers that the client has."""
+        """Forget the answers that the client confirms it has received."""
         self._clients[client].confirm(answers)
         reply(client, request, None)
 
@@ -658,7 +658,7 @@ class ClientRequests:
         }
         if not reasons:
             return [0, []]
-        # The rows as the evaluator has them, for example with sets instead of arrays.
+        # Convert the rows to the evaluator's form, which for example has sets instead of arrays.
         conform = [
             self._values.conform(column.type)
             for column in self._collections[insert.collection].columns
@@ -682,8 +682,8 @@ def _check_room(count: int, what: str) -> None:
 def _may_show_changes(request: tuple[Any, ...]) -> bool:
     """Return whether the answer to a request may show changes that are not committed yet.
 
-    The answer to a repeated question may, because a view may already hold it.  Requests for ranges
-    commit by themselves when they must.
+    The answer to a repeated question may show them, because a view may already hold that answer.
+    Requests for ranges do not count, because they commit by themselves when necessary.
     """
     match request:
         case (_, _, "insert" | "confirm" | "range" | "range_changes" | "read_copy", _):

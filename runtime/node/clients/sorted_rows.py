@@ -12,13 +12,13 @@ LONGEST = 2000
 
 
 class SortedRows:
-    """Has one row for each key."""
+    """Rows sorted by key, with one row for each key."""
 
     def __init__(self) -> None:
         self._keys: list[list[Key]] = [[]]
         self._rows: list[list[Row]] = [[]]
         self._firsts: list[Key] = []
-        """The least key of each list but the first."""
+        """The smallest key of each list, except for the first list."""
 
     def put(self, key: Key, row: Row | None) -> None:
         """Give a key a row.  None removes the key."""

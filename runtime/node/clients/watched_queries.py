@@ -30,7 +30,7 @@ LARGE = 1 << 20
 change would take too much memory.
 """
 WHOLE = -1
-"""Stands for the column if a query may read any row of a table."""
+"""Used in place of a column's position if a query may read any row of a table."""
 Waiter = tuple[ClientConnection, int]
 """A client, and the number of its request."""
 
@@ -133,7 +133,8 @@ class WatchedQueries:
     def _known_columns_of(self, table: str) -> int | None:
         """Return how many leading columns of a pending write to `table` are reliable.
 
-        If a free call can change an existing row, only the key is.  Otherwise return None: all are.
+        If a free call can change an existing row, only the key columns are reliable.  Otherwise all
+        columns are reliable, and the result is None.
         """
         assert self._compiled is not None
         service = self._service()

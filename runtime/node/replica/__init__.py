@@ -1,1 +1,1 @@
-"""What a replica of a log needs: members, snapshots, checksums, repairs, stalls and versions."""
+"""The parts of a log's replica: members, snapshots, checksums, repairs, stalls and versions."""

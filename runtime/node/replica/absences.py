@@ -4,7 +4,8 @@ A log deletes the entries that all unsuspected members have applied.  So a membe
 pauses for a second, needs a snapshot.  For large tables, that takes much longer than the pause.
 
 So a replica with large tables *awaits* each member.  Its log treats an awaited member like an
-unsuspected one.  The wait ends when a snapshot would have been quicker, or the entries are large.
+unsuspected one.  The wait ends when a snapshot would have been quicker, or when the kept entries
+grow too large.
 """
 
 from __future__ import annotations
@@ -20,8 +21,9 @@ from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.node.replica.membership import log_prefixes
 
 ROWS_PER_SECOND = 50_000
-"""A snapshot transfers about this many rows per second.  A replica with fewer rows keeps its log
-for no absent member."""
+"""A snapshot transfers about this many rows per second.  A replica with fewer rows than this does
+not keep its log for absent members.
+"""
 LONGEST, LARGEST = 120.0, 256 << 20
 """A wait ends after LONGEST seconds, or when LARGEST bytes have been written."""
 AWAIT, AWAITED, GONE = "-await", "-awaited", "-gone"

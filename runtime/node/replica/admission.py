@@ -1,8 +1,9 @@
 """Lets a replica of a service turn away new calls that add rows, while a member lacks memory.
 
-A call is turned away where it arrives, before it is answered early or enters the log.  So replicas
-never differ by it.  A repeated call still gets its remembered result.  Queries, timers, results of
-tasks and steps of commits are no new calls of an operation, so they always pass.
+A call is refused at the replica where it arrives, before it is answered early or enters the log.
+So a refusal never makes replicas differ.  A repeated call still gets its remembered result.
+Queries, timers, results of tasks and steps of commits are not new calls of an operation, so they
+always pass.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ def adding_operations(service: Written) -> list[str]:
 
 
 def with_admission(program: ir.Program) -> ir.Program:
-    """Add these rules to a compiled service."""
+    """Add the rules that refuse calls during a memory shortage to a compiled service."""
     new = LogRules(program, f"{SERVING}.", "admission")
     source = program.service and program.service.source
     known = ("ready_call", "known_result", "local_result", "fresh_request", "excess_request")

@@ -9,9 +9,9 @@ At rest, all replicas stand at one position.  Under load, each replica pauses it
 round whose number is a multiple of a power of two.  That power follows from the rate of rounds, so
 the replicas need no message to agree on it.
 
-Several logs advance at their own paces, so their replicas hold a *meeting*.  One member asks all to
-pause where they are.  Then it asks them to go on to the furthest round of each log, and take a
-checksum there.
+If a node has several logs, each advances at its own pace.  So the replicas hold a *meeting*.  One
+member asks all members to pause their logs where they are.  Then it asks them to advance each log
+to the furthest round that any member has reached, and to take a checksum there.
 """
 
 from __future__ import annotations
@@ -44,7 +44,9 @@ AGAIN = 600.0
 KEPT = 4
 """For how many positions a replica keeps its checksums, for replicas that are behind."""
 TRIES = 3
-"""How often a replica asks a member for one position.  The member may have skipped it."""
+"""How many times a replica asks a member for its checksum at one position.  The member may have
+skipped that position.
+"""
 LONGEST_PAUSE = 0.5
 """After this many seconds, logs that have paused for a checksum go on without it."""
 
@@ -90,8 +92,8 @@ def determined(program: ir.Program, tables: Collection[str]) -> list[str]:
     """Return the given tables that only logs write.
 
     A program's snapshots may include a table that also gets local rows; such a table is left out.
-    So are the tables of a protocol, because each replica deletes their rows at its own pace.  What
-    a protocol delivers is the same at all replicas.
+    The tables of a protocol are left out too, because each replica deletes their rows at its own
+    pace.  The rows that a protocol delivers are the same at all replicas.
     """
     scopes = tuple(guard.scope and f"{guard.scope}." for guard in program.guards)
     readers = defaultdict(set)
@@ -167,7 +169,7 @@ class Checksums:
     # -- summing
 
     def follow(self, packed: Mapping[str, bytes]) -> None:
-        """Take the changes of a commit.
+        """Record the changes of a commit, to keep the checksums up to date.
 
         Changes from before the first scan are covered by that scan.
         """
@@ -227,7 +229,7 @@ class Checksums:
     def serve(self, now: float) -> bool:
         """If the logs have paused, take a checksum and let them go on.
 
-        Return whether they go on.
+        Return whether the logs were resumed.
         """
         logs = self._logs
         if not any(map(self._evaluator.count, self.signals)):
@@ -247,7 +249,7 @@ class Checksums:
     def step(self, timer: Callable[[], float] | None = None) -> bool:
         """Add some rows to the checksum.
 
-        Return whether more are left.  `timer` measures what that costs.
+        Return whether more rows are left.  `timer` measures the cost of this step.
         """
         if not self._rounds:
             return False

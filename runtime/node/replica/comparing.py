@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 POLL = PERIOD / 4
 """Seconds between two checks for rows to sum."""
 YIELDS = 4
-"""After working on a checksum, the node leaves this many times as long to other work."""
+"""If a step of a checksum took 1 ms, the next step waits 4 ms, to leave time for other work."""
 
 
 async def compare_for_ever(node: Node) -> None:
@@ -70,7 +70,8 @@ async def _meet(node: Node) -> None:
     from bloomish.runtime.client.errors import RequestFailed  # the client takes long to import
 
     async def pause(other: RemoteNode, goal: list[int] | None) -> list[int]:
-        with suppress(RequestFailed, TimeoutError):  # also if it runs an earlier release
+        # A member that runs an earlier release fails, too.
+        with suppress(RequestFailed, TimeoutError):
             return await asyncio.wait_for(other._pause_logs(goal), LONGEST_PAUSE / 2)
         return []
 

@@ -27,7 +27,7 @@ _MEANINGLESS = frozenset({"ctx", "kind", "type_comment", "annotation", "returns"
 
 
 def digest(text: str) -> str:
-    """Return a short name for a text."""
+    """Return a short hash of a text."""
     return blake2b(text.encode(), digest_size=6).hexdigest()
 
 

@@ -1,7 +1,7 @@
-"""Decides when the store of a service must lose the bytes of deleted rows.
+"""Decides when the store of a service must erase the bytes of deleted rows.
 
-That rewrites the whole store, so it happens only for a row of the user that was deleted or
-replaced.  A copy of such a row may still be in the change feed, or among the remembered answers.
+An erasure rewrites the whole store, so it happens only after a row of the user's tables was deleted
+or replaced.  A copy of such a row may still be in the change feed, or among the remembered answers.
 The feed and these answers are called *holders*.  Each holder numbers its entries, and forgets them
 in that order.  So a *removal* notes the next number of each holder, and the store is rewritten
 again when the holder has forgotten all entries before that number.
@@ -58,7 +58,7 @@ class Erasures:
         self._removals: list[_Removal] = []
 
     def follow(self, packed: Mapping[str, bytes]) -> None:
-        """Take the changes of a tick."""
+        """Note which tables have lost rows in the changes of a tick."""
         for name in self._tables.intersection(packed):
             if not packed[name].startswith(_ONLY_ADDS):
                 self._shrunk.add(name)

@@ -1,4 +1,4 @@
-"""Lets the replica of a service take a snapshot as a copy of the giver's store.
+"""Transfers a snapshot of a service as a copy of the store, from a *giver* replica to a *taker*.
 
 The rules of the log still decide who gives which state, and whether it is installed.  Only the rows
 take another way:
@@ -6,12 +6,15 @@ take another way:
 1. When the giver copies its tables for `snapshots.py`, it also opens a copy of its store.
 2. The taker asks for no block of rows.  Its driver fetches that copy, and checks it.
 3. The taker stops, and takes one last tick, in which the rules finish the snapshot.  They get the
-   rows of a few small tables.  The *replaced* tables, which they would only exchange, are left out.
-4. The copy becomes the taker's store.  The replaced tables stay in it.  All others are the taker's
-   own, with the changes of that tick.  The taker starts again from it, as after a crash.
+   rows of a few small tables.  The *replaced* tables, whose rows the rules would simply overwrite
+   with the giver's, are left out.
+4. The copy becomes the taker's store.  The replaced tables stay in it.  All other tables are the
+   taker's own, with the changes of that tick.  The taker restarts from this store, as after a
+   crash.
 
-So a crash leaves the old store, or all that the rules would have committed.  A restart loses what
-is not durable.  That is why other programs, and repairs, take the rows.
+So a crash leaves either the old store, or a store with everything that the rules would have
+committed.  The restart loses all state that is not durable.  That is why repairs, and programs
+other than services, receive snapshots as rows.
 """
 
 from __future__ import annotations
@@ -204,7 +207,7 @@ class FileSnapshots:
     def is_installed(self) -> bool:
         """Whether the last tick has installed the snapshot.
 
-        It has not if the replica had already got further by itself.
+        False if the replica had already passed the snapshot's position by itself.
         """
         return bool(self._evaluator.count(self.log + _INSTALLED))
 

@@ -7,18 +7,18 @@ must find out whether it has ever been part of the log:
 - Each disk gets a name that no other disk has.
 - Before its first tick, a replica tells its name and its disk's name to all others.  It begins only
   when all have answered.  So each replica that has begun knows the disks of all founders.
-- If a replica that has begun knows another disk under this name, or none, then this one is not a
-  founder.  It must be added to the log: see `programs/log/membership.py`.
+- If a replica that has begun knows another disk for the starting replica, or no disk, then the
+  starting replica is not a founder.  It must be added to the log: see `programs/log/membership.py`.
 - Founders that run different versions of the program would apply commands differently.  So they do
   not begin, either.
 
 So a new log begins when all its replicas have been started.  After that, a majority is enough.
 A replica may first wait for an operator: see `waiting.py`.
 
-A cluster has one identity, however many logs it has.  A replica takes it from any other that has
-one.  If none has, the founders of the first log derive it from the name of the first disk, and the
-founders of other logs wait for them.  A cluster that has begun without an identity adopts one in
-the same way, but through its logs.
+A cluster has one identity, however many logs it has.  A replica takes the identity from any other
+replica that has it.  If no replica has it, the founders of the first log derive it from the name of
+the first disk, and the founders of other logs wait for them.  A cluster that has begun without an
+identity adopts one in the same way, but through its logs.
 """
 
 from __future__ import annotations
@@ -149,7 +149,8 @@ class Founding:
                 if not fits:  # one refusal is enough: the others may not have begun yet
                     self._note_identity(identity)
                     return False
-            # A founder that has begun meanwhile may know an earlier first disk than this one does.
+            # A founder that has begun meanwhile may have derived the identity from an earlier disk
+            # of the first replica, which this replica has never seen.
             known = await self._ask_around(self._others, lambda origin: origin.identity)
             if known is None:
                 known = _derived("identity", self.disks[min(self._first_log)])
@@ -196,7 +197,7 @@ class Founding:
             self._context.warn("founding", self.waits_for())
 
     def waits_for(self) -> str:
-        """Return what a new log needs before it can begin."""
+        """Return a text that says what a new log is waiting for."""
         if self.waiting.is_on:
             return self.waiting.why()
         if not self._missing and not self._is_first:

@@ -60,7 +60,7 @@ def _sources(program: ir.Program) -> Iterator[tuple[str, str]]:
         module = sys.modules[name]
         ending = "/__init__.py" if hasattr(module, "__path__") else ".py"
         text = ""
-        with suppress(OSError, TypeError):  # an empty file, or a package without one
+        with suppress(OSError, TypeError):  # an empty file, or a package without a file
             text = inspect.getsource(module)
         yield name.replace(".", "/") + ending, text
         for other in (name.rpartition(".")[0], *_imported(module, text)):

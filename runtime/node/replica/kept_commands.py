@@ -5,8 +5,8 @@ rows by that: see `checks/behind_logs.py`.  So their logs differ from others in 
 
 - The log waits for a member that is down, however long that takes.
 - A replica reports its position only when its disk has it: see `checks/regained.py`.
-- A member that has a state takes no snapshot, unless it gets nothing else from anybody.  An offer
-  may be an old one, or come from a new member that never had the commands.
+- A member that has a state accepts a snapshot only if no member sends it the commands.  A snapshot
+  offer may be outdated, or may come from a new member that never had the commands.
 """
 
 from __future__ import annotations

@@ -4,7 +4,8 @@ A later release may plan otherwise: it proves that some messages need no log, or
 seal.  But the inserted tables hold data, such as commands that only some replicas have applied.  So
 a node goes on with the program in its store, for as long as the user's rules are the same.
 
-A plan that only adds coordination loses nothing, so all nodes take it, also those without a store.
+If the new plan only adds coordination, no data is lost.  So all nodes use the new plan, including
+nodes without a store.
 """
 
 from __future__ import annotations
@@ -49,7 +50,7 @@ def with_kept_plan(newest: Version, file: ClusterFile, name: str, data: Path | N
         return newest
     source = roles(load(file.spec.text), tuple(file.nodes)).of(name).program
     if not _was_made_of(saved, source):
-        return newest  # `open_version` says what does not fit
+        return newest  # `open_version` reports what does not fit
     log.warning(
         "%s keeps the coordination that its data was written with (%s), which this release would "
         "not insert\n  help: to change the program or to add a node, first move the data to a new "
@@ -81,7 +82,7 @@ def _was_made_of(coordinated: ir.Program, source: ir.Program) -> bool:
     durable = {c.name for c in source.collections if c.durable}
 
     def declared(program: ir.Program) -> set[object]:
-        # A log makes the tables behind it durable.
+        # An inserted log makes the tables that depend on it durable.
         found = {
             (c.name, c.kind, c.columns, c.durable and c.name in durable)
             for c in program.collections

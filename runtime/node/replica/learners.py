@@ -2,11 +2,11 @@
 
 A new member counts towards the majority at once.  So `bloomish members add` first *invites* the
 node, which then asks the members for the state like a replica that is behind.  A *learner* is an
-invited node, or one that the members know by name and that does not vote.  The log's rules let no
-learner vote or lead.  These rules only send messages that the log has already.
+invited node, or a non-voting node that the members know by name.  The log's rules let no learner
+vote or lead.  The rules in this module add no new kinds of messages to the log.
 
-A learner tells the members at each beat which slots it needs.  A replica that is about to be silent
-for a while asks them to *keep* these slots.
+A learner tells the members at each heartbeat which slots it needs.  A replica that is about to be
+silent for a while asks them to *keep* these slots.
 
 Source: the learners of etcd, and Ongaro, "Consensus: Bridging Theory and Practice" (2014), 4.2.1.
 """
@@ -32,7 +32,8 @@ from bloomish.runtime.node.replica.membership import log_prefixes
 
 INVITE, KEEP = "-invite", "-keep_log"
 """Two inputs.  INVITE names a member to learn from.  KEEP names a replica, the first slot that it
-needs, and for how many beats."""
+needs, and for how many heartbeats to keep that slot.
+"""
 INVITATION = 50
 """An invitation lasts for this many heartbeats."""
 FULL = 100

@@ -4,7 +4,8 @@ The log itself deletes an entry within a second, and must never wait for a backu
 keeps entries only for *readers* that have asked before, and gives up a reader that is too far
 behind.  All replicas have the same entries, so a reader can go on at any of them.
 
-An entry stays as the engine has packed it for the journal.  Nobody unpacks its commands here.
+Each entry is kept in the packed form that the engine wrote to the journal.  Its commands are never
+unpacked here.
 """
 
 from __future__ import annotations
@@ -84,7 +85,7 @@ class LogTail:
         """
 
     def follow(self, packed: Mapping[str, bytes]) -> None:
-        """Take the changes of some ticks."""
+        """Pick the new log entries out of the changes of some ticks."""
         self._latest = packed.get(self._table), packed.get(self._given_up_table)
         if self._readers:
             self._keep(*self._latest)
@@ -151,7 +152,7 @@ class LogTail:
             self._size -= _weight(entry)
 
     def _trim(self) -> None:
-        """Drop what no reader needs."""
+        """Drop the entries that no reader needs."""
         if not self._readers:
             self.forget()
         elif (needed := min(self._readers.values())) > self.first:

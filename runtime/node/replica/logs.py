@@ -1,7 +1,8 @@
-"""What the runtime knows about the replicated logs of a node, and about its senders of commands.
+"""Reads the state of a node's replicated logs, and of the modules that send commands to them.
 
-`programs/log/interface.py` declares the collections that are read here, as they are after the last
-tick.  Any other log declares the same with `LogStatus` in `programs/log/status.py`.
+`programs/log/interface.py` declares the collections that this module reads.  It reads their rows as
+of the last tick.  Any other log declares the same collections with `LogStatus` in
+`programs/log/status.py`.
 """
 
 from __future__ import annotations
@@ -77,7 +78,7 @@ class LogState:
     """A log, as one of its replicas sees it."""
 
     path: str
-    """Where the program embeds the log; "" if it inherits it."""
+    """The module path at which the program embeds the log; "" if the program inherits the log."""
     slot: int
     """The slot that this replica applies next."""
     behind: int
@@ -101,13 +102,17 @@ class LogState:
     votes: bool = True
     """Whether this node is a member with this disk, and the disk is not an older copy."""
     epoch: int = 0
-    """The first slot with these members and this version; 0 if the replica knows none."""
+    """The first slot of the current epoch, in which members and version stay the same; 0 if the
+    replica knows no epoch.
+    """
     proposed: int = 0
     """At the leader: the slot after the last one that it has proposed."""
     unconfirmed: bool = False
     """No majority has confirmed this disk since the start, so the replica does not vote yet."""
     stale: tuple[str, ...] = ()
-    """The members that know a later state of this disk."""
+    """The members that know a later state of this replica's disk, which shows that the disk is an
+    older copy.
+    """
     voted_stale: tuple[tuple[str, str], ...] = ()
     """Each replica that has voted with an older copy of its disk, and the member that knew a later
     state."""

@@ -1,4 +1,4 @@
-"""Lets a node ask other ones as a client."""
+"""Lets a node send requests to other nodes, as their client."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Unreachable(Exception):
 async def dialled(
     context: Context, other: str, timeout: float = REACH
 ) -> AsyncIterator[RemoteNode]:
-    """Connect to a node for a moment.  Raise Unreachable if that or a request fails."""
+    """Connect briefly to a node.  Raise Unreachable if the connection or a request fails."""
     from bloomish.runtime.client.client import RemoteNode, RequestFailed  # takes long to import
     from bloomish.runtime.client.dialing import OPERATOR, Dialer
 
@@ -60,7 +60,7 @@ async def all_dialled(context: Context, others: Sequence[str]) -> AsyncIterator[
 async def ask_all(
     context: Context, others: Sequence[str], question: Callable[[RemoteNode], Awaitable[Answer]]
 ) -> dict[str, Answer]:
-    """Ask some nodes at the same time.  Return the answers that come in time, in that order."""
+    """Ask the nodes concurrently.  Return the timely answers, in the order of the given nodes."""
     answers: dict[str, Answer] = {}
 
     async def ask(other: str) -> None:

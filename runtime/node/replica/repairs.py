@@ -151,7 +151,7 @@ class RepairFiles:
         return Path(name)
 
     def status(self) -> list[dict[str, Any]]:
-        """Return the files that the operator has not taken away, each with its tables and age."""
+        """Return each repair file that still exists, with its tables and its age."""
         found = []
         for path in self._files:
             try:

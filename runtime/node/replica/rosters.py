@@ -2,7 +2,7 @@
 
 A roster lists the nodes that the cluster file had when the node started.  But the log decides who
 its replicas are.  So the rules of a replica read the members instead of the roster of its own role:
-what they send to all replicas reaches an added one, and no longer goes to a removed one.
+a row that they send to all replicas reaches an added replica, and no longer goes to a removed one.
 
 Three kinds of rosters stay as they are.  The log's own roster names its founders.  The roster of an
 embedded protocol stays, because the protocol may need fixed participants.  A roster whose size a

@@ -4,8 +4,9 @@ A log recognises a repeated command by its session and its number: see `programs
 node with an empty disk numbers from 0 again, so it needs a session that the log has never seen.
 
 A disk may also be an older copy.  So at each later start, the numbers jump to the time in
-microseconds.  No sender counts faster than that.  Rules beside the log can ask whether the disk
-is in doubt: see `Doubt` in `programs/state/shared.py`.
+microseconds.  No sender uses more than one number per microsecond, so no number is reused.  Rules
+outside the log can ask whether the disk may be an older copy: see `Doubt` in
+`programs/state/shared.py`.
 """
 
 from __future__ import annotations

@@ -1,15 +1,16 @@
-"""Gives snapshots without holding up the replica.
+"""Sends snapshots to other replicas (*takers*) without blocking the sending replica.
 
 The rules of `programs/log/snapshots.py` derive, sort and keep a whole snapshot in one tick.  That
 takes seconds for a million rows.  So a node runs other rules in their place:
 
 1. When a replica wants a snapshot, the log applies nothing until the node has copied the tables.
-   The engine copies only their words, which is quick.  Then the log goes on.
+   The engine copies only the machine words that encode the rows, which is quick.  Then the log goes
+   on.
 2. When the taker asks for a block, the node reads that many rows of the copy, and inserts them.
-   The program's own rules make parts of them, which leave at once.
+   The program's own rules turn these rows into snapshot parts, which are sent at once.
 
-This serves each rule for `part` that reads one table.  Other parts are derived as before.
-A large state of a service travels as a file instead: see `file_snapshots.py`.
+This applies to each rule for `part` that reads a single table.  Other parts are derived by their
+original rules.  A large state of a service travels as a file instead: see `file_snapshots.py`.
 """
 
 from __future__ import annotations
@@ -162,8 +163,9 @@ class _Copy:
     name: str
     unread: Iterator[tuple[str, Row]]
     blocks: list[bytes] = field(default_factory=list)
-    """The blocks that were read, for a taker that asks again.  They are bytes, so the garbage
-    collector ignores them."""
+    """The blocks read so far, kept in case a taker asks again.  They are stored as bytes, so the
+    garbage collector ignores them.
+    """
 
     def block(self, number: int) -> list[tuple[str, Row]]:
         while len(self.blocks) <= number and (rows := list(islice(self.unread, BLOCK))):
@@ -223,7 +225,10 @@ class Snapshots:
         return was_taking and not self._was_taking
 
     def serve(self) -> bool:
-        """Do what the last tick asks for.  Return whether that has inserted rows for a new tick."""
+        """Do the snapshot work that the last tick has requested.
+
+        Return whether this has inserted rows, so that the node must tick.
+        """
         count, inserted, files = self._evaluator.count, False, self.files
         if files is not None:
             files.look()

@@ -47,7 +47,7 @@ def note_beside(store: Path) -> Any:
             file.write(bytes(NOTE_BYTES - len(file.read(NOTE_BYTES))))
             file.flush()
             return mmap.mmap(file.fileno(), NOTE_BYTES)
-    except OSError:  # the store reports a full or read-only disk
+    except OSError:  # the store will report a full or read-only disk
         return None
 
 

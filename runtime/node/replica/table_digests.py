@@ -1,10 +1,10 @@
 """Keeps digests of some tables up to date, at a cost proportional to the writes.
 
 A table's digest is the sum of its rows' digests, as in a store.  So the removed and added rows of
-each commit are enough to update it.  A *scan* reads all rows.  The first one gives the sum to begin
-with.  Later ones are slow, and correct the sum if memory has changed without a write.
+each commit are enough to update it.  A *scan* reads all rows.  The first scan gives the initial
+sum.  Later scans run slowly, and correct the sum if memory has changed without a write.
 
-All work waits in a queue and happens in short steps, between which the node goes on.
+All work waits in a queue and happens in short steps, so that the node can work between them.
 """
 
 from __future__ import annotations
@@ -44,14 +44,14 @@ class TableDigests:
         """The changes that are not in the queue yet."""
         self._queue: deque[Iterator[None]] = deque()
         self._written = Counter[str]()
-        """What the changes have added to each digest since the start."""
+        """For each table: the amount that changes have added to its digest since the start."""
         self._base: dict[str, int] | None = None
         """The digests that the last scan found, minus the value that `_written` had at that time.
         """
         self._slow_scan: Iterator[None] | None = None
 
     def follow(self, packed: Mapping[str, bytes]) -> None:
-        """Take the changes of a commit."""
+        """Record the changes of a commit, to add them to the digests later."""
         if self.follows_writes and (names := packed.keys() & self._tables):
             self._commits.append({name: packed[name] for name in names})
 

@@ -1,8 +1,8 @@
 """Recognises a function by the digest that release 0.1.0 stored for it.
 
 That digest was made from tokens, and from the `repr` of constants.  So it depends on the version of
-Python, which splits f-strings since 3.12, and on the hash seed, which orders sets.  A store tells
-neither.  So the function is unchanged if any of the possible digests fits.
+Python, which splits f-strings since 3.12, and on the hash seed, which orders sets.  A store records
+neither the version nor the seed.  So the function is unchanged if any of the possible digests fits.
 """
 
 from __future__ import annotations
@@ -36,7 +36,9 @@ OUR_FUNCTIONS: dict[str, str] = {
     "bloomish.programs.state.leaderboard:first": "ast:d5d308d638e7",
     "bloomish.programs.turns:batched": "ast:1364ea347e80",
 }
-"""The digests of bloomish's own functions in 0.1.0, whose stores have only their paths."""
+"""The digests that bloomish's own functions had in 0.1.0.  Stores of that release have only the
+paths of these functions.
+"""
 
 
 class _Unknowable(Exception):
@@ -82,7 +84,7 @@ def _lines(external: Any, seen: set[str], as_in_3_11: bool) -> Iterator[list[str
 
 
 def _outer_names(node: Any, function: Any) -> Iterator[str]:
-    """Yield the names that Python 3.11 has in `co_names`: none of inner scopes."""
+    """Yield the names that Python 3.11 has in `co_names`, which excludes names of inner scopes."""
     if isinstance(node, ast.Name):
         if node.id not in (*function.__code__.co_varnames, *function.__code__.co_cellvars):
             yield node.id

@@ -37,8 +37,9 @@ FEW_ROWS, FEW_BYTES = 2_000, 32 << 20
 """A state with fewer rows and fewer bytes than this travels as rows, because that needs no
 restart."""
 POLL, RETRY, NEWS = 0.005, 1.0, 5.0
-"""Seconds until a busy store is asked again, until the next giver is tried, and between two lines
-of the node's log."""
+"""In seconds.  POLL: the wait before a busy store is asked again.  RETRY: the wait before the next
+giver is tried.  NEWS: the interval between progress lines in the node's log.
+"""
 DIAL = 10.0
 """Seconds that a giver may take to accept a connection."""
 START, START_PER_CHECK = 30.0, 20
@@ -62,7 +63,7 @@ class Transfers:
         self._taking: asyncio.Task[None] | None = None
         self.progress: Progress | None = None
         self.arrived: Store | None = None
-        """The node has stopped to install this store."""
+        """The received store that the node has stopped to install, if any."""
         self._remove_folders()
 
     @staticmethod

@@ -1,6 +1,6 @@
 """Tries the migrations of the offered version, when `serving/core/migrations.py` asks for that.
 
-A column with another kind of number counts as a migration, because it may round some value.
+A change of a column's number type counts as a migration, because it may round some value.
 """
 
 from __future__ import annotations

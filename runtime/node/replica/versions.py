@@ -1,10 +1,11 @@
 """Chooses the version of the program that a replica of a log runs.
 
 All replicas must apply a command with the same rules, so they change to a new version at the same
-slot: see `programs/log/versions.py`.  Until then, a replica that is started with a new version
-goes on with the old one.  Its store holds the old program, but not its Python functions.  These
-must still be there, unchanged: under the same names, or as functions of the new version.  Only
-a rollback may lack them, and takes them from `kept_code.py`.
+slot: see `programs/log/versions.py`.  Until then, a replica that is started with a new version goes
+on with the old one.  Its store holds the old program, but not its Python functions.  These
+functions must still exist unchanged, either under the same names or as functions of the new
+version.  Only after a rollback may they be missing, and then the replica loads them with
+`kept_code.py`.
 """
 
 from __future__ import annotations
@@ -94,7 +95,7 @@ class Version:
 
     @cached_property
     def values(self) -> Values:
-        """The values of its types."""
+        """The `Values` that check and convert values of this program's types."""
         return Values(self.program.lattices, self.externals.lattices)
 
     def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
@@ -110,8 +111,8 @@ class Version:
 def version_of(program: ir.Program, externals: Externals) -> Version:
     """Return a program as a version.
 
-    For a replica of a log, the version includes the digests of its functions, and leaves out all
-    that does not matter to the log.
+    For a replica of a log, the version includes the digests of its functions, and leaves out the
+    parts of the program that do not matter to the log.
     """
     if not membership_inputs(program, NEW_DISK):
         return Version(program, externals)
@@ -227,7 +228,7 @@ def _running_version(
                     return saved_version(path, program, newest), lost
             except FileNotFoundError:
                 pass
-            except (Exception, SystemExit) as fault:  # the code of the user has run
+            except (Exception, SystemExit) as fault:  # the user's code may raise anything
                 log.warning("%s: the kept code of the running version fails: %r", path, fault)
         raise lost from None
 
@@ -269,7 +270,7 @@ def _is_blank(old: ir.Program, new: ir.Program, store: Store) -> bool:
 def _begun_anew(store: Store, address: str, old: Version, newest: Version) -> Store:
     """Rewrite the store of a replica that has never had any state for the `newest` version.
 
-    The replica keeps only what its log knows about its disk.
+    The replica keeps only the protocol's tables, which hold the facts about its disk.
     """
     (prefix,) = log_prefixes(old.program)
     owner = prefix.rstrip(".").rpartition(".")[0]
@@ -359,7 +360,7 @@ def _unchanged(declared: Declared, wanted: str, present: Sequence[Any]) -> Any:
 
 
 def with_digest(declared: Declared, wanted: str, candidates: Sequence[Any]) -> Any:
-    """Return the first of some functions and classes that has this digest, or None."""
+    """Return the first of the `candidates` (functions and classes) with this digest, or None."""
     for found in candidates:
         if wanted.startswith(PREFIX):
             if wanted in known_digests(found):

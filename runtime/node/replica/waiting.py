@@ -4,8 +4,8 @@ Replicas that all have empty disks cannot tell a new cluster from one that has l
 supervisor provides the disks, as Kubernetes does, they would begin an empty cluster in silence.
 
 A replica stops waiting as soon as another replica of its log has begun.  `founding.py` then says
-whether it is a founder.  So an order holds for all replicas once it has reached one of them.  In
-the same way, all replicas start with the stores of a restore once one of them has.
+whether it is a founder.  So an operator's order takes effect at all replicas once it has reached
+one of them.  In the same way, once one replica has started with a restored store, all replicas do.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Lets a replica take back the offer of a version, as when an operator removes a canary.
 
-The leader proposes a version once it has heard the offer of each member.  Without these rules, it
-would count canaries that had the version one after the other, and never at the same time.
+The leader proposes a version once it has heard the offer of each member.  Without withdrawals, it
+would also propose the version if each member had offered it as a canary at a different time.
 
 A withdrawal is only a hint.  The log may have decided the switch before it arrives, so the replica
 can still run each version that it has offered: see `programs/log/versions.py`.
@@ -15,12 +15,12 @@ from bloomish.runtime.node.replica.log_rules import BEAT, WILD, LogRules, compar
 from bloomish.runtime.node.replica.membership import log_prefixes
 
 BEATS = 3_000
-"""For how many beats after its start a replica repeats that it has withdrawn an offer."""
+"""For how many heartbeats after its start a replica keeps announcing a withdrawn offer."""
 _OFFERING, _CONSENTS, _IN_USE = "offering", "consents", "in_use"
 
 
 def with_withdrawals(program: ir.Program) -> ir.Program:
-    """Add these rules to each log of a program."""
+    """Add the rules for withdrawing an offer to each log of a program."""
     replica, version, other, number = map(ir.Var, ("replica", "version", "other", "number"))
     for log in log_prefixes(program):
         new = LogRules(program, log, "withdrawing")

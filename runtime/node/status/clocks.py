@@ -3,7 +3,8 @@
 The agreed time is the greatest clock that a log has seen.  So it stays ahead after a wrong clock is
 corrected.  Services have one, and so have rules behind an inserted log that read `now()`.
 
-Services keep one wrong clock out of the log with rules.  For other programs, `TrustedClock` does.
+A service uses rules to keep a single wrong clock out of its log.  For other programs,
+`TrustedClock` does this.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ NOTICED = 5.0
 HARMFUL = 60.0
 """An agreed time that is this many seconds ahead is a problem."""
 OVERLOOKED = 0.04
-"""A step of the clock of fewer seconds is ignored.  `stale_reads.py` leaves a margin for it."""
+"""A clock jump of fewer seconds than this is ignored.  `stale_reads.py` leaves a margin for it."""
 CLOCK_STEP = f"{SERVING}.backward_step"
 _FLOAT = ir.Plain("float")
 _STAMP = (ir.Column("time", _FLOAT), ir.Column("seed", _FLOAT))
@@ -122,7 +123,9 @@ class ClockSteps:
         self._evaluator = evaluator
         self._is_needed = any(one.name == CLOCK_STEP for one in evaluator.program.collections)
         self._offset = -inf
-        """The greatest difference between the two clocks since the last step."""
+        """The greatest difference between `now()` and the steady clock since the clock last went
+        back.
+        """
 
     def watch(self, now: float, steady: float) -> None:
         """Compare `now()` of the next tick with a clock that never steps."""
@@ -135,7 +138,7 @@ class ClockSteps:
 
 
 def duration(seconds: float) -> str:
-    """Return a time for people: `40 s`, or `8:00:00`."""
+    """Return a duration in readable form: `40 s`, or `8:00:00`."""
     if seconds < HARMFUL:
         return f"{seconds:.0f} s"
     return str(timedelta(seconds=round(min(seconds, timedelta.max.days * 86400))))

@@ -1,4 +1,4 @@
-"""How far the streams of a node have come, and who holds them back: see `programs/streams.py`."""
+"""Reports the progress of a node's streams, and who holds them back: see `programs/streams.py`."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
 """Judges a cluster by the statuses of its nodes.
 
 A cluster is *healthy* if it works, and would survive as many failures as its size allows.  So each
-member must be up, have its vote, and be heard by the others.  A *warning* needs no haste.
+member must be up, have its vote, and be heard by the others.  A *warning* is a finding that is not
+urgent.
 
 Each finding has a *cure*: the advice on how to fix it.  `bloomish status`, the console and errors
 take the cure from here.
@@ -73,7 +74,7 @@ def has_votes(status: Status) -> bool:
 
 @dataclass(frozen=True)
 class Finding:
-    """What somebody should look at, and what to do about it."""
+    """A problem or a warning about a cluster, with advice on how to fix it."""
 
     text: str
     cure: str
@@ -141,7 +142,7 @@ def _with_word(name: str, statuses: Statuses) -> Status | str:
 
 
 def logs_in(statuses: Statuses) -> dict[tuple[str, str], dict[str, Status]]:
-    """Return, by role and path, each log as the replicas that answer see it."""
+    """Return each log's state at every replica that has answered, by the log's role and path."""
     logs: dict[tuple[str, str], dict[str, Status]] = defaultdict(dict)
     for name, status in statuses.items():
         for log in () if isinstance(status, str) else status["logs"]:
@@ -248,7 +249,7 @@ def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
 
 
 def _of_skips(up: Mapping[str, Status], nodes: Collection[str]) -> Iterator[Finding]:
-    """Yield the replicas that have skipped commands which others may have applied."""
+    """Yield a finding for each replica that has skipped commands which others may have applied."""
     sizes = Counter(map(role_name, nodes))
     for name, one in up.items():
         skipped = one["counters"].get("commands_skipped_alone")
@@ -431,7 +432,7 @@ def _of_stall(stall: Status) -> tuple[str, str]:
 
 
 def snapshot_text(snapshot: Status) -> str:
-    """Return how far a replica is with the snapshot that it takes."""
+    """Return a text with the progress of a snapshot that a replica is receiving."""
     done, total, unit = snapshot["done"], snapshot["total"], snapshot["unit"]
     far = (
         f"{decimal(done)} of {decimal(total)}" if unit == "bytes" else f"{done:,} of {total:,} rows"

@@ -52,7 +52,7 @@ class HttpServer:
         Thread(target=self._server.serve_forever, daemon=True).start()
 
     def watch(self, node: Node) -> None:
-        """Answer for a node that has just been made."""
+        """Answer HTTP requests for a newly created node from now on."""
         self._node = node
         self.rollout = Rollout(getattr(node.transport.context.directory, "path", None), node.log)
         self._has_node.set()

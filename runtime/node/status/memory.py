@@ -20,7 +20,9 @@ FREED = 0.9
 A process keeps most of the memory of deleted rows, and uses it for the next ones.
 """
 SPARE = 2 / 3
-"""The ordered calls of a tick may take this share of the free memory.  Their need is estimated."""
+"""The ordered calls of a tick may take this share of the free memory.  The memory that they need is
+only estimated.
+"""
 SHRUNK = 0.97
 """From `WARNING` on, a service frees the values of deleted rows at once if the number of its rows
 falls to this share of its peak.
@@ -31,7 +33,7 @@ _STATM = Path("/proc/self/statm")
 
 
 class Usage(NamedTuple):
-    """How many bytes a process uses, of how many, and who sets that limit."""
+    """A process's memory use in bytes, its limit, and who sets that limit."""
 
     used: int
     limit: int
@@ -49,7 +51,7 @@ class Usage(NamedTuple):
 
 
 def usage(reserved: int = 0) -> Usage:
-    """Return the limit that this process is nearest to."""
+    """Return the memory usage for the limit that this process is closest to."""
     return max(_usages(reserved), key=lambda one: one.share)
 
 
@@ -87,7 +89,7 @@ def _sizes() -> tuple[int, int, int]:
 
 
 def _cgroup_limits() -> Iterator[int]:
-    """Yield the limits of the process's cgroup and of those above it, in both versions."""
+    """Yield the memory limits of the process's cgroup and its ancestors, in cgroup v1 and v2."""
     lines: list[str] = []
     with suppress(OSError):
         lines = OWN_CGROUPS.read_text().splitlines()
@@ -113,7 +115,7 @@ class Shortage:
 
     def __init__(self) -> None:
         self._most_rows = 0
-        """The most rows that it has had while it was short of memory."""
+        """The peak number of rows while the node was short of memory."""
 
     def holds(self, share: float, rows: int) -> bool:
         """Return whether to refuse new rows, given the used `share` of memory and the row count."""

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
 
 LOOK, RELAXED_LOOK = 0.25, 1.0
-"""Seconds between two checks: while more than half of the limit is used, and otherwise."""
+"""Seconds between two checks: LOOK while more than half of the limit is used, else RELAXED_LOOK."""
 TELL, BELIEVED = 1.0, 5.0
 """A replica reports its shortage again every TELL seconds.  The other replicas believe a report for
 BELIEVED seconds.

@@ -60,7 +60,7 @@ class Observer:
         return str(failure) if self._context.log_rows else f"{failure.place} fails{HIDDEN}"
 
     def event(self, what: str, text: str = "") -> None:
-        """Write something that is no tick into the trace, if there is one."""
+        """Write an event other than a tick into the trace, if the node has a trace."""
         if self.recorder is not None:
             self.recorder.event(what, text)
 

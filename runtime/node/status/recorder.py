@@ -56,7 +56,7 @@ class Recorder:
         self._receives.append(tracing.Receive(frame, address, rows))
 
     def dropped(self, peer: str, first: int, count: int) -> None:
-        """Write that frames to a peer are lost."""
+        """Record in the trace that frames to a peer were dropped."""
         frames = [self._frame_id(peer, first + place) for place in range(count)]
         self.event("lost", f"to {peer}", frames)
 
@@ -65,7 +65,7 @@ class Recorder:
         self.ticked(Tick(self.tick_number), time.time())
 
     def ticked(self, tick: Tick, now: float) -> None:
-        """Write a tick, with all that was noted since the last one."""
+        """Write the record of a tick, with the rows and frames noted since the previous tick."""
         added, removed = self._table_changes.since_last_tick(self._evaluator)
         for name in self._table_changes.too_large:
             self.event("unrecorded", name)
@@ -86,7 +86,7 @@ class Recorder:
         self._inserts, self._receives, self._sends = {}, [], []
 
     def event(self, what: str, text: str = "", ids: Sequence[str] = ()) -> None:
-        """Write something that is no tick."""
+        """Write the record of an event other than a tick."""
         address = self._context.address
         self.file.write(
             tracing.EventRecord(what, address, time.time(), text, ids, self.tick_number)

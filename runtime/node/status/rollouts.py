@@ -2,8 +2,9 @@
 
 Kubernetes restarts the next pod as soon as the last one is ready, whatever the state of the others.
 So a replica that has just started holds the rollout back until its log can spare a member.
-Afterwards, the failure of another member does not make it unready.  But a member that is deleted
-from the cluster file does: Kubernetes no longer counts that member when it drains a machine.
+Afterwards, the failure of another member does not make it unready.  But it becomes unready if a
+member is deleted from the cluster file, because Kubernetes no longer counts that member when it
+drains a machine.
 """
 
 from __future__ import annotations

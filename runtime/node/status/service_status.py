@@ -111,7 +111,7 @@ def _failure(failure: TickFailed) -> str:
 
 
 def _hidden(evaluator: Evaluator) -> list[dict[str, Any]]:
-    """Return what a rollback has hidden of each table, and for how many keys."""
+    """Return the data that a rollback has hidden in each table, with its number of keys."""
     parts = {name: HiddenPart.read(text) for name, text in serving_rows(evaluator, "hidden_shape")}
     rows = Counter[str]()
     for name, _, count in serving_rows(evaluator, "hidden_block"):

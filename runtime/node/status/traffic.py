@@ -93,7 +93,7 @@ class Traffic:
             self._open[question] = operation
 
     def asked_in(self, frames: bytes, prefix: str) -> None:
-        """Note the questions in frames that the engine has taken, and so has checked."""
+        """Note the questions in frames that the engine has already taken and validated."""
         start = 0
         while start < len(frames):
             end = start + LENGTH.size + LENGTH.unpack_from(frames, start)[0]

@@ -31,11 +31,12 @@ class CommitSchedule:
         self._life, self._commits, self._sender, self._upkeep = life, commits, sender, upkeep
         self._counters, self._always_waits = counters, always_waits
         self._scheduled: dict[float, bool] = {}
-        """For the delay of each pending timer: whether later changes need another timer with that
-        delay."""
+        """Maps the delay of each pending timer to whether later changes need another timer with the
+        same delay.
+        """
 
     def now(self, wait: bool) -> None:
-        """Commit, or raise StoreError.  Without `wait`, a slow disk works in the background."""
+        """Commit, or raise StoreError.  Without `wait`, a slow disk syncs in the background."""
         before = self._counters.commits
         acknowledgements = self._commits.commit(wait or self._always_waits)
         if self._counters.commits > before or self._commits.is_syncing:
@@ -78,7 +79,7 @@ class CommitSchedule:
             self.soon(delay)
 
     def disk_has_synced(self) -> None:
-        """Go on after a sync of the other thread."""
+        """Continue after the other thread has finished a sync."""
         try:
             if self._commits.go_on():
                 self.now(wait=False)
@@ -98,6 +99,6 @@ class CommitSchedule:
             self.now_or_stop()
 
     def close(self) -> None:
-        """Commit what is left, and then nothing more."""
+        """Commit the remaining changes, and stop committing after that."""
         self.now_or_stop()
         self._commits.close()

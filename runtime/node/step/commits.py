@@ -2,7 +2,8 @@
 
 A quick disk is synced on the spot.  A slow one is synced by another thread, and the node takes its
 next ticks meanwhile.  The core is then told at once that the disk has everything.  That is safe
-because nobody else is told: each frame and each answer passes `leave`, and waits there, in order.
+because nobody outside the node sees the results yet.  Every frame and every answer passes through
+`leave`, and waits there in order until the sync is done.
 
 The node still waits for a slow disk when a client asks for contents, a watch or the status, and
 when one sync has taken more than a second.  It also waits when a full journal with few changes has
@@ -98,7 +99,7 @@ class Commits:
             send()
 
     def close(self) -> None:
-        """Do nothing more, because the node has failed or its store will be closed."""
+        """Stop all further work, because the node has failed or its store will be closed."""
         self._held.clear()
         self._store, self._syncing = None, None
         if self._watched is not None:

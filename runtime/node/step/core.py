@@ -11,10 +11,11 @@ rows to the core, calls `tick`, and then does what the returned `Ready` says, in
 4. Answer the clients, and send `frames(ready)`.
 5. If `Ready.again` holds, call `tick` again without waiting for anything.
 
-So nothing leaves a node that a crash could make untrue.  `frames` asserts that.  Only tables that
+So a node never sends a result that a crash could undo.  `frames` asserts that.  Only tables that
 are *recoverable from peers* may lag behind what others have heard: see `checks/regained.py`.
 
-A driver need not wait in step 3 if it holds back all that would leave meanwhile: see `commits.py`.
+A driver need not wait in step 3 if it holds back all frames and answers until the sync is done: see
+`commits.py`.
 
 The native loop has a copy of the ordinary decisions, in `engine/src/node/core.rs`.  Change both.
 With the engine, simulations use that copy, too: see `native_core.py`.
@@ -100,7 +101,7 @@ class Ready:
     refused: Sequence[tuple[str, Sequence[Refusal]]] = ()
     """Rows of durable channels that do not fit this program, by sender."""
     rows_early: int = 0
-    """Rows that have left early, and that `done` does not count."""
+    """How many rows were sent early.  `done` does not count them."""
     departed: Sequence[str] = ()
     """Nodes that have left the log, and whose messages were dropped."""
     repaired: Repaired | None = None
@@ -336,7 +337,7 @@ class Core:
         return self.writes(syncing=True)
 
     def writes(self, syncing: bool = False) -> Writes:
-        """Return what to write.  Before a sync, this includes the state of durable channels."""
+        """Return the changes to write.  Before a sync, they include the durable channels' state."""
         writes, self._writes = self._writes, []
         if syncing and self.delivery.unfinished:
             changes = self.delivery.packed_changes()
@@ -448,7 +449,7 @@ class Core:
         return followed(first, more)
 
     def _recover(self, failure: TickFailed, now: float) -> Recovery:
-        if self._skips and not self.stalls:  # the watch only finds out whether the fault is local
+        if self._skips and not self.stalls:  # the watch then only detects local faults
             self.stalls.watch.let_run()
             WATCH.set(self.stalls.watch)
         recovery = recover(
@@ -516,7 +517,7 @@ class Core:
         return done
 
     def _keep(self, done: Series) -> None:
-        """Note the writes of some ticks, and hold their frames until these are synced.
+        """Note the writes of some ticks, and hold their frames until the writes are synced.
 
         Equal rows of two ticks are two messages, so each tick needs frames of its own.
         """

@@ -23,7 +23,7 @@ decides this, by its own program.  So neither messages nor disks change if a cha
 Memory is bounded while all nodes run.  A receiver remembers ranges of numbers, and a sender lets
 its clients wait if a receiver falls behind.  For a node that is down, the outbox grows.
 
-This file neither sends nor stores anything.  Real nodes and simulated ones do that for it.
+This module does no I/O.  A real or simulated node sends and stores the data for it.
 
 The native loop has a copy of the protocol, in `engine/src/node/delivery.rs`.  Change both.
 """
@@ -387,7 +387,7 @@ class DurableDelivery:
         return dict(streams)
 
     def acknowledgements(self) -> Frames:
-        """Return what to tell the senders after a commit."""
+        """Return the acknowledgements to send after a commit."""
         if not self._owed:
             return []
         owed, self._owed = self._owed, {}

@@ -15,7 +15,7 @@ Waiter = Callable[[int, float | None, Select], Events]
 
 
 class Selector(selectors.DefaultSelector):
-    """A selector that lets a `Waiter` run first.  Events that it leaves stay for Python."""
+    """A selector that lets a `Waiter` run first.  Python gets the events that it leaves."""
 
     waiter: Waiter | None = None
 

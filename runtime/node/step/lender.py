@@ -1,7 +1,8 @@
 """Lends the connections of a node to the native loop, for one run.
 
-Python opens, checks and closes every connection.  It lends one only while it has no byte of it in a
-buffer.  So the native loop can use the socket itself, and no byte overtakes another.
+Python opens, checks and closes every connection.  It lends a connection only while none of its
+bytes are in Python's buffers.  So the native loop can use the socket itself, and no byte overtakes
+another.
 
 The engine encrypts, unless a connection needs the `ssl` module: see `network/native_tls.py`.
 """
@@ -29,7 +30,7 @@ KEPT = (-1, 0, 0.0)
 
 
 class Terms(NamedTuple):
-    """What the native loop must know about a connection."""
+    """The facts about a lent connection that the native loop needs."""
 
     tls: TlsSession | bool
     """The engine's TLS session, if there is one.  Otherwise, whether the lender must encrypt."""
@@ -49,7 +50,7 @@ class Use(NamedTuple):
 
     socket: int
     received: tuple[int, int]
-    """How many frames of rows, or questions, and how many bytes."""
+    """How many frames of rows (or questions) were received, and how many bytes."""
     bytes_out: int
     requests: tuple[int | None, int]
     """The number of the last question or insert, and how many answers the client has confirmed."""
@@ -60,7 +61,7 @@ class Use(NamedTuple):
 
 
 class Lender:
-    """What the native loop calls during a run.  Python's other state is out of date meanwhile."""
+    """The callbacks of the native loop.  During a run, Python's other state is out of date."""
 
     def __init__(self, transport: Transport, clients: ClientRequests, core: Core) -> None:
         self._transport, self._clients = transport, clients
@@ -155,7 +156,7 @@ class Lender:
     # -- after a run
 
     def take_back(self, use: Use) -> None:
-        """Note what a connection has carried, and write what the kernel has not taken."""
+        """Record a connection's traffic during the run, and write its unsent bytes."""
         connection, counters = self._lent[use.socket], self._transport.context.counters
         if use.unwritten:
             connection.write_rest(use.unwritten)

@@ -105,7 +105,7 @@ class Loop:
         self._has_new_rows = False
         self._last_progress = time.monotonic()
         self._retry: asyncio.TimerHandle | None = None
-        """Tries the suspended views again."""
+        """The timer that tries the suspended views again."""
 
     @cached_property
     def _event_loop(self) -> asyncio.AbstractEventLoop:
@@ -273,8 +273,8 @@ class Loop:
                 self._commits.now(wait=False)
             else:
                 self._commits.soon()
-        # By now, all that must survive a crash is committed, or else `Commits.leave` holds the
-        # outgoing messages back until it is.
+        # By now, all changes that must survive a crash are committed, or else `Commits.leave` holds
+        # the outgoing messages back until they are.
         counters.ticks += done.count
         counters.rows_in += done.rows_in
         frames = core.frames(ready)
@@ -282,7 +282,8 @@ class Loop:
             self._sender.leave(audience.tell_of_gap)
         tell = audience.after_ticks(done.shown, rejected)
         if tell and not is_traced:
-            self._sender.leave(tell)  # clients wait for their answers, and peers mostly do not
+            # Answer clients first, because they wait and peers mostly do not.
+            self._sender.leave(tell)
         for packed in ready.changes:
             audience.tables_changed(packed)
         if done.rows_out or ready.rows_early:
@@ -317,7 +318,7 @@ class Loop:
     def _says_news(self, frames: Frames, now: float) -> bool:
         """Return whether the node sends anything other than heartbeats.
 
-        A busy node looks only now and then, because that takes time.
+        A busy node checks its frames only now and then, because the check takes time.
         """
         heartbeats = self._core.logs.heartbeats
         if not heartbeats:

@@ -1,4 +1,4 @@
-"""Lets the engine take the ordinary steps of a node, without Python and without its lock.
+"""Lets the engine take the ordinary steps of a node, without Python and without the GIL.
 
 Whenever the event loop would wait, the engine waits in its place.  It reads rows and requests,
 ticks, commits, answers and sends: see `engine/src/node/steps.rs`.  Such a *run* ends when Python
@@ -38,8 +38,9 @@ from bloomish.runtime.node.step.native_delivery import NativeDelivery
 from bloomish.runtime.store.store import Commit
 
 LINGER = 0.1
-"""For how many seconds a run of the native loop goes on after its first read.  Timers may be set
-this much late."""
+"""For how many seconds a run of the native loop goes on after its first read.  So Python may set a
+timer up to this many seconds late.
+"""
 WORK = 0.03
 """A run ends when its ticks have taken this many seconds, so that Python gets its share of the work
 in small parts."""
@@ -98,7 +99,7 @@ class Run:
 
     @classmethod
     def of(cls, fields: dict[str, Any]) -> Run:
-        """Return what the engine has reported, with names for the parts of its tuples."""
+        """Return a `Run` from the engine's report, turning its plain tuples into named tuples."""
         run = cls(**fields)
         run.unsaved, run.waiting = Unsaved._make(run.unsaved), Waiting._make(run.waiting)
         run.used = [*map(Use._make, run.used)]

@@ -7,22 +7,22 @@ that fails; its last row is rejected, and the tick is tried without it.  To othe
 rejected row looks like a lost message.  The node keeps it, so that clients can list it
 and replay it.
 
-That search takes long if many rows fail.  So after 64 rows of one collection, the node rejects each
-of its rows that fails alone.  If that is not enough, it rejects the rest of that collection.  Rows
-of other collections are never rejected for this reason.
+That search takes long if many rows fail.  So after rejecting 64 rows of one collection, the node
+tries each other row of it alone, and rejects the rows that fail.  If that is not enough, it rejects
+the rest of that collection.  Rows of other collections are never rejected for this reason.
 
 The coordinator of a transaction repeats `prepare` until it gets a vote.  So a rejected `prepare` is
 replaced by one without parts, on which the node votes no: see `programs/transactions.py`.
 
-A tick may also fail without any arrived row.  If it fails because of commands that a log
-delivers, the log skips these.  A module with a log has an input `skip` for this purpose,
-which only this file fills: see `programs/log/rounds.py`.  All replicas of a log skip the same
-commands, because a replica's ticks depend only on the log.  If this does not help, the
-node suspends the view that fails (`suspended.py`).  If it cannot, it stops.
+A tick may also fail without any arrived row.  If it fails because of commands that a log delivers,
+the log skips these commands.  A module with a log has an input `skip` for this purpose, which only
+this file fills: see `programs/log/rounds.py`.  All replicas of a log skip the same commands,
+because a replica's ticks depend only on the log.  If this does not help, the node suspends the view
+that fails (`suspended.py`).  If it cannot, it stops.
 
-A log does not skip a command for a fault of this machine, because other replicas may finish it.
-It stalls instead: see `stalls.py`.  One such fault is a tick that exceeds the limit of its size.
-Arrived rows are not searched for that, because each try would take seconds: all are rejected.
+A log does not skip a command for a fault of this machine, because other replicas may finish it.  It
+stalls instead: see `stalls.py`.  One such fault is a tick that exceeds the limit of its size.  For
+that fault, the node rejects all arrived rows without a search, because each try would take seconds.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from bloomish.runtime.evaluate.evaluator import (
 from bloomish.runtime.node.replica.stalls import Stalls
 
 LIMIT = 64
-"""Rows that are rejected one by one, in each collection, before the search gets coarser."""
+"""How many rows of each collection are rejected one by one before the search gets coarser."""
 LOCAL_SKIP = f"{SERVING}.{SKIP}"
 """Like `SKIP`, but for the queries and early calls of a service, which concern only this
 replica."""
@@ -61,7 +61,7 @@ NEEDS = " needs "
 ALL = 1 << 32
 """A number larger than the count of commands that a log can deliver in one tick."""
 KEEP = 10_000
-"""Rejected rows that a node keeps.  It forgets the oldest ones first."""
+"""How many rejected rows a node keeps.  It forgets the oldest ones first."""
 
 Probe = Callable[[Sequence[Arrival]], TickFailed | None]
 """Returns how the tick would fail with only these arrived rows."""
@@ -110,7 +110,7 @@ class Recovery:
     tick: Tick
     rejected: list[RejectedRow]
     failures: list[TickFailed]
-    """Why: one failure for each rejected row, but only one for a batch that is too large."""
+    """One failure for each rejected row, but only one for a whole batch that is too large."""
     skipped: TickFailed | None = None
     """Why a log skipped a command, if it did."""
     stalled: TickFailed | None = None
@@ -138,9 +138,9 @@ def recover(
 ) -> Recovery:
     """Take the tick that failed with `failure`, without the rows that make it fail.
 
-    `number` is the tick's number, and `skips` are the program's `skip_inputs`.
-    `suspend` returns the rows that suspend a view which fails.  Raise UnrecoverableTick if the tick
-    fails without any row, and neither helps.
+    `number` is the tick's number, and `skips` are the program's `skip_inputs`.  `suspend` returns
+    the rows that suspend a view which fails.  Raise UnrecoverableTick if the tick fails without any
+    row, and neither skipping nor suspending helps.
     """
     arrivals = evaluator.arrivals()
     has_met_fault = bool(stalls and stalls.watch.faults)
@@ -238,7 +238,7 @@ Ranges = dict[str, list[tuple[int, int]]]
 
 
 class _Remedies:
-    """Finds the rows with which a tick without arrivals succeeds."""
+    """Finds the input rows that let a tick succeed if it fails even without arrivals."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""Sends again what peers may have lost: standing sends, and messages of durable channels."""
+"""Repeats the messages that peers may have lost: standing sends, and those of durable channels."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ network."""
 BUSY = 1.0
 """A receiver that makes progress gets no repetitions until it is silent for this many seconds.
 
-They would only add to its work.  If a connection breaks, all messages are repeated at once.
+Repetitions would only add to its work.  If a connection breaks, all messages are repeated at once.
 """
 
 
@@ -77,7 +77,7 @@ class Repeats:
         self._durable.stop()
 
     def first_wait(self) -> float:
-        """Return the first wait of `Resend`.  No answer can come before a round trip is over."""
+        """Return the first wait of `Resend`.  It allows for the round trip that an answer needs."""
         long = min(RESEND_ROUND_TRIPS * self._transport.round_trip, LONGEST_FIRST_RESEND)
         return max(self._transport.context.limits.resend_first, long)
 

@@ -1,4 +1,4 @@
-"""Hands the frames of a node to the queues of its peers, once the disk has what they depend on."""
+"""Hands a node's frames to its peers' queues, once the changes they depend on are on disk."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bloomish.runtime.node.step.durable_delivery import Frames
 
 
 class Sender:
-    """The way out of one node.  `to_self` takes the frames that the node sends to itself."""
+    """Sends the frames of one node.  `to_self` takes the frames that the node sends to itself."""
 
     def __init__(
         self,

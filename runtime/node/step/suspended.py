@@ -1,10 +1,10 @@
 """Keeps a node running when one of its views fails although no row has arrived.
 
-A row can do its harm a tick after it was accepted: it enters a table, and then a sum over the table
-overflows.  No row is left to reject.  So the node *suspends* the view: it leaves out the rules of
-the view, and all rules that read it, directly or through other views.  No rule mistakes the view
-for empty.  Everything else goes on, and the node tries the view again every second.  The rules for
-a table or a channel are suspended in the same way.
+A row can cause a failure one tick after it was accepted.  For example, it enters a table, and then
+a sum over the table overflows.  No row is left to reject.  So the node *suspends* the view: it
+leaves out the rules of the view, and all rules that read it, directly or through other views.  No
+rule mistakes the view for empty.  Everything else goes on, and the node tries the view again every
+second.  The rules for a table or a channel are suspended in the same way.
 
 For this, a node runs its program with one more condition in each of these rules.
 
@@ -197,7 +197,7 @@ class _Graph:
         """Return whether a rule can fail in a tick without rows to reject or commands to skip."""
         if _events(rule, self._prompt) or not self._may_fail(rule):
             return False
-        # Rows of a snapshot, or others that a log has agreed on, must never be left out.
+        # Never leave out the rows of a snapshot, or other rows that a log has agreed on.
         return self.is_view(rule.head) or not any(x.startswith(self._logs) for x in _reads(rule))
 
     def alone(self, view: str, own: Iterable[ir.Rule]) -> _Suspension | None:
@@ -288,7 +288,7 @@ class _Graph:
         return next((path for path in self._protocols if name.startswith(path)), None)
 
     def _same_tick(self, given: Iterable[str]) -> set[str]:
-        """Return these collections, and all that `<=` rules derive from them."""
+        """Return the `given` collections, and all collections that `<=` rules derive from them."""
         names = set(given)
         work = list(names)
         while work:

@@ -51,9 +51,9 @@ class Resend:
     so two nodes that keep sending to each other both reach the long wait.  A new standing send
     is repeated after at least half of the first wait.
 
-    `look` returns what has been standing since its last call: a number that is the same
-    for the same rows, 0 if all standing sends are new, or None if there are none.
-    `send` sends the rows that `look` has found.
+    `look` returns a fingerprint of the rows that have been standing since its last call.  Equal
+    rows give an equal number.  It returns 0 if all standing sends are new, or None if there are
+    none.  `send` sends the rows that `look` has found.
     """
 
     def __init__(

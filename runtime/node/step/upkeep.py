@@ -98,7 +98,8 @@ class Upkeep:
     def _save(self, store: Store, number: str) -> None:
         """Write the file that records the removals.
 
-        If that file is missing, the next start erases all that it can.
+        If that file is missing, the next start assumes that any row may have been removed, and
+        erases.
         """
         text, path = f"{number}\n{self._erasures.text()}", store.path.with_suffix(".erase")
         if text != self._saved:
