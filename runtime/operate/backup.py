@@ -4,8 +4,8 @@ A backup is a copy of one replica's store, between two commits.  So it has the s
 command of the log, with checksums, and with the program that wrote it.  A later release or a later
 version of the program opens it like any other store.
 
-For a partitioned service, it is a zip file with such a copy for each group.  The groups turn away
-new calls until all copies are open, so that these show the same moment.
+For a partitioned service, a backup is a zip file with a copy for each group.  The groups refuse new
+calls until all copies are open, so that the copies show the same moment.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ from bloomish.targets.roles import roles
 ANSWER = 3.0
 """Seconds that a replica may take to answer."""
 CATCH_UP = 10.0
-"""Seconds that the chosen replica may take to get what the others have acknowledged."""
+"""Seconds that the chosen replica may take to catch up with all acknowledged commands."""
 ELECTION = 10.0
 """Seconds that a majority of the replicas may take to elect a leader."""
 PAUSED = 9.0
@@ -74,7 +74,7 @@ class Group:
 
 @dataclass(frozen=True)
 class Replicas:
-    """The nodes of a cluster file that keep its state, and the others that have durable tables."""
+    """The replicas that keep a cluster's state, and any other nodes that have durable tables."""
 
     groups: tuple[Group, ...]
     left_out: tuple[str, ...]
@@ -148,7 +148,7 @@ async def take_backup(
 ) -> Taken:
     """Write a backup with all commands that were acknowledged before this call.
 
-    A group with a `chosen` replica is copied from that one.
+    If a group has a `chosen` replica, the group's store is copied from that replica.
     """
     if unknown := sorted(set(chosen).difference(replicas.names)):
         raise BloomishError(
@@ -265,7 +265,7 @@ def position_of(program: ir.Program, groups: Sequence[Mapping[str, Iterable[Any]
 async def _source(
     file: ClusterFile, group: Group, stack: AsyncExitStack, warn: Warn, chosen: Collection[str]
 ) -> RemoteNode:
-    """Return the replica to copy, once it has all that its group has acknowledged."""
+    """Return the replica to copy, once it has every command that its group has acknowledged."""
     statuses = await _statuses(file, group, stack)
     if _has_majority(statuses.values()) and not _has_leader(statuses.values()):
         await _election(statuses)
@@ -374,7 +374,7 @@ def _has_leader(statuses: Iterable[Mapping[str, Any]]) -> bool:
 
 
 async def _election(nodes: Collection[RemoteNode]) -> None:
-    """Wait for a leader.  There is none just after a start, an upgrade or the loss of one."""
+    """Wait for a leader.  A log has none just after a start, an upgrade or a leader's failure."""
     with suppress(RequestFailed, TimeoutError):
         async with asyncio.timeout(ELECTION):
             while not _has_leader([await node.status() for node in nodes]):
@@ -404,7 +404,8 @@ async def _catches_up(node: RemoteNode, statuses: Mapping[RemoteNode, Mapping[st
                 await asyncio.sleep(POLL)
     except TimeoutError:
         return False
-    # Counters and sets travel beside the log.  Under load, some of them are always on their way.
+    # Counters and sets are replicated outside the log.  Under load, some of their updates are
+    # always in transit.
     with suppress(RequestFailed, TimeoutError):
         async with asyncio.timeout(ANSWER):
             for other in statuses:

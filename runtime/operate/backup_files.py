@@ -58,7 +58,7 @@ def unpacked(backup: Path, folder: Path) -> list[Path]:
 
     For an export, return one path at which no file exists yet.
 
-    A backup may also be the store of a stopped replica, or what `bloomish data export` wrote.
+    A backup may also be the store of a stopped replica, or a file from `bloomish data export`.
     """
     with backup.open("rb") as content:
         start = content.read(len(SQLITE))
@@ -80,8 +80,8 @@ def opened_backup(
 ) -> Iterator[OpenedBackup]:
     """Check a copy of a backup's store, and give it the tables of a version of the program.
 
-    With `as_written`, the store is not upgraded, because the cluster may still call that upgrade
-    off.  The release that wrote the store can then still open it.
+    With `as_written`, the store is not upgraded, because the cluster may still cancel that upgrade.
+    The release that wrote the store can then still open it.
     """
     is_export = not copy.exists()
     with without_warnings():
@@ -104,7 +104,7 @@ def copied_store(store: Path, folder: Path) -> Path:
     """Copy a backup, or all files of the store of a stopped node, into a folder."""
     copy = folder / "copy.sqlite"
     if store.with_suffix(".mark").exists():
-        saved_note(store, "node")  # refuses the store of a node that runs
+        saved_note(store, "node")  # raises an error if the store's node is running
     files = {copy: store}
     if store.suffix == ".sqlite":
         files = {copy.with_suffix(ending): store.with_suffix(ending) for ending in ENDINGS}

@@ -131,7 +131,7 @@ def _new_stores(
 
 
 def _move(draft: Path, path: Path) -> None:
-    """Bring a closed store to its place, which may be on another disk."""
+    """Move a closed store to `path`, which may be on another disk."""
     fresh = path.with_name(f".{path.name}")
     make_private(fresh)
     for ending in (".sqlite", ".mark"):

@@ -66,7 +66,7 @@ async def require_waiting(
 async def send_stores(
     file: ClusterFile, stores: Mapping[str, Path], identity: str, patience: float, tell: Progress
 ) -> None:
-    """Give each waiting replica its store.  None starts before all have theirs."""
+    """Give each waiting replica its store.  No replica starts before all have their stores."""
     for name, store in stores.items():
         paths = [store.with_suffix(ending) for ending in SENT]
         sizes = [path.stat().st_size for path in paths]

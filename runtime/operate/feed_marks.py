@@ -18,7 +18,7 @@ from bloomish.targets.roles import Roles
 
 @dataclass
 class _Watermark:
-    """A watermark of a role, and the feeds whose rows it is about."""
+    """A watermark of a role, and the feeds whose rows it covers."""
 
     end: EndInput
     nodes: Sequence[str]
@@ -33,7 +33,7 @@ class FeedMarks:
     """Computes watermarks: the latest time of the slowest feed, minus the `lateness`."""
 
     def __init__(self, declared: Roles, feeds: Sequence[Feed], lateness: float | None) -> None:
-        """Raise BadOption if there is a lateness, and no watermark to make with it."""
+        """Raise BadOption if `lateness` is given, but there is no watermark to apply it to."""
         self._lateness = lateness or 0.0
         self._marks = [] if lateness is None else [*_watermarks(declared, feeds)]
         if lateness is not None and not self._marks:
@@ -78,7 +78,7 @@ def _watermarks(declared: Roles, feeds: Sequence[Feed]) -> Iterator[_Watermark]:
 
 
 def _earlier(time: Any, lateness: float) -> Any:
-    """Return a time less the lateness, which is in seconds for dates and durations."""
+    """Return `time` minus `lateness`.  For dates and durations, `lateness` is in seconds."""
     if isinstance(time, date | timedelta):
         whole_days = type(time) is date
         return time - timedelta(

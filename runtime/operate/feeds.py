@@ -36,7 +36,9 @@ BATCH = 256
 KEPT = 4 * MIB
 """A larger file is not kept in memory.  It is read once to check it, and once to insert it."""
 PAUSE = 0.2
-"""Seconds for which the first lines of the standard input wait for more, to find the header."""
+"""For how many seconds the first lines of standard input wait for more lines, so that a header can
+be detected.
+"""
 
 
 class BadOption(BloomishError):
@@ -214,7 +216,7 @@ class _StandardInput:
     """
 
     AHEAD = 16 * BATCH
-    """Rows that the thread may read before they are inserted."""
+    """How many rows the thread may read ahead of the inserts."""
 
     def __init__(self, reader: RowReader, report: Callable[[str], None]) -> None:
         self._reader = reader

@@ -1,8 +1,8 @@
 """Keeps `bloomish data import` from giving a replica a disk that is not its own.
 
-The rows of a replica include its votes, the name of its disk and the numbers of its commands.  With
-those of another replica, or with old ones, it would vote twice, and the log would take its commands
-for repetitions.
+The rows of a replica include its votes, the name of its disk and the numbers of its commands.  If
+it imported another replica's rows, or its own outdated rows, it could vote twice, and the log would
+mistake its commands for repetitions.
 """
 
 from __future__ import annotations

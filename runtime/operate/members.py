@@ -32,7 +32,7 @@ POLL = 0.1
 """Seconds between two polls of the members."""
 
 START = 5.0
-"""Seconds that a node may take to start, before a person is asked whether it runs."""
+"""Seconds that a node may take to start, before the operator is asked whether it is running."""
 
 NEWS = 3.0
 """Seconds between two reports of what a change waits for."""
@@ -51,7 +51,7 @@ class RunningLog:
     node: RemoteNode
     path: str
     say: Callable[[str], None]
-    """Tells the operator what a change waits for, and what it has lost."""
+    """A callback that tells the operator what a change waits for, and what was lost by it."""
     group: str = ""
     """The log's role, if the log is one group of a partitioned service."""
 
@@ -66,7 +66,7 @@ class RunningLog:
         return next(log for log in logs if log["path"] == self.path.rstrip("."))
 
     async def change(self, input: str, row: Row, done: Callable[[Disks], bool]) -> None:
-        """Ask for a change until the members are as they should be."""
+        """Insert `row` into the log's `input` repeatedly, until `done` accepts the members."""
 
         async def waits_for() -> str:
             if done(await self.members()):
@@ -100,7 +100,7 @@ async def find_logs(
                 as_operator(name, cluster=file.path, timeout=3.0, wait=False)
             )
         except RequestFailed:
-            continue  # another member can tell as well
+            continue  # try another member instead
         group = role_name(name) if f"{SERVING}.groups" in node.collections else ""
         if group and leave_out and group != role_name(leave_out):
             continue
@@ -254,7 +254,7 @@ async def _check_disk(file: ClusterFile, log: RunningLog, name: str) -> None:
 
 
 async def _check_newcomer(file: ClusterFile, log: RunningLog, name: str, members: set[str]) -> None:
-    """Refuse a node that would be a member without ever voting."""
+    """Refuse to add a node that would be a member but could never vote."""
     async with as_operator(name, cluster=file.path) as node:
         if await _may_spend_old_rights(node):
             raise BloomishError(

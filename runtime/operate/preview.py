@@ -1,7 +1,7 @@
 """Says what an upgrade would do, before any replica has the new version.
 
-The old version comes from its source, from a backup or from a running cluster.  The last two have
-rows, so the migration is tried on a copy of them.
+The old version comes from its source, from a backup or from a running cluster.  A backup and a
+cluster have rows, so the migration is tried on a copy of these rows.
 """
 
 from __future__ import annotations
@@ -81,12 +81,12 @@ class Preview:
     """Findings that the user has accepted."""
     notes: list[str] = field(default_factory=list)
     rows: Counter[str] = field(default_factory=Counter)
-    """How many rows each table that changes has afterwards."""
+    """For each table that changes: its number of rows after the upgrade."""
     violations: Counter[str] = field(default_factory=Counter)
     is_rollback: bool = False
-    """Whether the new version has run before, and the way back to it is open."""
+    """Whether the new version has run before, and a rollback to it is allowed."""
     hidden: list[str] = field(default_factory=list)
-    """What is hidden afterwards."""
+    """The tables and columns that are hidden after the upgrade."""
     closed_way_back: list[str] = field(default_factory=list)
     """Why the old version could not run again afterwards."""
     has_tried: bool = False
@@ -111,7 +111,7 @@ class Preview:
         return [*dict.fromkeys(names)]
 
     def accept(self, finding: str) -> None:
-        """Let a finding no longer make the upgrade unsafe.  The finding need not exist."""
+        """Accept a finding, so that it no longer makes the upgrade unsafe.  It need not exist."""
         kind, _, subject = finding.partition(":")
         if kind not in ACCEPTABLE or not subject:
             raise BloomishError(
@@ -172,7 +172,7 @@ def _successor(role: str, new: Mapping[str, Version], old: str) -> Version:
 
 
 def _stores(path: Path, folder: Path) -> list[Path] | None:
-    """Return copies of the stores in a backup or of a cluster; None for a source."""
+    """Return copies of the stores of a backup or a cluster; None if `path` is source code."""
     if not path.is_file():
         return None
     if path.suffix == ".toml":
@@ -261,8 +261,8 @@ def _changed_functions(
 ) -> Iterator[str]:
     """Yield the names of the old version's functions that the new one changes or lacks."""
     present = [*new.externals.functions.values(), *new.externals.lattices.values()]
-    # The old source is loaded, too.  So look up by name, in the new source, a function that no new
-    # rule calls.
+    # The old source is loaded, too.  So if no new rule calls a function, look it up by name in the
+    # new source.
     files = {one.span.file for one in new.program.collections if "." not in one.name}
     modules = [name for name, one in sys.modules.items() if getattr(one, "__file__", "") in files]
     declared: list[ir.FunctionDecl | ir.LatticeDecl] = [*old.functions, *old.lattices]

@@ -1,13 +1,13 @@
-"""Splits the tables of a service among another number of groups, for a restore.
+"""Splits the tables of a service among a different number of groups, for a restore.
 
-The tables of the old groups first become those of one log.  These get the migrations and the
-columns of the new version, as in any restore.  So a migration may give a table its partition key.
-Then each new group takes
+First, the tables of the old groups are merged, as if there were a single log.  The merged tables
+get the migrations and the columns of the new version, as in any restore.  So a migration may give a
+table its partition key.  Then each new group takes
 
 - the rows and counters of its keys, and with them the work that is due,
-- the failed attempts at its tasks, and what a rollback has hidden of its keys,
+- the failed attempts at its tasks, and the data that a rollback has hidden for its keys,
 - all remembered answers, because an answer does not say which keys its call had,
-- what the service remembers of its versions, and the latest agreed time of all groups.
+- the service's history of versions, and the latest agreed time of all groups.
 
 Everything else begins anew: the logs, the commits between groups, and the feed.
 """
@@ -106,7 +106,7 @@ def _as_one_log(groups: Sequence[ir.Program]) -> ir.Program:
 
 
 def _united(program: ir.Program, groups: Sequence[Tables]) -> dict[str, Iterable[Row]]:
-    """Return the tables that one log would have."""
+    """Merge the tables of all groups into the tables that a single log would have."""
 
     def rows(name: str) -> Iterator[Any]:
         return chain.from_iterable(tables.get(name, ()) for tables in groups)
@@ -166,7 +166,7 @@ def _answers(groups: Sequence[tuple[Tables, float]]) -> dict[str, list[Any]]:
 def _signatures(groups: Sequence[Tables], time: float) -> list[Row]:
     """Return the earlier parameters of each operation, from the group that remembers the most.
 
-    They are dated now, so that they outlive the answers of all groups.
+    They get the current time, so that they expire after the answers of all groups.
     """
     longest: dict[str, list[Row]] = {}
     for tables in groups:

@@ -1,10 +1,10 @@
-"""Makes the disks of a new cluster from the durable tables of one replica of a lost one.
+"""Makes the disks of a new cluster from the durable tables of one replica of a lost cluster.
 
 Each new replica gets the same state, but nothing that belonged to the old disk:
 
 - The log begins a new epoch after the last applied command.  Its members are the new disks.
 - The cluster gets a new identity, so that the old replicas and their clients are refused.
-- Each sender gets a new session, so that the log takes none of its commands for a repetition.
+- Each sender gets a new session, so that the log does not mistake its commands for repetitions.
 - Messages of durable channels that were on their way are dropped.
 - Fencing tokens and the numbers of commands jump ahead: see `raised`.
 - The agreed time of an inserted log goes back to the clock, if it is ahead.
@@ -43,8 +43,8 @@ LEAP = 10**12
 def raised(number: int, now: float) -> int:
     """Return a number that the lost cluster cannot have reached by counting on from `number`.
 
-    That is the time in microseconds, because no cluster counts faster.  A fixed jump would give the
-    same numbers again when a backup is restored twice.
+    That number is the time in microseconds, because no cluster counts faster.  A fixed jump would
+    give the same numbers again when a backup is restored twice.
     """
     clock = int(now * 1e6)
     return clock if clock > number else number + LEAP

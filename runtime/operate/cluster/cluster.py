@@ -1,4 +1,4 @@
-"""A running cluster: the processes of its nodes, from the first to the last.
+"""Starts, supervises and stops the node processes of a running cluster.
 
     async with launch("programs/kvs.py") as cluster:
         async with cluster.connect("client-0") as node:
@@ -54,7 +54,9 @@ log = logging.getLogger("bloomish.cluster")
 State = Literal["starting", "running", "stopped", "dead"]
 Restart = Literal["never", "on-failure"]
 Routes = Callable[[str, Directory], Directory]
-"""Returns the addresses under which one node reaches the others, given its name and theirs."""
+"""A function that takes a node's name and the cluster's directory, and returns the directory
+through which that node reaches the others.
+"""
 NEWS_EVERY = 10.0
 """Seconds between two progress reports of a slow start."""
 BACKOFF_FIRST, BACKOFF_LAST = 0.1, 30.0
@@ -188,7 +190,7 @@ class RunningCluster:
             self._settings.report(missing)
 
     def _start_trace(self) -> None:
-        """Write the first line of the trace, over what an earlier run left in the file."""
+        """Write the first line of the trace, replacing the content from an earlier run."""
         file = self._settings.trace
         if file is None:
             return
@@ -216,7 +218,7 @@ class RunningCluster:
 
     @property
     def file(self) -> ClusterFile:
-        """The cluster file for clients, also if none is written."""
+        """The cluster file for clients, even if it is not written to disk."""
         return self._file(self.directory)
 
     def _file(self, directory: Directory) -> ClusterFile:
@@ -248,7 +250,7 @@ class RunningCluster:
     async def _open(self, member: Member) -> None:
         """Start a process, and wait until its node answers.
 
-        A node with many rows takes long.  So only the end of its process means that it has failed.
+        A node with many rows takes long to start.  So the wait has no time-out.
         """
         member.starts += 1
         member.process = await member.place.start(self._arguments(member))
@@ -258,7 +260,7 @@ class RunningCluster:
             self._tell_clients()
         if self._closing.is_set():  # `stop` did not see this process
             member.process.signal(signal.SIGKILL)
-        # A replica that switches to another version just now closes its connections, once.
+        # A replica closes its connections once if it is switching to another version right now.
         for may_switch in (True, False):
             try:
                 async with self._news(lambda: _still_starting(member)):

@@ -41,14 +41,14 @@ class NodeProcess(Protocol):
         """Send a signal, unless the process has ended."""
 
     def ready(self) -> None:
-        """From now on, pass on what the process prints."""
+        """From now on, forward the output of the process."""
 
     async def exit_status(self) -> int:
         """Wait until the process has ended; a signal counts as a negative status."""
 
     @property
     def output(self) -> str:
-        """What the process has printed and nobody has seen."""
+        """The output of the process that has not been forwarded."""
 
 
 class Place(Protocol):
@@ -98,13 +98,14 @@ class LocalProcess:
         """Send a signal, unless the process has ended."""
         if self._process.returncode is None:
             try:
-                # asyncio's own method may take the exit status away from `exit_status`.
+                # Use `os.kill`, because asyncio's own method may consume the exit status that
+                # `exit_status` waits for.
                 os.kill(self._process.pid, number)
             except ProcessLookupError:
                 return
 
     def ready(self) -> None:
-        """From now on, pass on what the process prints."""
+        """From now on, forward the output of the process."""
         self._ready = True
         os.write(self._output, self._held)
         self._held.clear()
@@ -117,7 +118,7 @@ class LocalProcess:
 
     @property
     def output(self) -> str:
-        """What the process has printed and nobody has seen."""
+        """The output of the process that has not been forwarded."""
         return self._held[-KEPT_OUTPUT:].decode(errors="replace").strip()
 
     async def _forward(self) -> None:
@@ -158,7 +159,7 @@ class LocalPlace:
         self._temporary = tempfile.TemporaryDirectory(prefix="bloomish-run-")
         self.folder = Path(self._temporary.name)
         self._listener: socket.socket | None = self._listen()
-        """Lets others connect before the first process is ready."""
+        """A listening socket, so that others can connect before the first process is ready."""
 
     @property
     def address(self) -> HostPort:
@@ -194,7 +195,7 @@ class LocalPlace:
                 *arguments,
                 pass_fds=(listener.fileno(),),
                 stdin=asyncio.subprocess.PIPE,
-                # What a user's function prints must not mix with watched rows.
+                # The output of a user's function must not mix with watched rows.
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.STDOUT,
                 start_new_session=True,

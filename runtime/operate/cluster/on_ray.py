@@ -1,9 +1,9 @@
 """Runs nodes on the machines of a Ray cluster.
 
 Each node has an actor. Ray chooses a machine for the actor, which starts the node's process there
-as `LocalProcesses` does. A durable node needs the machine that has its data. So this machine offers
-a resource with the node's name. Other nodes may be anywhere, and move if their machine fails. Ray
-is told to keep the nodes of one role on different machines, if it has enough.
+as `LocalProcesses` does. A durable node needs the machine that has its data. So that machine must
+offer a Ray resource with the node's name. Other nodes may be anywhere, and move if their machine
+fails. Ray is told to keep the nodes of one role on different machines, if it has enough.
 """
 
 from __future__ import annotations
@@ -41,10 +41,11 @@ RETRY = 0.5
 
 
 class _Actor:
-    """The handle of an actor.  Ray says when one is dead; until then, calls are repeated.
+    """The handle of an actor.  Calls are retried until Ray reports that the actor is dead.
 
-    An actor is unavailable while the network to it fails.  Its node may still run, so a second one
-    must not start.  A call may or may not have arrived, so each can be repeated safely.
+    An actor is unavailable while the network to it fails.  Its node may still run, so a second node
+    must not start.  A failed call may or may not have arrived, so every method of the actor must be
+    safe to repeat.
     """
 
     def __init__(self, handle: Any) -> None:
@@ -52,7 +53,7 @@ class _Actor:
         self._told: dict[str, tuple[object, ...]] = {}
 
     def tell(self, method: str, *arguments: object) -> None:
-        """Call a method without waiting.  `ask` repeats the last such call of each method."""
+        """Call a method without waiting.  `ask` repeats the last `tell` of each method."""
         self._told[method] = arguments
         getattr(self.handle, method).remote(*arguments)
 
@@ -169,7 +170,7 @@ class RayPlace:
         return RayProcess(self._actor, pid)
 
     def close(self) -> None:
-        """Let the actor go."""
+        """Release the actor."""
         if self._waiting:
             ray.kill(self._actor.handle)
         else:
@@ -189,7 +190,7 @@ class RayProcess:
         self._actor.tell("signal", self.pid, number)
 
     def ready(self) -> None:
-        """From now on, pass on what the process prints."""
+        """From now on, forward the output of the process."""
         self._actor.tell("ready", self.pid)
 
     async def exit_status(self) -> int:

@@ -71,7 +71,7 @@ async def statuses_of(
                         clock["ahead_of_client"] = clock["time"] - nearest
                     if traffic:
                         status["seconds"] = time.monotonic() - began
-                        with suppress(RequestFailed):  # an older release does not count
+                        with suppress(RequestFailed):  # an older release has no traffic counters
                             status["traffic"] = await node.traffic()
                     return status
         except TimeoutError:
@@ -97,7 +97,7 @@ async def ready_replicas(file: ClusterFile) -> dict[str, dict[str, Any]]:
     ready = {role_name(name): name for name, one in replicas.items() if not one["why_not_ready"]}
     if not ready:
         raise BloomishError("no replica of a service is ready\n  help: see `bloomish status`")
-    # A role of which no node answers may be a group of the service.
+    # If no node of a role answers, that role may still be a group of the service.
     silent = {*map(role_name, file.nodes)}.difference(map(role_name, statuses))
     if absent := sorted(silent.union(map(role_name, replicas)).difference(ready)):
         raise BloomishError(
@@ -136,7 +136,7 @@ def state_of(status: Status | str) -> str:
 
 
 def led_services(statuses: Statuses) -> dict[str, Status]:
-    """Return what each leader says about its service.  Only leaders know which rows are due."""
+    """Return each leader's status of its service.  Only leaders know which rows are due."""
     return {
         name: one.get("service") or {}
         for name, one in statuses.items()
@@ -145,9 +145,9 @@ def led_services(statuses: Statuses) -> dict[str, Status]:
 
 
 def escrow_rights(statuses: Statuses) -> Iterator[dict[str, Any]]:
-    """Yield who holds which rights, as the leaders know it.  The amounts are texts.
+    """Yield which replica holds which escrow rights, as the leaders know it.
 
-    JavaScript would round long numbers.
+    The amounts are strings, because JavaScript would round large numbers.
     """
     for service in led_services(statuses).values():
         for held in service.get("rights", ()):
@@ -156,7 +156,7 @@ def escrow_rights(statuses: Statuses) -> Iterator[dict[str, Any]]:
 
 
 def upgrades(statuses: Statuses) -> Iterator[str]:
-    """Yield which replicas still lack a new version of the program, unless it is called off."""
+    """Yield which replicas still lack a new program version, unless the upgrade is cancelled."""
     services = {
         name: one.get("service") or {} for name, one in statuses.items() if not isinstance(one, str)
     }

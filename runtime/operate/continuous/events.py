@@ -1,4 +1,4 @@
-"""Reads the entries of a service's log: their rounds, and what operators have done."""
+"""Finds the rounds, and the actions of operators, in the entries of a service's log."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from bloomish.runtime.node.replica.log_tail import Piece, batch_in
 from bloomish.runtime.operate.continuous.folder import Event, Segment
 
 _SIGNS = (EDIT.encode(), SET_BACK.encode())
-"""An entry without these bytes has no command of an operator."""
+"""An entry that contains neither of these byte strings has no command of an operator."""
 INSTANT = 0.001
 """The time of an edit's event is this many seconds before the timestamp of its command."""
 

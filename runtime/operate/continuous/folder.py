@@ -40,7 +40,7 @@ _HEADER = Struct("<II")
 
 
 class Damaged(BloomishError):
-    """A file of the folder is missing, or is not what the index says."""
+    """A file of the folder is missing, or does not match the index."""
 
     def __init__(self, path: Path, what: str, cure: str = "") -> None:
         self.problem = f"{path} {what}"
@@ -63,7 +63,7 @@ class Copy:
     """The agreed time in the copy."""
     version: str
     slot: int
-    """0 if no log entries can follow the copy, as with groups."""
+    """The copy's slot, or 0 if no log entries can follow it, as for a partitioned service."""
     rank: int
 
 
@@ -81,7 +81,9 @@ class Segment:
     """All calls that were acknowledged before this time are in the slots before `end`."""
     size: int = 0
     since: float = 0.0
-    """When the follower began this segment, or the first one that it continues."""
+    """When the follower began this segment.  If the segment continues others, when it began the
+    first of them.
+    """
 
     @property
     def time(self) -> float:
@@ -188,7 +190,7 @@ class Folder:
         return path
 
     def checked(self, copy: Copy) -> Path:
-        """Return the path of a full copy that is as it was written."""
+        """Return the path of a full copy, after checking that the file is unchanged."""
         cure = ""
         if earlier := [one for one in self.index.copies if one.file < copy.file]:
             cure = f", or begin at the copy before: name {self.path / earlier[-1].file} as BACKUP"
@@ -232,7 +234,7 @@ class Folder:
     @staticmethod
     @contextmanager
     def writing(path: Path) -> Iterator[Folder]:
-        """Take a folder for this process alone, and remove what a crash has left in it."""
+        """Lock a folder for this process, and remove the leftovers of a crash from it."""
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         lock = os.open(path, os.O_RDONLY)
         try:

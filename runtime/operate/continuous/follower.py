@@ -1,8 +1,8 @@
 """Decides what a continuous backup asks the replicas, and what it does with their reports.
 
-All replicas have the same entries, so each one is asked for those that the folder lacks.  The
-leader says how far the log has come at its time.  When the folder has that slot, it has every call
-that was acknowledged before that time.
+All replicas have the same entries, so the follower asks each replica for the entries that the
+folder lacks.  The leader reports the last slot of the log, together with its current time.  Once
+the folder has that slot, it has every call that was acknowledged before that time.
 
 If no replica has the next entry any more, the follower begins a segment at a later slot, and takes
 a full copy.  The moments in between cannot be restored.
@@ -78,7 +78,7 @@ class Follower:
         self.segment.since = old.since
 
     def wish(self, wants_entries: bool) -> Wish:
-        """Return what to ask a replica."""
+        """Return the request to send to a replica."""
         copies, segment = self._index.copies, self.segment
         cluster = segment.cluster if segment else copies[-1].cluster if copies else ""
         moment = self._moment if copies and copies[-1].cluster == cluster else 0.0
@@ -92,7 +92,7 @@ class Follower:
         return bool(self._goals)
 
     def take(self, report: Report, now: float) -> list[Event]:
-        """Take the report of a replica.  Return the new events."""
+        """Process the report of a replica.  Return the new events."""
         if report.leads:
             self._take_from_leader(report, now)
         segment, events = self.segment, []
@@ -169,7 +169,8 @@ class Follower:
     def wants_copy(self, now: float) -> bool:
         """Return whether a full copy is due, or no copy leads to the newest entries.
 
-        A new version gets a copy, too.  Later versions may lack the functions of the old one.
+        A new version also gets a full copy, because later versions may lack the functions of the
+        old version.
         """
         if self.leader is None:
             return False
@@ -183,13 +184,13 @@ class Follower:
         return segment not in self._index.chain(copy) or copy.version != segment.version
 
     def add(self, copy: Copy) -> None:
-        """Take a full copy, which is synced."""
+        """Record a new full copy, whose file is already synced."""
         self._index.copies.append(copy)
         self._is_damaged = False
         self.save()
 
     def save(self) -> None:
-        """Make all that was taken durable."""
+        """Sync all received entries and copies to disk."""
         self.folder.save()
         self._unsaved = self.segment.end if self.segment else 0
         if self._index.copies:

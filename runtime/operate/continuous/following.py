@@ -103,7 +103,7 @@ class _Following:
     # -- entries
 
     async def _round(self, patience: float = GLANCE) -> None:
-        """Ask each replica for news.
+        """Ask each replica for its report and for new entries.
 
         The busy leader is asked for entries only as a last resort.
         """
@@ -125,7 +125,7 @@ class _Following:
             await self._round(PERIOD)
 
     async def _ask(self, name: str, wants_entries: bool, patience: float) -> None:
-        """Ask a replica, unless it still owes an answer.  A late answer counts when it comes."""
+        """Ask a replica, unless a request to it is pending.  A late answer is still used."""
         task = self._asking.get(name)
         if task is None or task.done():
             if task is not None:

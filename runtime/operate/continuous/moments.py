@@ -1,8 +1,9 @@
 """Chooses the full copy and the entries that lead to a moment.
 
-The state *at* a time has each round of the log whose agreed time is not later.  A call is stamped
-with the time of its start, and is acknowledged after all rounds before it.  So that state has every
-call that was acknowledged by then, and none that began afterwards.
+The state *at* a time includes every round of the log whose agreed time is not later than that time.
+A call is stamped with the time of its start, and is acknowledged only after all earlier rounds are
+applied.  So that state has every call that was acknowledged by then, and no call that began
+afterwards.
 """
 
 from __future__ import annotations
@@ -108,7 +109,8 @@ class Moment:
         """
         index, start = self.folder.index, (self.copy.slot, self.copy.rank)
         events = [one for one in index.events if one.cluster == self.copy.cluster]
-        # After `reset-time`, the log passes some times a second time.  So find the last reset.
+        # After `reset-time`, the same timestamps can occur twice in the log.  So find the last
+        # reset.
         resets = (one for one in events if one.kind == "reset-time" and one.time <= self.until)
         last_reset = max(((one.slot, one.rank) for one in resets), default=start)
         # An upgrade has no timestamp in the log, so use the time of its event.

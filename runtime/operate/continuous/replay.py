@@ -1,7 +1,8 @@
 """Brings a full copy to a later moment, with the rules that the replicas have run.
 
-The copy's own log gets each entry, as a replica does that catches up.  It gets no beats, so it
-elects nobody, and runs no timer and no task.  So it applies these entries, and does nothing else.
+The copy's own log gets each entry, in the same way as a replica that catches up.  It gets no
+heartbeats, so it elects nobody, and runs no timer and no task.  So it applies these entries, and
+does nothing else.
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ RENOUNCED, LEAVE_OUT = "renounced", "-leave_out"
 """The table with the promises of a replica, and the input for a command that all replicas have
 given up."""
 _OWN_CALLS = (PENDING_CALLS, f"{SERVING}.bundle")
-"""The tables with the free calls that the copy's replica had not brought into the log."""
+"""The tables with the free calls that the copied replica had not yet submitted to the log."""
 
 
 def advance(
@@ -156,7 +157,7 @@ class _Replica:
         self._evaluator = make_evaluator(rules, version.externals, node=node, rosters=rosters)
         self._skips = skip_inputs(version.program)
         self._stalls = Stalls(version.program, self._evaluator)
-        self._stalls.watch.seconds = inf  # each command has ended at some replica
+        self._stalls.watch.seconds = inf  # no time limit: each command has ended at some replica
         # The copy may have entries beyond the moment, and promises about them.
         self._unused = {log + one for one in (ENTRIES, GIVEN_UP, RENOUNCED)}
         used = durable_tables(version.program).keys() - self._unused
@@ -186,7 +187,8 @@ class _Replica:
     def _next_entries(entries: Iterator[Entry]) -> list[Entry]:
         """Return the next entries.
 
-        A batch ends at an entry that begins a new epoch, because that would void the later ones.
+        A batch ends at an entry that begins a new epoch, because the new epoch would void the later
+        entries of the batch.
         """
         some = []
         for entry in islice(entries, AT_ONCE):

@@ -1,4 +1,4 @@
-"""Finds the new rows for which an edit was refused, and says which rows an invariant may need."""
+"""Finds the new rows that caused an edit's refusal, and the rows that an invariant may need."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from bloomish.ir.service import Written
 from bloomish.ir.walk import atoms_of
 
 Pattern = Mapping[int, Any]
-"""The values of some columns, by their places."""
+"""The values of some columns, by column position."""
 
 
 def suspects(service: Written, name: str, row: Sequence[Any]) -> Iterator[tuple[str, Pattern]]:

@@ -85,7 +85,7 @@ class Draft:
         return wanted.of([*kept, *(new for _, new in pairs.values() if new is not None)])
 
     async def under_keys(self, table: str, rows: Sequence[Sequence[object]]) -> dict[object, Row]:
-        """Return the present rows that have the keys of these rows, by key."""
+        """Return, by key, the current rows that have the same keys as `rows`."""
         places = range(self._service.key_size(table))
         wanted = [
             Selection(table, tuple(Comparison(at, "==", row[at]) for at in places)) for row in rows
@@ -134,7 +134,7 @@ class Draft:
         return {table: pairs for table, pairs in found.items() if pairs}
 
     def changes(self) -> list[TableChange]:
-        """Return the changes as the log takes them."""
+        """Return the changes in the form that the log takes."""
         return [
             TableChange(table, *([*filter(None, side)] for side in zip(*pairs, strict=True)))
             for table, pairs in self.pairs().items()
@@ -146,7 +146,7 @@ class Draft:
 
 
 def summary(table: str, pairs: Sequence[Pair]) -> str:
-    """Return how many rows of a table come, change and go."""
+    """Return a text that says how many rows of a table are added, changed and removed."""
     verbs = ["inserted" if not old else "updated" if new else "deleted" for old, new in pairs]
     counts = (
         f"{counted(verbs.count(verb), 'row')} {verb}"

@@ -38,7 +38,7 @@ SHOWN = 3
 
 
 def note_of(summary: str, text: str = "") -> Note:
-    """Return what the nodes write into their logs about an edit of this process."""
+    """Return the note that the nodes write to their logs about an edit from this process."""
     try:
         user = getpass.getuser()
     except (KeyError, OSError):  # in a container, a user may have no name
@@ -91,7 +91,7 @@ def pieces(sizes: Iterable[int], size: int = LARGEST) -> Iterator[tuple[slice, i
 
 @dataclass(frozen=True)
 class Editor:
-    """A replica of a service, with the version for which the edits are made."""
+    """Sends edits to one replica of a service, for one version of its program."""
 
     node: RemoteNode
     source: Source
@@ -134,7 +134,7 @@ class Editor:
         return found[0]
 
     async def write(self, changes: Sequence[TableChange], note: Note) -> None:
-        """Make all these changes, or none.  Raise what a call of the service raises."""
+        """Make all these changes, or none.  Raise the same errors as a call of the service."""
         await self.write_packed([*map(PackedChange.of, changes)], note)
 
     async def write_packed(self, changes: Sequence[PackedChange], note: Note) -> None:
@@ -146,7 +146,7 @@ class Editor:
         await self._send(TRIAL, [*map(PackedChange.of, changes)], note_of(""))
 
     async def catch_up(self) -> None:
-        """Return when the replica has all that the log has now."""
+        """Wait until the replica has applied every command that is in the log now."""
         await self.node.calls.catch_up(self.patience)
 
     async def _send(self, kind: str, changes: Sequence[PackedChange], note: Note) -> None:

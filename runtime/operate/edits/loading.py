@@ -1,10 +1,12 @@
 """Loads files into the tables of a service.
 
-All files are read and checked first, and their rows wait in a temporary file.  Then they go through
-the log in *steps*, each of which takes effect whole or not at all.
-A row that is there already changes nothing, so a load may be repeated.
-If an invariant refuses a step and later rows may satisfy it, the rows that need each
-other are put into the same steps.  If these are not known, the step grows by all later rows.
+All files are read and checked first, and their rows wait in a temporary file.  Then the rows go
+through the log in *steps*, each of which takes effect whole or not at all.  A row that is there
+already changes nothing, so a load may be repeated.
+
+An invariant may refuse a step although later rows would satisfy it.  Then the rows are regrouped,
+so that rows that need each other share a step.  If it is not known which rows need each other, all
+later rows are added to the step.
 """
 
 from __future__ import annotations
@@ -38,7 +40,7 @@ from bloomish.runtime.operate.edits.spilled import SpilledRows, repeated
 STEP = 1 << 19
 """About how many bytes a step has.  The calls of the service wait while a step is applied."""
 PROGRESS = 10_000
-"""After how many rows the reader reports."""
+"""The reader reports its progress after this many rows."""
 
 Progress = Callable[[str], None]
 
@@ -61,7 +63,7 @@ class File:
     lines: array[int] = field(default_factory=lambda: array("q"))
 
     def place(self, number: int) -> str:
-        """Return where a row stands.  An array in JSON has all its rows in its first line."""
+        """Return a row's location in the file.  A JSON array's rows all get its first line."""
         line = self.lines[number]
         first, end = bisect_left(self.lines, line), bisect_right(self.lines, line)
         return f"{self.path}:{line}" + f": item {number - first + 1}" * (end - first > 1)
@@ -91,7 +93,7 @@ def _batches(reader: RowReader, path: str, is_dump: bool) -> Iterator[Batch]:
 
 
 def _revived(reader: RowReader, row: Row) -> Row:
-    """Return an unpacked row with sets where they belong."""
+    """Return an unpacked row with its sets restored."""
     cells = zip(reader.columns, reader.conform, row, strict=True)
     return tuple(
         cell if isinstance(column.type, ir.Plain) and not column.type.of else conform(cell)
@@ -145,7 +147,7 @@ def _check_keys(service: Written, files: Sequence[File]) -> None:
 
 
 def _tables_in_order(service: Written) -> list[str]:
-    """Return the tables, each after those whose rows it may need."""
+    """Return the tables in load order: each comes after the tables whose rows it may need."""
     needs: dict[str, list[str]] = {table: [] for table in service.tables}
     for invariant in service.invariants:
         curing = curing_tables(service, invariant)
@@ -155,7 +157,7 @@ def _tables_in_order(service: Written) -> list[str]:
 
 
 class Load:
-    """The files of one command, and how many of their rows the service has got."""
+    """The files of one `bloomish load`, and how many of their rows the service has received."""
 
     def __init__(self, files: Sequence[File], skips: bool, progress: Progress) -> None:
         self._files, self._skips, self._progress = files, skips, progress
@@ -167,7 +169,7 @@ class Load:
         """
 
     async def into(self, editor: Editor, group: int | None = None) -> None:
-        """Load the rows into one log; with groups, those that belong there."""
+        """Load the rows into one log.  With a `group`, load only the rows of that group."""
         left: list[_Piece] = []
         for file in self._files:
             numbers: Sequence[int] = range(len(file.rows))

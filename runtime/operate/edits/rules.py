@@ -1,4 +1,4 @@
-"""Turns rules that write tables into changed rows.  Their bodies are those of `bloomish query`.
+"""Turns rules that write tables into changed rows.  Rule bodies are as in `bloomish query`.
 
 As in a call, all rules read the state before the first write.
 """
@@ -62,7 +62,7 @@ async def run_rules(draft: Draft, texts: Sequence[str]) -> None:
 
 
 async def _stored(draft: Draft, write: _Write) -> list[Row | None]:
-    """Return the row that each key of a write has."""
+    """Return, for each key of a write, the row that has this key now, or None."""
     keys = [_key(draft, write.table, cells) for cells in write.rows]
     present = await draft.under_keys(write.table, keys)
     return [present.get(draft.key(write.table, key)) for key in keys]
@@ -116,7 +116,7 @@ async def _derived(draft: Draft, text: str) -> _Write:
 def _arguments(
     draft: Draft, table: str, args: Sequence[ast.expr], keywords: Sequence[ast.keyword]
 ) -> Iterator[tuple[int, ast.expr]]:
-    """Yield the arguments of a head with their places, without `_`."""
+    """Yield the arguments of a rule's head with their column positions, skipping `_`."""
     service = draft.editor.service
     given = [
         *enumerate(args),
@@ -137,7 +137,7 @@ def _check_places(draft: Draft, table: str, places: Sequence[int], width: int) -
 
 
 def _listed(draft: Draft, table: str, body: str) -> list[Cells]:
-    """Return the rows of `t <+ [(1, "a"), (2, "b")]`."""
+    """Return the rows of a rule whose body is a literal list, as in `t <+ [(1, "a")]`."""
     try:
         rows = constant(ast.parse(body.strip(), mode="eval").body, draft.editor.source.program)
     except (SyntaxError, ValueError, RecursionError, MemoryError):

@@ -19,14 +19,14 @@ AT_ONCE = 500_000
 class SpilledRows:
     """Rows by their numbers.  The file has them packed, as an edit carries them.
 
-    `revived` gives an unpacked row its sets again.
+    `revived` restores the sets in an unpacked row.
     """
 
     def __init__(self, revived: Callable[[Row], Row]) -> None:
         self._file = tempfile.TemporaryFile()  # noqa: SIM115
         self._pack, self._revived = packer(), revived
         self._starts = array("q", [0])
-        """The first byte of each row, and of what follows the last one."""
+        """The file offset of each row, followed by the offset after the last row."""
 
     def __len__(self) -> int:
         return len(self._starts) - 1
@@ -62,7 +62,10 @@ class SpilledRows:
 
 
 def repeated(lists: Sequence[array[int]]) -> set[int]:
-    """Return the numbers that occur more than once.  A set of all would take too much memory."""
+    """Return the numbers that occur more than once, without building a set of all numbers.
+
+    That set would take too much memory.
+    """
     count, found = sum(map(len, lists)) // AT_ONCE | 1, set[int]()
     parts = [array("q") for _ in range(count)]
     for number in chain(*lists):

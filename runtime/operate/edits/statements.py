@@ -1,8 +1,8 @@
 """Turns `INSERT`, `UPDATE` and `DELETE` into changed rows.
 
-Each statement becomes a SELECT, which `runtime/inspect/query/sql.py` answers.  It gives the
-number of each old row, and the new cells.  So a cell that a statement does not name never passes
-through SQLite.
+Each statement becomes a SELECT, which `runtime/inspect/query/sql.py` answers.  The SELECT returns
+the number of each old row, and the new cells.  So a cell that a statement does not name never
+passes through SQLite.
 """
 
 from __future__ import annotations
@@ -149,7 +149,8 @@ async def _answer(
         raise BloomishError("SET has an aggregate\n  help: put it into a subquery: `(SELECT ...)`")
     found = await draft.rows(select.needed) if select.needed else []
     if untyped := [at for at, one in enumerate(columns) if sql_type(one.type) == "Any"]:
-        # In an UPDATE, only SET decides the values.  In an INSERT, any part of the query may.
+        # In an UPDATE, only the SET clause decides the values.  In an INSERT, any part of the query
+        # may decide them.
         parts = [query.expressions[at] for at in untyped] if numbered else [query]
         _check_copies(
             [*parts, *filter(None, [common, *query.args.get("joins", ())])], select, found
@@ -187,7 +188,7 @@ def _in_backticks(node: exp.Expr) -> exp.Expr:
 def _cells(
     draft: Draft, table: str, places: Sequence[int], values: Sequence[Any]
 ) -> dict[int, object]:
-    """Return values of SQL in the types of their columns, by place."""
+    """Convert SQL values to the types of their columns.  Return them by column position."""
     columns, cells = draft.editor.service.collections[table].columns, {}
     for place, value in zip(places, values, strict=True):
         column, name = columns[place], sql_type(columns[place].type)

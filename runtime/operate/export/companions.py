@@ -1,6 +1,6 @@
-"""Describes what Kubernetes runs beside the nodes: the API, the console, backups and restores.
+"""Describes the pods beside the nodes in Kubernetes: the API, the console, backups and restores.
 
-The names begin with `bloomish-`, so that applying them replaces nothing of the user's.
+Their names begin with `bloomish-`, so that applying them replaces none of the user's objects.
 """
 
 from __future__ import annotations

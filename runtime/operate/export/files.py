@@ -91,7 +91,7 @@ def web_secrets(folder: Path, tokens: Sequence[str], host: str = "") -> dict[str
     names = {"api.pem": f"{host}.pem", "api.key": f"{host}.key", "api-ca.pem": "ca.pem"}
     if any((folder / name).exists() for name in names):
         return made | kept | {name: read_text(folder / name) for name in names}
-    with TemporaryDirectory() as own:  # the key of this authority is not kept
+    with TemporaryDirectory() as own:  # this authority's key is deleted afterwards
         add_certificates(Path(own), [host])
         return made | kept | {name: read_text(Path(own, file)) for name, file in names.items()}
 

@@ -61,7 +61,7 @@ LARGEST = 1 << 20
 
 @dataclass(frozen=True)
 class ApiOptions:
-    """Who may call the API.  Without a function, whoever knows its token."""
+    """Says who may call the API.  Without an `authorize` function, its token is enough."""
 
     authorize: str | None = None
     caller: str | None = None
@@ -72,8 +72,8 @@ class ApiOptions:
 class _Kustomization:
     """The files of an export, and the objects that kustomize makes of them.
 
-    Certificates and programs are named after their content.  So new ones restart the nodes, and the
-    old objects stay for `kubectl rollout undo`.
+    The objects with certificates and programs have a hash of their content in their names.  So new
+    content restarts the nodes, and the old objects stay for `kubectl rollout undo`.
     """
 
     files: dict[str, str] = field(default_factory=dict)
@@ -95,7 +95,7 @@ class _Kustomization:
         return name
 
     def text(self) -> str:
-        """Return the file that lists the others."""
+        """Return the text of the kustomization file, which lists all other files."""
         lines = [f"# Made by `bloomish export kubernetes`: {APPLY} .", "resources:"]
         lines += self.resources
         for title, entries in self.generators.items():
@@ -123,8 +123,9 @@ def kubernetes_files(
     )
     _check_config_map(modules)
     export = _Kustomization()
-    # The list of nodes is left out of the name, so that running pods get it without a restart.
-    # Kubernetes restarts no pod until a new replica is ready, and that needs the others to add it.
+    # The list of nodes is left out of the name, so that running pods get a new list without a
+    # restart.  Kubernetes restarts no pod until a new replica is ready, and the new replica is
+    # ready only after the others have added it.
     name = f"cluster-{_digest(replace(inside, nodes={}).text())}"
     maps = [export.generate("configMap", name, {"cluster.toml": inside.text()})]
     if modules:
@@ -195,7 +196,7 @@ def _below(folder: str, files: Mapping[str, str]) -> dict[str, str]:
 
 
 def with_own_lines(new: str, old: str) -> str:
-    """Return an exported Dockerfile with the values of a new export, and all that a user added."""
+    """Update an `old` Dockerfile with the values of a `new` export, keeping the user's lines."""
     template = fill("Dockerfile", {}, image="\0", wheel="bloomish-\0", python="\0")
     for pattern, line in zip(template.splitlines(), new.splitlines(), strict=True):
         exported = r"\S*".join(map(re.escape, pattern.split("\0")))
@@ -208,7 +209,7 @@ def _digest(data: object) -> str:
 
 
 def _service(role: Role) -> str:
-    """Return the name that the pods of a role begin with; they are numbered from 0."""
+    """Return the name prefix of a role's pods.  The pods are numbered from 0."""
     name = role.nodes[0].rpartition("-")[0]
     wanted = {f"{name}-{number}" for number in range(len(role.nodes))}
     if set(role.nodes) != wanted or not ROLE.fullmatch(name):

@@ -1,4 +1,4 @@
-"""Gives the nodes of a cluster their machines, and finds what one machine's failure would stop.
+"""Assigns nodes to machines, and warns of replicas or leaders that share a machine.
 
 The first replica of a log, by name, leads it while it is up.  So it has most of the work.
 """

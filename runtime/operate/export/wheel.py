@@ -1,4 +1,4 @@
-"""Packs the bloomish that runs here into a wheel, for the image of a container.
+"""Packs the running copy of bloomish into a wheel, for a container image.
 
 bloomish is in no package index, so a package of that name there would be somebody else's.
 """
@@ -20,7 +20,7 @@ from bloomish import version
 
 PACKAGE = Path(version.__file__).parent
 LEFT_OUT = ("__pycache__", "engine")
-"""Folders of a clone that an installation lacks."""
+"""Folders that a git clone has, and that do not belong in an installed package."""
 
 
 def own_wheel() -> tuple[str, bytes]:
