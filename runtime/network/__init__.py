@@ -26,7 +26,7 @@ when TCP has not delivered its data for two seconds.
 
 KEPT and COMMITTED carry the rows of durable channels, and are numbered like ROWS.  A sender numbers
 its KEPT messages to each receiver from 1, and stores them until they are committed there.  `stream`
-is a name that it has drawn for these numbers.  After a start, the numbers jump to the time in
-microseconds.  All messages below `first` are committed already.  COMMITTED says that all messages
-up to `below` are committed, and those in the list.
+is a random name that the sender has chosen for this sequence of numbers.  After a start, the
+numbers jump to the time in microseconds.  All messages below `first` are committed already.
+COMMITTED says that all messages up to `below` are committed, and those in the list.
 """

@@ -25,7 +25,7 @@ its node."""
 
 
 def add_certificates(folder: Path, names: Iterable[str]) -> list[str]:
-    """Create the authority and the certificates for `names` where missing; return what is new."""
+    """Create the authority and any missing certificates for `names`.  Return the new ones."""
     wanted = list(dict.fromkeys(names))
     missing = [name for name in wanted if not _is_there(folder, name)]
     if not missing:

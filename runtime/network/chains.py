@@ -1,7 +1,8 @@
-"""Checks the limits of a chain of certificates that the `ssl` module checks and rustls ignores.
+"""Checks the constraints on a certificate chain that the `ssl` module checks and rustls ignores.
 
-These are the key usages, and a root's purposes and path length.  The last one matters most: a
-certificate from `openssl req -x509` may sign others, and only the root's path length forbids that.
+These are the key usages, and a root's purposes and path length.  The path length matters most,
+because a certificate from `openssl req -x509` may sign other certificates, and only the root's path
+length forbids that.
 """
 
 from __future__ import annotations
@@ -22,7 +23,10 @@ UNREADABLE = (
 
 
 def proved_names(chain: Sequence[bytes], roots: Sequence[bytes], is_client: bool) -> list[str]:
-    """Return the DNS names of a chain that rustls has accepted.  Raise ValueError at a misuse."""
+    """Return the DNS names of a chain that rustls has accepted.
+
+    Raise ValueError if a certificate is used in a way that the chain's constraints forbid.
+    """
     try:
         own, *others = map(x509.load_der_x509_certificate, chain)
         trusted = [*map(x509.load_der_x509_certificate, roots)]

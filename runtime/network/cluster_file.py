@@ -78,7 +78,7 @@ class ClusterFile:
 
     @property
     def directory(self) -> Directory:
-        """Return where the nodes listen; it follows later changes of the file."""
+        """Return the directory of the nodes' addresses.  It follows later changes of the file."""
         return LiveDirectory(self.name, dict(self.nodes), self.path)
 
     @staticmethod
@@ -138,7 +138,7 @@ class LiveDirectory(Directory):
     """The modification time of the file when it was last read."""
 
     def knows(self, address: str) -> bool:
-        """Return whether the cluster has this node, perhaps since a moment ago."""
+        """Return whether the cluster has this node, even if it was just added to the file."""
         if address not in self.nodes:
             self._refresh()
         return super().knows(address)

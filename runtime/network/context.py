@@ -1,4 +1,4 @@
-"""What every connection of a node needs: limits, counters, and the node that handles arrivals.
+"""The state that all connections of a node share: limits, counters and the node's callbacks.
 
 A node has one `Context`, which `transport.py` passes to all connections.
 """
@@ -69,14 +69,14 @@ class ClientConnection(Protocol):
         """Handle no more requests of this client until `release` is called with this reason."""
 
     def release(self, reason: str) -> None:
-        """Continue, unless there is another reason to wait."""
+        """Remove this reason to wait.  Handle requests again if no other reason is left."""
 
     def protocol_error(self, reason: str) -> None:
         """Close the connection because the client sent something invalid."""
 
 
 class LoopCallbacks(Protocol):
-    """What connections report to the loop of their node."""
+    """The callbacks through which connections report to the loop of their node."""
 
     def rows_arrived(self, sender: str, incarnation: int, number: int, body: bytes) -> None:
         """Handle a frame of rows, or an answer to durable rows.
@@ -95,10 +95,10 @@ class LoopCallbacks(Protocol):
 
 
 class ClientCallbacks(Protocol):
-    """What connections report to the code that answers the clients of their node."""
+    """The callbacks through which connections report to the code that answers clients."""
 
     def connected(self, client: ClientConnection) -> dict[str, Any]:
-        """Return what the WELCOME message tells a client about this node."""
+        """Return the fields about this node that the WELCOME message sends to a client."""
 
     def request(self, client: ClientConnection, message: tuple[Any, ...]) -> None:
         """Answer a request of a client, now or after a tick."""
@@ -176,17 +176,17 @@ class PeerQueue(Protocol):
 
 
 class NodeTransport(Protocol):
-    """What carries the rows of a node to its peers."""
+    """The transport that carries the rows of a node to its peers."""
 
     context: Context
 
     @property
     def outbound(self) -> Mapping[str, PeerQueue]:
-        """What is sent to each peer."""
+        """The queue of outgoing rows for each peer."""
 
     @property
     def congested(self) -> bool:
-        """Whether too much waits for some peer that works."""
+        """Whether the queue to some responsive peer is over its limit."""
 
     @property
     def round_trip(self) -> float:

@@ -53,7 +53,7 @@ class Counters:
     resends_held_back: int = 0
     """Frames that were not sent again because earlier ones still wait in the queue."""
     violations: int = 0
-    """Rows of invariants."""
+    """Rows that invariants have derived.  Each of them is a violation."""
     commands_skipped_alone: int = 0
     """Commands that were skipped because they failed only on this machine.
 
@@ -83,7 +83,7 @@ class ThrottledLog:
     def __call__(self, kind: str, text: str) -> None:
         """Log `text`, unless there were many warnings of this kind.
 
-        Every kind is remembered, so there must be few of them.
+        Every kind is remembered for ever, so callers must use only a few different kinds.
         """
         if len(text) > self.LONGEST:
             text = f"{text[: self.LONGEST]}... ({len(text):,} characters)"

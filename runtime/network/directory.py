@@ -1,7 +1,8 @@
 """The directory of a cluster: on which host and port each node listens.
 
-Programs, traces and simulations name nodes by address, such as `replica-0`.  Only this
-file translates addresses into hosts and ports.  A cluster file (`cluster_file.py`) has them.
+Programs, traces and simulations name nodes by address, such as `replica-0`.  Only this file
+translates addresses into hosts and ports.  The hosts and ports come from a cluster file
+(`cluster_file.py`).
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ _own: WeakSet[socket] = WeakSet()
 
 
 def not_inherited(own: socket) -> socket:
-    """Return the socket, which no child of this process will get."""
+    """Mark a socket so that forked children do not keep it open, and return it."""
     _own.add(own)
     return own
 

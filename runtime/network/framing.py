@@ -7,8 +7,9 @@ messages with rows; all others are read and written by `runtime/network`,
 `runtime/node/clients/requests.py` and `runtime/client`.  docs/reference/wire.md describes the
 protocol for other languages.
 
-TCP's own checksum misses some errors, and one wrong bit in a message of a log can last for good.
-So without TLS, the two sides of a connection may agree to end each frame with a CRC-32.
+TCP's own checksum misses some errors, and one wrong bit in a message of a log can corrupt the state
+permanently.  So without TLS, the two sides of a connection may agree to end each frame with a
+CRC-32.
 """
 
 from __future__ import annotations
@@ -53,7 +54,7 @@ GARBLED = "the network has garbled a frame: its checksum is wrong"
 class Kind(IntEnum):
     """The kinds of messages."""
 
-    HELLO = 0  # [0, {protocol, cluster, from, to, incarnation}]: first message of who connects
+    HELLO = 0  # [0, {protocol, cluster, from, to, incarnation}]: sent first, by the dialer
     ROWS = 1  # [1, from, {channel: rows}]: from node to node
     WELCOME = 2  # [2, {protocol, cluster, node, incarnation, position, ...}]: answers HELLO
     REFUSED = 3  # [3, reason, may return]: the last message before the connection is closed
@@ -93,7 +94,7 @@ def _packable(value: object) -> object:
 
 
 def packer() -> Callable[[object], bytes]:
-    """Return a function like `pack` for one thread.  It keeps room for its longest message."""
+    """Return a function like `pack`, for use in one thread.  Its buffer never shrinks."""
     return msgpack.Packer(default=_packable, use_bin_type=True).pack  # type: ignore[no-any-return]
 
 
@@ -246,7 +247,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         self._need = 4
         """Bytes that the current frame needs: 4 until its length is known."""
         self.holds: set[str] = set()
-        """Why no frames are handled now."""
+        """The reasons why no frames are handled now: see `hold`."""
         self.gathers = False
         """Whether all frames of a turn of the event loop are written together."""
         self.spare = 2 * BUFFER
@@ -274,7 +275,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         """React to a frame that has arrived only in part.  This may happen many times per frame."""
 
     def take_frames(self, buffer: bytearray, span: tuple[int, int]) -> int:
-        """Handle the first frames together, if possible.  Return how many bytes they have."""
+        """Handle the leading frames together, if possible.  Return their size in bytes."""
         raise NotImplementedError
 
     def batch_done(self) -> None:
@@ -292,7 +293,7 @@ class FramedConnection(asyncio.BufferedProtocol):
         self.transport.pause_reading()
 
     def release(self, reason: str) -> None:
-        """Continue soon, unless there is another reason to wait."""
+        """Remove this reason to wait.  Resume reading soon if no other reason is left."""
         if reason in self.holds:
             self.holds.remove(reason)
             asyncio.get_running_loop().call_soon(self._continue)
@@ -384,7 +385,10 @@ class FramedConnection(asyncio.BufferedProtocol):
         self.flush()
 
     def flush(self) -> None:
-        """Write the frames of this turn.  One system call costs as much as handling a frame."""
+        """Write the frames gathered in this turn of the event loop, in one system call.
+
+        Gathering pays, because a system call costs as much as handling a frame.
+        """
         if self._gathered and self.works():
             self.transport.write(b"".join(self._gathered))
         self._gathered.clear()
@@ -415,7 +419,7 @@ class FramedConnection(asyncio.BufferedProtocol):
 
     @cached_property
     def records(self) -> Records | None:
-        """What encrypts the connection, if anything does."""
+        """The object that encrypts the connection, or None without TLS."""
         protocol = getattr(self.transport, "_ssl_protocol", None)
         return None if protocol is None else Records(protocol)
 
@@ -457,7 +461,8 @@ class FramedConnection(asyncio.BufferedProtocol):
             self._start = self._end = 0
         free = len(self._buffer) - self._end
         if self._start + self._need > len(self._buffer) and free < BUFFER // 2:
-            # Grow with what has arrived, because anybody can announce a long frame.
+            # Grow the buffer only with the bytes that have arrived, because anybody can announce a
+            # long frame.
             allowed = max(2 * (self._end - self._start), self.spare - 2 * BUFFER)
             self._replace_buffer(min(self._need, allowed) + BUFFER)
         return self._view[self._end :]

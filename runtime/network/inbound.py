@@ -112,7 +112,7 @@ class InboundConnection(FramedConnection):
         self.initial_bytes = 0
         self.reads_batches = False
         self.rows_prefix = b""
-        """How every ROWS message of the peer starts, if it uses the shortest encoding."""
+        """The first bytes of every ROWS message of the peer, if it uses the shortest encoding."""
         self._checked_hello = b""
         """The HELLO message, if the frames after WELCOME are to have checksums."""
         self._position: PeerPosition | None = None
@@ -187,7 +187,7 @@ class InboundConnection(FramedConnection):
             self.protocol_error(f"invalid message: {fault}")
 
     def _request(self, message: tuple[Any, ...]) -> None:
-        """Pass on a request, or each question of a batch that `take_frames` has left."""
+        """Pass on a request, or each question of a batch that `take_frames` did not handle."""
         if self in self.inbound.sending:
             self._long_frame_ends()
         if message[2:3] != ("ask_all",):
@@ -417,7 +417,7 @@ class InboundConnection(FramedConnection):
         return self._sent - self.transport.get_write_buffer_size(), self.unhandled
 
     def _check_progress(self, before: tuple[int, int]) -> None:
-        """Disconnect a client that takes memory and does nothing."""
+        """Disconnect a client that holds memory, and has neither read nor sent since `before`."""
         is_sending = self in self.inbound.sending
         if not self.open or not (is_sending or "answers" in self.holds):
             return
@@ -442,7 +442,7 @@ class InboundConnection(FramedConnection):
         self.has_sent(sum(map(len, bodies)) + 4 * len(bodies))
 
     def has_sent(self, size: int) -> None:
-        """Count written bytes, and disconnect a client that lets too many of them wait."""
+        """Count written bytes, and disconnect a client that leaves too many of them unread."""
         self._sent += size
         if self.is_client and self.open:
             waiting = self.transport.get_write_buffer_size()
@@ -457,7 +457,7 @@ class InboundConnection(FramedConnection):
         reason = f"this client reads too slowly: {waiting:,} bytes were waiting for it"
         super().send(pack([Kind.REFUSED, reason, TOO_SLOW]))
         self.close()
-        # The client can still read what was sent, but not keep it in memory forever.
+        # Give the client some time to read what was sent, but do not hold that memory forever.
         self._timer = asyncio.get_running_loop().call_later(
             3 * self.context.limits.keepalive, self.abort
         )

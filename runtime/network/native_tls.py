@@ -1,7 +1,8 @@
 """Lets the engine encrypt the connections of a node, so that the native loop needs no Python.
 
 The engine's library, rustls, refuses some certificates that the `ssl` module accepts, such as those
-of version 1.  Users have these, so both libraries stay, and each side of a connection picks one:
+of version 1.  Users have such certificates, so both libraries are supported, and each side of a
+connection picks one:
 
 - The side that dials sends an `OFFER` in its first message, if rustls accepts that side's
   certificate.  A node then dials with rustls, and with `ssl` if that handshake has failed.
@@ -159,7 +160,7 @@ class NativeSession:
             raise ssl.SSLError(ssl.SSL_ERROR_SSL, str(fault)) from None
 
     def read(self, size: int, buffer: memoryview | None = None) -> bytes | int:
-        """Return some content, or put it into a buffer and return its size."""
+        """Return decrypted bytes, or put them into `buffer` and return their number."""
         if self._incoming.pending and not self._has_ended:
             self._decrypt()
         if not (self._plain.pending or self._has_ended):
@@ -175,12 +176,12 @@ class NativeSession:
         return self._plain.pending
 
     def write(self, data: bytes | memoryview) -> int:
-        """Encrypt all of some data."""
+        """Encrypt all of `data`."""
         self._outgoing.write(self.engine.encrypt(bytes(data)))
         return len(data)
 
     def unwrap(self) -> None:
-        """Say that this side closes, and go on until the other one has done the same."""
+        """Announce that this side closes, and continue until the other side has done the same."""
         self.engine.close()
         self._decrypt()
         if not self._has_ended:

@@ -10,9 +10,9 @@ class Origin(NamedTuple):
     """Which cluster a node belongs to.
 
     A cluster gets an identity when it is founded, and another one when it is restored.  Releases up
-    to 0.5.0 have founded clusters with the identity "".  Such a cluster adopts one through its log.
-    HELLO and WELCOME carry the adopted identity in a separate field, because old nodes and clients
-    must go on seeing "".
+    to 0.5.0 have founded clusters with the identity "".  Such a cluster later adopts a real
+    identity through its log.  HELLO and WELCOME carry the adopted identity in a separate field,
+    because old nodes and clients must go on seeing "".
     """
 
     identity: str | None = None

@@ -157,10 +157,10 @@ class Outbound:
         self._last_progress = (0, 0, 0)
         self._keepalive_timer: asyncio.TimerHandle | None = None
         self._heard_before = 0
-        """What `heard` was at the last ping."""
+        """The connection's count of received messages (`heard`) at the last ping."""
         self._unanswered_pings = 0
         self.round_trip = 0.0
-        """How many seconds the peer took to answer last."""
+        """The duration of the peer's last measured round trip, in seconds."""
         self._ping: tuple[int, float] | None = None
         """While a ping measures the round trip: the number of the last frame before the ping, and
         the time of the ping.
@@ -230,7 +230,7 @@ class Outbound:
             self._dialing = asyncio.get_running_loop().create_task(self._connect())
 
     async def _connect(self) -> None:
-        """Connect, however often it takes, and continue after the last frame that arrived."""
+        """Retry until connected, and then continue after the last frame that the peer has got."""
         context, limits = self.context, self.context.limits
         loop = asyncio.get_running_loop()
         failures = 0
@@ -335,7 +335,7 @@ class Outbound:
             self.context.clients.congestion_changed()
 
     def worth_waiting_for(self) -> bool:
-        """Return whether the peer seems to work.  Start a check, so that nobody waits in vain."""
+        """Return whether the peer seems to work.  Also start a check of whether it has stalled."""
         if not self.unreachable and self._stall_timer is None:
             if self._connection is not None:
                 self._connection.send(PING)

@@ -1,7 +1,8 @@
 """Tells a machine that is cut off from one that is only busy, and notices when it is back.
 
 A machine's kernel accepts a connection even while the node on it works on a long tick.  TCP itself
-is slow to notice a change: after a partition, it waits as long again before it tries anew.
+is slow to notice a change, because its wait before the next retry grows as long as the partition
+has lasted.
 """
 
 from __future__ import annotations

@@ -26,7 +26,7 @@ class Records:
 
     @property
     def is_quiet(self) -> bool:
-        """Whether the native loop may go on with the next bytes of the socket."""
+        """Whether the native loop may take over reading from the socket."""
         return self.engine is None or bool(self._tls.is_quiet)
 
     def decrypt(self, data: bytes) -> tuple[bytes, bool]:

@@ -58,7 +58,7 @@ async def _readable(one: socket.socket) -> None:
 
 
 async def _first_bytes(connection: socket.socket, seconds: float) -> bytes:
-    """Return what arrives first, and leave it to be read.  Close the connection if that fails."""
+    """Peek at the first bytes, without consuming them.  Close the connection if that fails."""
     try:
         async with asyncio.timeout(seconds):
             await _readable(connection)
@@ -135,7 +135,7 @@ class Transport:
             end = loop.time() + seconds
             if tls is not None:
                 if not (first := await _first_bytes(connection, seconds)):
-                    connection.close()  # somebody has only looked whether the port is open
+                    connection.close()  # only a probe of whether the port is open
                     return
                 settings = tls.context_for(first)
             await loop.connect_accepted_socket(
