@@ -2,17 +2,17 @@
 
 The mechanism depends on what the rule asks:
 
-- Does a rule send a row once that must not be lost?  The channel keeps it until it has arrived.
+- Does a rule send a row once that must not be lost?  The channel keeps the row until it arrives.
 - Do two messages meet in one tick?  Nothing is inserted: the author must say
   how long one waits for the other.
 - Does the rule need all rows, as a negation or a total does?  A seal, if all producers are known
   and each can say that it has finished.  Otherwise a log.  If the answer comes from a cycle of
   messages, no log can tell when it ends, so a log is only the last resort of `search.py`.
-- The same, for a read with a parameter?  A log, if a seal would wait for all clients.
-- The same, for an output declared `final=True`?  Only a seal, because the next command of a log
-  could take back rows that the output has shown.
-- Which of two rivals comes first, if more may always come?  A log.  If one trigger sends messages
-  to several nodes, and a node may refuse its message: atomic commit.
+- Does a read with a parameter need all rows?  A log, if a seal would wait for all clients.
+- Does an output declared `final=True` need all rows?  Only a seal, because the next command of a
+  log could take back rows that the output has shown.
+- Which of two competing messages comes first, if more may always come?  A log.  If one trigger
+  sends messages to several nodes, and a node may refuse its message: atomic commit.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class Choice:
     refusals: list[Refusal] = field(default_factory=list)
     proposals: list[Proposal] = field(default_factory=list)
     too_fine: set[str] = field(default_factory=set)
-    """The columns that split sealed streams into smaller parts than one of the points can use."""
+    """The columns that divide sealed streams into parts that are too small for some point."""
 
 
 def choose(
@@ -140,7 +140,7 @@ def _is_final_view(inference: Inference, point: Point) -> bool:
 
 
 def _is_batch(point: Point) -> bool:
-    """Return whether a point aggregates one tick's rows, although it may be meant to cover all."""
+    """Return whether a point aggregates the rows of one tick, but may be meant for all ticks."""
     return point.kind == PointKind.PARTIAL_TOTAL.value
 
 
@@ -158,5 +158,5 @@ def _replaces(inference: Inference, point: Point) -> bool:
 
 
 def _is_cycle(point: Point) -> bool:
-    """Return whether only the end of a cycle of messages could answer a point."""
+    """Return whether a point can be settled only by detecting that a cycle of messages ended."""
     return any(fix.detects_termination for fix in point.fixes)

@@ -31,7 +31,7 @@ from bloomish.analysis.result import Point
 
 SOURCE, SINK = "source", "sink"
 UNSETTLED = 1_000.0
-"""The factor on the cost of cutting a channel whose rows depend on a clock or on chance."""
+"""Multiplies the cost of cutting a channel whose rows depend on a clock or on chance."""
 TIMER = 1_000_000.0
 """The cost of a cut at a timer.  It is high, because a timer fires even if nothing happens."""
 
@@ -66,7 +66,7 @@ def placement(inference: Inference, role: str, goals: Iterable[Unit]) -> Cut:
 def still_open(
     inference: Inference, roles: Iterable[str], unguarded: Sequence[Point]
 ) -> dict[tuple[str, str], str]:
-    """Map each `(role, collection)` that must also go through the new log to the reason.
+    """Return `{(role, collection): reason}` for the further collections that need the new log.
 
     A rule may read ordered and unordered rows together.  Then the unordered ones need the log too.
     """
@@ -103,7 +103,7 @@ def _mixed(inference: Inference, unit: Unit) -> str:
 
 
 def _with_rivals(system: System, goals: Iterable[Unit]) -> list[Unit]:
-    """Return these rules and all others that write to, or delete from, the same tables.
+    """Return the rules `goals`, and all other rules that change the same tables.
 
     A table depends on the log alone only if every rule that changes it does.
     """
@@ -116,7 +116,10 @@ def _with_rivals(system: System, goals: Iterable[Unit]) -> list[Unit]:
 
 
 def _graph(inference: Inference, role: str, goals: tuple[Unit, ...]) -> nx.DiGraph:
-    """Return the graph of all that leads to a goal: each collection is an edge with its cost."""
+    """Return the dataflow graph of the collections that the `goals` depend on.
+
+    Each collection is an edge, weighted with the cost of cutting there.
+    """
     system, rates = inference.system, Rates(inference.system)
     graph = nx.DiGraph()
     queue = list(dict.fromkeys(use.node for goal in goals for use in goal.uses))
@@ -206,7 +209,7 @@ class Rates:
         self._known: dict[str, float] = {}
 
     def of(self, node: str) -> float:
-        """Return the rows of a collection, at least one."""
+        """Return the estimated number of rows per operation in a collection; at least one."""
         if node not in self._known:
             self._known[node] = 1.0  # so that a collection that feeds itself counts once
             units = [unit for unit in self.system.producers[node] if unit.op != "<-"]
@@ -214,7 +217,7 @@ class Rates:
         return self._known[node]
 
     def _derived(self, unit: Unit) -> float:
-        """Return the rows that a rule derives; a send counts once for each node that gets it."""
+        """Return how many rows a rule derives.  A sent row counts once for each receiving node."""
         rate, fan = 0.0, 1.0
         for use in unit.positives:
             collection = self.system.nodes[use.node]

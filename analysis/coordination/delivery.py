@@ -1,7 +1,8 @@
 """Insertion of certain delivery: a channel that keeps each row until its receiver has committed it.
 
-A row that is sent once is lost if its sender dies too early.  No order is needed against this, only
-a channel that does not forget.  `bloomish.runtime.node.step.durable_delivery` is such a channel.
+A row that is sent once is lost if its sender dies too early.  Preventing this loss needs no order,
+only a channel that stores its rows.  `bloomish.runtime.node.step.durable_delivery` is such a
+channel.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from bloomish.notation.cluster import CompiledCluster
 def insert_deliveries(
     before: CompiledCluster, inference: Inference, report: Report, points: Sequence[Point]
 ) -> Inserted:
-    """Make the channels durable on which the rules of these points send."""
+    """Make each channel durable if the rule of one of these points sends on it."""
     system = inference.system
     rules: dict[tuple[str, str], dict[str, Point]] = {}
     for point in points:

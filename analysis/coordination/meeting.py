@@ -1,8 +1,8 @@
 """Which messages must share a tick, although a log delivers them one by one.
 
 A rule joins an order and its payment while both arrive.  Behind a log they never arrive together,
-so the rule would never find a pair.  If one of them is kept until the other comes, it also meets
-all that come later.  That changes the program, so its author has to decide.
+so the rule would never find a pair.  If the order were stored until its payment comes, it would
+also match all later payments.  That changes the program, so its author has to decide.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from bloomish.analysis.graph import SOURCES, System, Unit
 from bloomish.analysis.inference import Inference
 
 Prompts = frozenset[tuple[str, int]]
-"""Messages and timers, each with the number of ticks after which its row shows."""
+"""Messages and timers, each with the number of ticks until its arrival has an effect."""
 
 
 def kept_apart(inference: Inference, unit: Unit) -> tuple[str, ...]:
@@ -43,7 +43,8 @@ def never_together(system: System, unit: Unit) -> tuple[str, ...]:
         return ()
     common = frozenset(source for source, _ in prompts)
     if common and not (_may_need_two(system, unit) and needs_two(system, unit, common)):
-        # A view may have stored rows, and also messages that nobody stores.
+        # A view may mix stored rows with messages that no table stores.  A join can miss those
+        # messages, so such a view counts as well.
         lost = [
             use.node
             for use in unit.positives
@@ -100,9 +101,9 @@ def _is_stored(system: System, source: str, view: str) -> bool:
 
 
 def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> Prompts | None:
-    """Return the messages and timers of which a single row can give each of `nodes` a row.
+    """Return each message or timer that alone, with one row, can put a row into all `nodes`.
 
-    Return None if they may all have rows without any arrival.
+    Return None if all `nodes` may have rows without any arrival.
     """
     common: Prompts | None = None
     for node in nodes:
@@ -113,9 +114,9 @@ def _common(system: System, nodes: Iterable[str], above: tuple[str, ...]) -> Pro
 
 
 def _prompts(system: System, node: str, above: tuple[str, ...]) -> Prompts | None:
-    """Return the messages and timers of which a single row can give `node` a row.
+    """Return each message or timer that alone, with one row, can put a row into `node`.
 
-    Return None if it may have rows without any arrival.
+    Return None if `node` may have rows without any arrival.
 
     `above` has the collections that the recursion has visited, because views may be recursive.
     """

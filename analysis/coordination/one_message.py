@@ -1,7 +1,7 @@
 """Can a rule hold in a tick that has only one message?  The solver decides.
 
 Two players are matched if `seek(game, a) & seek(game, b) & (a < b)`.  Both atoms read one channel,
-but no single message satisfies them.  So a log would silence this rule.
+but no single message satisfies them.  So this rule would never fire behind a log.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ class _Tick:
         return unit.head in queue
 
     def _breaks_ties(self, unit: Unit) -> bool:
-        """Return whether a rule picks one of the messages that compete for the state that it reads.
+        """Return whether a rule picks a winner among messages that compete for the same state.
 
         Behind a log there are no such ties.  So it does no harm if the rule for the losers of a tie
         never fires.

@@ -53,8 +53,7 @@ class Insertion:
     rules: tuple[str, ...]
     """The rules of these points."""
     entries: tuple[str, ...]
-    """The collections whose rows go through this insertion, by their names in the analyser's
-    graph."""
+    """The graph names of the collections whose rows go through this insertion."""
     gate: tuple[str, ...]
     """The columns that divide the work: rows with different values never meet."""
     what: str
@@ -86,7 +85,7 @@ class Insertion:
     reclaimed: tuple[str, ...] = ()
     """The tables that lose the rows of closed windows."""
     growing: tuple[str, ...] = ()
-    """The other tables and final outputs of a stream."""
+    """The tables and final outputs of a stream that are not in `reclaimed`, and so keep growing."""
     checked_keys: tuple[str, ...] = ()
     """The collections whose `Key` has become an invariant."""
     warning: str = ""

@@ -1,8 +1,9 @@
 """Rewrites of channels that settle a point of order and keep the program's meaning.
 
-A table holds the greatest value in a `Max` column, and a channel takes it to others in an `int`
-column.  Then each message seems to reveal a value that may still change.  With `Max` in the channel
-as well, nothing is revealed too early.  This change of type is cheaper than a seal or a log.
+A table holds the greatest value in a `Max` column, and a channel sends it to other nodes in an
+`int` column.  Then each message seems to reveal a value that may still change.  With `Max` in the
+channel as well, nothing is revealed too early.  This change of type is cheaper than a seal or a
+log.
 """
 
 from __future__ import annotations

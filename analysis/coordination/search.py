@@ -4,9 +4,9 @@ One attempt inserts mechanism after mechanism, the cheapest first, and analyses 
 after each.  An early choice can spoil a later one:
 
 - A stream is sealed hour by hour, for hourly totals.  Then nobody can say when a day is complete,
-  so a daily total cannot be sealed any more.  Seals for whole days serve both.
+  so a daily total cannot be sealed any more.  Seals for whole days serve both totals.
 - One rule of a role waits for a seal, and another one needs a log.  A log cannot deliver what a
-  seal holds back, so the second rule stays flagged.  A log for both rules serves both.
+  seal holds back, so the second rule stays flagged.  One log, and no seal, settles both rules.
 - A cheap mechanism settles some rules of a role, and leaves others that a log alone would settle.
 
 So the search tries several strategies and keeps the attempt with the best score.
@@ -200,8 +200,8 @@ def _with_coarser_seals(start: Analysed, request: Request, last: Attempt) -> Ite
     """Yield attempts with larger and larger parts, as long as each is better than the last.
 
     An attempt is rejected if it ends more streams as a whole, because such a stream can never go
-    on, unlike one that ends day by day.  The exception is a final output, whose promise no log can
-    keep.
+    on, unlike one that ends day by day.  The exception is a stream for a `final=True` output, which
+    only a seal can settle.
     """
     columns: frozenset[str] = frozenset()
     while last.too_fine - columns:

@@ -84,7 +84,7 @@ def instance(
 
 
 def together(mine: Externals, others: Externals) -> Externals:
-    """Return the functions and lattices of two programs."""
+    """Return the union of the functions and lattices of two programs."""
     return Externals({**mine.functions, **others.functions}, {**mine.lattices, **others.lattices})
 
 
@@ -176,7 +176,7 @@ def label_of(collection: ir.Collection) -> str:
 def without_unused_channels(before: CompiledCluster, after: CompiledCluster) -> CompiledCluster:
     """Remove the channels that an insertion has left without any rule.
 
-    A channel on which no role sends would count as one that clients send on.
+    Otherwise the analyser would assume that clients send on these channels, because no role does.
     """
     taken = {
         c.wire

@@ -38,7 +38,7 @@ LIVE = (
 
 
 def with_streams(start: Analysed, request: Request, search: Search) -> Attempt:
-    """Return the best attempt.  `search` inserts all mechanisms but windows and rounds."""
+    """Return the best attempt.  `search` inserts all mechanisms except windows and rounds."""
     roles = start.deployed.deployment.roles
     if any(is_inserted(one.name) for role in roles for one in role.program.collections):
         return search(start, request)  # the program already has its waits
@@ -57,7 +57,7 @@ def with_streams(start: Analysed, request: Request, search: Search) -> Attempt:
 
 
 def _or_rounds(best: Attempt, start: Analysed, request: Request, search: Search) -> Attempt:
-    """Return an attempt with rounds if it is better than the best without."""
+    """Return an attempt with rounds if it is better than `best`; otherwise return `best`."""
     for waiting, keys in _forms(start, with_rounds):
         if not best.result.whole.status and any(is_inserted(one.name) for one in waiting.ends):
             rules = {wait.stated.rule.name for wait in waiting.waits}
@@ -88,7 +88,8 @@ def _forms(
 ) -> Iterator[tuple[Waiting, list[Name]]]:
     """Yield the program with its waits, and the keys that were turned into invariants.
 
-    The first form keeps all keys.  The second has invariants in place of the inner keys.
+    The first form keeps all keys.  The second checks the keys of intermediate collections by
+    invariants instead.
     """
     if waiting := insert(start.deployed):
         yield waiting, []

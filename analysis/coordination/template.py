@@ -52,7 +52,8 @@ def filled(
     - `texts`: text in the template -> the expression that replaces it.  Its variables are named
       after the new columns.
     - `roles`: role of the template -> role of the deployment.
-    - `skipped`: how many items a command has between its name and the template's fields.
+    - `skipped`: the number of items between a command's name and the fields that the template
+      reads.
     """
 
     def name(old: str) -> str:

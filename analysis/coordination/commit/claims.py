@@ -1,15 +1,16 @@
 """Which messages of a deployment must take effect together.
 
 A transfer sends a debit to one node and a credit to another.  The bank may refuse the debit, and
-then the credit must not happen either.  So the two messages are a transaction.  This is the case if
+then the credit must not happen either.  So the two messages are a transaction.  Messages form one
+if
 
 - one trigger sends to several nodes (`fan_out.py`), and one of them may refuse its message
   (`effects.py`); or
-- the trigger has an effect at the node that it reaches, which the node may refuse, while its
-  messages leave all the same.
+- the node that receives the trigger may refuse the trigger's local effect, but sends the messages
+  even then.
 
-Two cases are not transactions.  One is a broadcast to replicas that all do the same, because a log
-makes them agree.  The other is a node that checks first, and then sends.
+Two cases are not transactions.  One is a broadcast to replicas that all run the same rules, because
+a log makes them agree.  The other is a node that sends only if it accepts the trigger.
 """
 
 from __future__ import annotations
@@ -163,7 +164,10 @@ class Transactions:
         return self.claim.home | home
 
     def _to_roles(self, name: str, fan_out: FanOut) -> bool:
-        """Return whether a trigger broadcasts to several roles that may refuse or change state."""
+        """Return whether a trigger broadcasts to several roles.
+
+        A role counts only if it may refuse the message, or if the message changes its state.
+        """
         roles = {
             role
             for role, message in broadcasts(self.system.program(name), fan_out).items()
@@ -196,9 +200,10 @@ class Transactions:
 
 
 def _has_effect_at_home(program: ir.Program, fan_out: FanOut) -> bool:
-    """Return whether the trigger has an effect on its own node, which the node may refuse.
+    """Return whether the trigger has a local effect that the receiving node may refuse.
 
-    A node that checks before it sends is left out: then the messages depend on the same condition.
+    The result is False if the messages depend on the same condition as the effect, because the node
+    then sends nothing when it refuses.
     """
     kinds = {c.name: c.kind for c in program.collections}
     if kinds[fan_out.trigger] not in ("input", "channel"):

@@ -3,11 +3,11 @@
 A teller sends a debit to one node of a bank, and a credit to another.  The first node may refuse
 the debit, and then the credit must not happen.  So the teller submits both as one transaction
 (`programs/transactions.py`).  Every node votes: it asks the user's own rules whether the message
-would have an effect (`vote.py`), and tries all that could fail then (`trial.py`).  If all say
-yes, each node takes its message.
+would have an effect (`vote.py`), and tries each rule that could then fail (`trial.py`).  If all
+nodes vote yes, each node takes its message.
 
-The rules that read these messages may also depend on other messages, such as deposits.  Each of
-those becomes a transaction with one part, so that it never comes between a vote and its decision.
+The rules that read these messages may also depend on other messages, such as deposits.  Each other
+message becomes a transaction with one part, so that it never comes between a vote and its decision.
 
 `--with 2pc` inserts atomic commit for every point of order: a write then happens at all replicas at
 once, or at none.
@@ -172,9 +172,10 @@ class _Work:
         return kind != "channel" or node in self.system.external or (role, node) in self.home
 
     def _parts(self, fan_out: FanOut) -> FanOut:
-        """Return `fan_out` without its broadcasts to non-participants, which are sent as before.
+        """Return `fan_out` without its broadcasts to roles that are not participants.
 
-        The coordinator aborts every transaction that has a part for such a role.
+        These broadcasts stay ordinary messages, because the coordinator aborts every transaction
+        that has a part for such a role.
         """
         program = self.system.program(fan_out.role)
         parts = (
@@ -202,7 +203,7 @@ class _Work:
         ]
 
     def _locks(self) -> Mapping[str, int]:
-        """Return the column to lock for each label, or {} if some role has no such column."""
+        """Map the label of each entry to the column to lock.  Return {} if some entry has none."""
         locks: dict[str, int] = {}
         for role in self.participants:
             labels = {entry.name: label_of(entry) for entry in self._at(role)}
@@ -272,7 +273,10 @@ class _Work:
         )
 
     def _why_not_forwarded(self) -> str:
-        """Describe a rule that reports a transaction to other nodes, which is not supported."""
+        """Describe a rule that tells other nodes what a transaction did, or return "".
+
+        Atomic commit does not support such a rule.
+        """
         for fan_out in self.fan_outs:
             role = fan_out.role
             program = self.system.program(role)

@@ -2,7 +2,7 @@
 
 A debit lowers a balance, if there is enough money.  Otherwise a rule notes that the debit was
 refused.  The lower balance is the *effect* of the message, because other messages depend on it.
-The note is no effect, though it changes a table too.
+The note is not an effect, though it changes a table too.
 
 A rule is *guarded* if the node's own state can keep it from holding: by a condition on a stored
 value, by the absence of a row, or by a row that may be missing.  If no effect of a message holds,
@@ -43,7 +43,10 @@ class Effects:
     def _with_views(
         self, names: set[str], belongs: Callable[[ir.Rule, set[str]], bool]
     ) -> frozenset[str]:
-        """Return `names` and all views that have a rule for which `belongs` holds, transitively."""
+        """Extend `names` by each view that has a rule for which `belongs(rule, names)` holds.
+
+        Repeat until no view is added, and return the result.
+        """
         again = True
         while again:
             again = False
@@ -78,7 +81,7 @@ class Effects:
 
     @cached_property
     def deciding(self) -> tuple[ir.Rule, ...]:
-        """Return the rules that change a table because of a message, and those of `views`."""
+        """Return the rules that change a table because of a message, or that fill `views`."""
         return tuple(
             rule
             for rule in self.program.rules
@@ -89,8 +92,8 @@ class Effects:
         """Return the rules that are the effect of one entry's messages.
 
         These are the rules that overwrite or delete rows, or that write to a table which a guard
-        reads.  If there are none, all rules that change a table count.  If some rule is guarded, a
-        rule that records every message does not count.
+        reads.  If there are no such rules, every rule that changes a table is an effect.  If some
+        rule is guarded, a rule that records every message is not an effect.
         """
         mine = Effects(self.program, frozenset({entry})).of_messages
         rules = [
@@ -172,7 +175,7 @@ class Effects:
     def _stored(self, rule: ir.Rule, columns: Collection[tuple[str, int]]) -> set[str]:
         """Return the variables of a rule whose values come from the node's state.
 
-        `columns` lists the columns of views that also hold such values.
+        `columns` lists the columns of views that also hold values from the node's state.
         """
         stored = {
             arg.name
@@ -183,7 +186,7 @@ class Effects:
             and (self._is_state(atom.collection) or (atom.collection, place) in columns)
         }
         conditions = [part for part in rule.body if isinstance(part, ir.Condition)]
-        for part in conditions * len(conditions):  # repeat, as they may be in any order
+        for part in conditions * len(conditions):  # repeat: their order is arbitrary
             if (name := _binds(part, rule)) and variables_of(part.test) & stored:
                 stored.add(name)
         return stored
@@ -259,7 +262,7 @@ class Effects:
     def rewrites_its_row(self, rule: ir.Rule) -> bool:
         """Return whether a rule computes a row from the one that it replaces.
 
-        Two messages cannot do that to one row in one tick.
+        Two messages cannot both update the same row in this way within one tick.
         """
         if rule.op != "<+-" or any(isinstance(arg, ir.Aggregate) for arg in self.keys(rule)):
             return False

@@ -52,7 +52,11 @@ def fan_outs(role: str, program: ir.Program, wires: Collection[str]) -> Iterator
 
 
 def _trigger(program: ir.Program, rule: ir.Rule, ephemeral: Collection[str]) -> ir.Atom | None:
-    """Return the first atom on an ephemeral collection, or else on one that can change."""
+    """Return the atom that triggers a rule, or None.
+
+    That is the first positive atom on an ephemeral collection.  If there is none, it is the first
+    positive atom on a collection that is neither a constant nor a roster.
+    """
     atoms = [part for part in rule.body if is_positive(part)]
     kinds = {c.name: c.kind for c in program.collections}
     events = [atom for atom in atoms if atom.collection in ephemeral]
@@ -61,7 +65,7 @@ def _trigger(program: ir.Program, rule: ir.Rule, ephemeral: Collection[str]) -> 
 
 
 def goes_to_several(program: ir.Program, fan_out: FanOut) -> bool:
-    """Return whether the messages address different nodes, broadcasts left out."""
+    """Return whether the messages go to different nodes.  Broadcasts are ignored."""
     kinds = {c.name: c.kind for c in program.collections}
     addresses: set[object] = set()
     for message in fan_out.messages:
@@ -74,7 +78,7 @@ def goes_to_several(program: ir.Program, fan_out: FanOut) -> bool:
 
 
 def broadcasts(program: ir.Program, fan_out: FanOut) -> dict[str, Message]:
-    """Return each role whose nodes all get one of the messages, with that message."""
+    """Map each role that receives a broadcast of `fan_out` to the message that is broadcast."""
     declared = {c.name: c for c in program.collections}
     kinds = {name: c.kind for name, c in declared.items()}
     return {

@@ -18,7 +18,7 @@ from bloomish.ir.walk import atoms_of
 
 
 def loses_order(system: System, entries: Iterable[Place]) -> str:
-    """Return why these entries cannot be transactions if one is a FIFO channel, else ""."""
+    """If an entry is a FIFO channel, return why it cannot carry transactions; otherwise ""."""
     for _, node in entries:
         if (channel := system.nodes[node].collection).fifo:
             return (
@@ -74,7 +74,7 @@ def sends_from_old_rows(
 
 
 def votes_on_its_own_effect(program: ir.Program, path: str) -> str:
-    """Describe a table that a vote reads, and that a declined part changes in the same tick."""
+    """Describe a table that a declined part changes in the same tick in which a vote reads it."""
     reads: dict[str, list[str]] = {}
     for rule in program.rules:
         if rule.op == "<=":

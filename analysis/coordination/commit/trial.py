@@ -4,9 +4,10 @@ A credit may also file a receipt:
 
     receipt(id, amount) <= credit(_, id, _, amount)
 
-If another receipt has that id, the tick of the credit fails.  After a commit that is too late,
-because the debit is booked elsewhere.  So each rule that can fail is stated once more, for the
-parts that the node is asked about, together with the stored rows that it could conflict with:
+If another receipt has that id, the tick of the credit fails.  This must not happen after the
+commit, because another node has then booked the debit.  So each rule that can fail is stated once
+more, for the parts that the node is asked about, together with the stored rows that it could
+conflict with:
 
     trial_receipt(ticket, id, amount) <= trial_credit(ticket, _, id, _, amount)
     trial_receipt(ticket, id, amount) <= trial_receipt(ticket, id, _) & receipt(id, amount)
@@ -52,7 +53,7 @@ class Trial:
 
     @cached_property
     def silent(self) -> set[str]:
-        """The collections that are empty in this tick: all other arrivals, and the views of these.
+        """The collections that are empty in this tick: all other sources, and their views.
 
         The decision is sent again and again, so it finds a tick in which nothing else arrives.
         """
@@ -134,7 +135,7 @@ class Trial:
         return {name for name in behind - self.entries if self.declared[name].kind in SOURCES}
 
     def why_not(self) -> str:
-        """Return why the trial does not cover all that can fail because of these rows, or ""."""
+        """Return why the trial misses a failure that the entries' rows could cause, or ""."""
         for rule in self.tried:
             if chooses(rule):
                 return (
@@ -162,8 +163,9 @@ class Trial:
     ) -> tuple[list[ir.Collection], list[ir.Rule]]:
         """Return the new collections and rules.
 
-        `asked` gives the name of the collection that has an entry's rows with their tickets and
-        parts.  The collection `unable` has the tickets that are voted down anyway.
+        `asked` gives, for each entry, the name of the collection with the rows to vote on.  Each of
+        these rows comes with its ticket and part.  The collection `unable` has the tickets that are
+        voted down anyway.
         """
         is_open, is_tried = ir.Atom(unable, (_TICKET,), True), ir.Atom(self.prefix, (_TICKET,))
         heads = {self._name(rule.head, rule.op): rule.head for rule in self.tried}

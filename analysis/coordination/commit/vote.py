@@ -127,8 +127,8 @@ class Voting:
         head = self._of("tried", view)
         merges = any(isinstance(column.type, ir.Lattice) for column in declared.columns)
         own = (ir.Column("ticket_", TICKET, key=merges), ir.Column("part_", ANY, key=merges))
-        # Lattice values merge by key, so their key must stay.  In any other view, a key could only
-        # make the vote's tick fail.
+        # A view with a lattice column keeps its key, because lattice values merge by key.  Any
+        # other view loses its key, which could only make the vote's tick fail.
         columns = tuple(replace(column, key=column.key and merges) for column in declared.columns)
         doc = f"{view}, for a part to be voted on"
         self.collections.append(ir.Collection(head, "scratch", (*own, *columns), doc=doc))
@@ -154,7 +154,7 @@ class Voting:
         self.rules.append(replace(rule, head=head, op="<=", args=args, body=tuple(body)))
 
     def _veto(self, rules: Sequence[ir.Rule], effects: Effects) -> None:
-        """Refuse a transaction if two of its parts can have an effect alone, but not together."""
+        """Veto a transaction if two of its parts would each succeed alone, but not together."""
         overwriting: dict[str, list[ir.Rule]] = {}
         for rule in rules:
             if effects.rewrites_its_row(rule):

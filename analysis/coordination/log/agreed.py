@@ -77,9 +77,10 @@ def agreement(inference: Inference, role: str, entries: Sequence[str]) -> Agreem
 
 
 def polls(system: System, unit: Unit) -> bool:
-    """Return whether a rule polls: a one-tick row that it derives triggers it again later.
+    """Return whether a rule polls: it derives a one-tick row that later triggers the rule again.
 
-    The log would wait for that row, and the row for the next command.
+    Behind a log this would deadlock.  The log would wait until that row is gone, and the row would
+    stay until the next command.
     """
     queue = [(unit, unit.temporal)]
     for rule, later in queue:

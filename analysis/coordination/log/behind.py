@@ -62,7 +62,7 @@ def goes_on(after: Inference, role: str) -> list[Unit]:
 def takes_ticks(after: Inference, unit: Unit) -> bool:
     """Return whether a rule can delay a command's effects beyond the next tick.
 
-    A rule that writes a table directly because of the command cannot.
+    A rule that the command triggers directly, and that writes a table, causes no such delay.
     """
     at_once = after.known.lineage.is_prompted(unit) and after.system.nodes[unit.head].persisted
     return unit.op in STAGED and not at_once
@@ -71,9 +71,9 @@ def takes_ticks(after: Inference, unit: Unit) -> bool:
 def effects(after: Inference, role: str) -> list[Unit]:
     """Return the rules of a role through which a command may take effect.
 
-    Handing a row to an embedded protocol is not an effect that a later command could see.  Of a
-    protocol's own rules, only those that fill views count, because they may show what its log
-    delivers.
+    Handing a row to an embedded protocol is not an effect that a later command could see.  A
+    protocol's own rule is included only if it fills a view, because that view may show the commands
+    that the protocol's log delivers.
     """
     nodes = after.system.nodes
     scopes = [guard.scope for guard in after.system.program(role).guards if guard.scope]

@@ -1,4 +1,4 @@
-"""The effects of a log's commands: the rules that they trigger, and the values that they fix.
+"""The effects of a log's commands: the rules that they trigger, and the values they determine.
 
 A command comes out of the log as a row.  Rules derive other rows from it in the same tick.  These
 *rows of the command* change tables, and leave the node as messages or results.
@@ -133,8 +133,8 @@ class Effects:
         modes = {self.modes[use.node] for use in unit.uses}
         if not modes <= {SEQ, CONST}:
             return False  # something other than a command prompts the rule
-        # A constant rule counts if commands also fill its head, because no command has the keys of
-        # the constant rows.
+        # A rule that reads only constants is included if commands also fill its head.  Its rows
+        # matter because the keys of no command cover them.
         return SEQ in modes or unit.head in self.kinds
 
     def _deciding(self, units: Sequence[Unit]) -> list[Unit]:
@@ -216,7 +216,7 @@ class Effects:
         return self.follows(unit, args[place]) and self.is_exact(unit, node, args, place)
 
     def caused(self, unit: Unit, key: Key) -> tuple[str, Key] | None:
-        """Express a rule's key by the columns of the command row that triggers the rule.
+        """Rewrite `key` in terms of the columns of the command row that triggers the rule.
 
         Return that row's collection and the new key, or None if the key needs other rows.
         """

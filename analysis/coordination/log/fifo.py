@@ -40,7 +40,7 @@ def local_orders(system: System) -> list[str]:
 
 
 def senders_behind(system: System, orders: Iterable[str], channel: str) -> list[Unit]:
-    """Return the rules that send on `channel`, and that the rows of `orders` lead to."""
+    """Return the rules that send on `channel` and depend on one of the collections `orders`."""
     behind = system.downstream(orders, lambda unit: unit.op != "<~")
     sending = (unit for unit in system.producers[channel] if unit.op == "<~")
     return [unit for unit in sending if any(use.node in behind for use in unit.uses)]
@@ -68,7 +68,7 @@ def sharing_an_order(system: System, role: str, entries: Collection[str]) -> dic
 
 
 def between_local_orders(deployed: CompiledCluster) -> Inserted:
-    """Make each channel FIFO whose sender has a local order and whose receiver has a queue."""
+    """Make a channel FIFO if its sender has a local order and its receiver has a queue."""
     system = System(deployed.deployment)
     orders = local_orders(system)
     queued = (

@@ -1,15 +1,15 @@
-"""What the commands of a log touch, so that those with different keys can share a tick.
+"""Finds the rows that each command touches, so that independent commands can share a tick.
 
 A deposit reads and writes one account.  Two deposits to different accounts have the same effect in
-one tick as in two, and one tick costs half as much.  The *keys* of a command are values that stand
-for all that it touches: here the account.
+one tick as in two, and one tick costs half as much.  The *keys* of a command are values that
+identify every row that the command touches.  Here the key is the account.
 
-Follow the rules from the delivered command on.  They must meet these conditions:
+The rules that a delivered command reaches must meet these conditions:
 
-- Each table has key columns, and every atom on it has values of the command there.  So a command
-  reads and writes only rows with its own keys.  No column converts such a value.
+- Each table has key columns, and every atom on the table fills them with values of the command.  So
+  a command reads and writes only rows with its own keys.  No column converts such a value.
 - Rows of two commands never meet.  A rule that joins or aggregates rows of commands does so by
-  values of the command, and these become keys of it.
+  values of the command, and these values become keys of the command.
 - Results can be told apart: what a command sends or shows contains values of the command.  These
   become keys as well, so that no two results of a tick are equal.
 - Nothing depends on the clock, on chance, or on messages beside the log, and the effects of a
@@ -44,7 +44,7 @@ class Unknown(Exception):
 def keys_of_commands(after: Inference, role: str, path: str) -> dict[str, frozenset[Key]]:
     """Return the keys of each kind of command that can share a tick with others.
 
-    `after` has a log at `path` in this role.
+    `after` is the analysis of the program after a log was inserted at `path` in this `role`.
     """
     if goes_on(after, role):
         return {}
@@ -131,13 +131,13 @@ class _Keys:
         Otherwise note the candidate key columns of its tables.
         """
         if unit.head in self.effects.kinds and not self.effects.causes(unit):
-            # This rule adds rows without any command.  They would take effect in every tick, so the
-            # number of ticks would matter.
+            # Commands fill this collection, but this rule adds rows to it without any command.
+            # These rows would take effect in every tick, so the number of ticks would matter.
             raise Unknown(self.effects.kinds[unit.head])
         absent = {label for use in unit.negatives for label in self.effects.kinds.get(use.node, ())}
         if absent & self.effects.shared and not self.effects.causes(unit):
-            # The rule negates a command's row.  In that command's tick it would not derive rows
-            # that other commands may need.
+            # The rule negates a command's row.  So it derives fewer rows in that command's tick,
+            # and another command in the same tick might need the missing rows.
             raise Unknown(absent)
         state = self.effects.state(unit)
         if is_volatile(unit.rule) or any(self.effects.modes[node] is not SEQ for node, _ in state):
@@ -149,7 +149,10 @@ class _Keys:
                 self.places[node] = possible - set(declared.lattices)
 
     def _choose(self) -> None:
-        """Choose the key columns of each table: all candidates, or only one if a view reads it."""
+        """Choose the key columns of each table.
+
+        A table keeps all its candidate columns, unless a view reads it.  Then it keeps only one.
+        """
         self._narrow()
         viewed = [
             n
@@ -193,7 +196,7 @@ class _Keys:
     def _common(
         self, unit: Unit, sides: Sequence[tuple[str, Sequence[ir.HeadArg]]]
     ) -> set[ir.HeadArg]:
-        """Return the variables of a view's rule that could be the key in all atoms and the head."""
+        """Return the variables that every atom and the head have in a candidate key column."""
         shared = [{args[place] for place in self.places[node]} for node, args in sides]
         if self.effects.leaves(unit):
             shared.append(set(unit.rule.args))

@@ -2,10 +2,10 @@
 
 A replica takes a row from its own client, and tells all other replicas of it.  The two effects of
 the row belong together.  If the second message were a command of its own, it would come later in
-the log: of two replicas that do this at the same time, each would end with the row of the other.
+the log.  If two replicas then took rows at the same time, each would end with the row of the other.
 
-So the first command serves both purposes.  Every replica sees that command.  Each other replica
-derives from it the row that the receiving replica would have forwarded.
+So the first command serves both purposes.  Every replica sees that command.  From the command, each
+other replica derives the row that the receiving replica would have forwarded.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from bloomish.ir import transform
 from bloomish.ir.walk import atoms_of, variables_of, walk
 
 RECEIVER = ir.Var("origin_")
-"""The variable for the replica that a command is for, in the rules of the other replicas."""
+"""In the rules of the other replicas, this variable holds the replica that a command is for."""
 
 
 @dataclass(frozen=True, slots=True)
 class Forwarded:
-    """A rule that forwards the rows of `trigger`, an atom of its body, and reads no other state."""
+    """A rule that forwards the rows of its body atom `trigger`, and reads no other state."""
 
     rule: ir.Rule
     trigger: ir.Atom

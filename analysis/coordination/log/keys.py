@@ -28,9 +28,9 @@ class Shard:
 def key_of(
     system: System, role: str, entries: Sequence[str], written: str, gate: Sequence[str]
 ) -> Shard:
-    """Return the columns among `gate` by which the log of these entries can be sharded.
+    """Return the columns by which the log of these entries can be sharded.
 
-    `gate` has names of columns of the collection `written`.
+    `gate` names the candidates, which are columns of the collection `written`.
     """
     program = system.program(role)
     names = {system.id(role, c.name): c.name for c in program.collections}

@@ -1,4 +1,4 @@
-"""The modules that can keep the order of a role, with what the plan says about each."""
+"""The modules that can order the commands of a role, and the plan's description of each."""
 
 from __future__ import annotations
 
@@ -16,18 +16,19 @@ TURNS = "bloomish.programs.log.turns"
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """The modules that keep a log and submit to it, and what the plan says about it."""
+    """One kind of log: the modules that keep it and submit to it, and its text in the plan."""
 
     module: str
     keeper: str
     outbox: str
-    """Empty if each receiver has its own queue.  Senders and channels then stay unchanged."""
+    """The senders' module.  It is "" if each receiver has its own queue, because senders and
+    channels then stay unchanged."""
     mechanism: Mechanism
     price: Price
     what: str
 
     def sender(self, replaced: Iterable[ir.Collection], is_keeper: bool) -> str:
-        """Return the module with which a role submits commands instead of the rows of `replaced`.
+        """Return the module that submits commands in place of rows on the channels `replaced`.
 
         The module keeps the strongest guarantee, durable or FIFO, of any replaced channel.
         """

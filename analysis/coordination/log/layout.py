@@ -3,9 +3,9 @@
 *Replicas* get the same rows, and must take them in the same order.  That needs consensus.  *Shards*
 get different rows.  Each shard only needs some order of its own, which costs no message.
 
-The rules that send to the role say which it is.  A role is shards if each row that changes its
-tables goes to one node.  Where that is not certain, the role gets a shared log, which is never
-wrong.
+The rules that send to the role show which case applies.  The nodes are shards if each row that
+changes their tables goes to only one node.  Where that is not certain, the role gets a shared log,
+which is never wrong.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from bloomish.ir.walk import variables_of
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """What the nodes of a role are, and why."""
+    """Whether the nodes of a role are replicas or shards, and why."""
 
     kind: OneOf["one node", "shards", "replicas", "replicas and shards"]
     why: str = ""
@@ -113,7 +113,7 @@ def _is_single(
     events = ephemeral_collections(system.program(unit.role))
     for use in (use for use in unit.positives if inference.modes[use.node] is not CONST):
         # A stored row counts as the trigger only if the message is derived from its values.
-        # Otherwise it is a subscription, and one message may match many such rows.
+        # Otherwise the stored row acts as a subscription, and one message may match many of them.
         is_prompt = use.atom.collection in events or known <= closure(
             unit, variables_of(use.atom), Level.TICK
         )

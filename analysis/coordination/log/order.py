@@ -1,8 +1,8 @@
 """Insertion of a log: messages that race are delivered in one order, one per tick.
 
 Two clients claim the same user name at the same time.  Each registry gives the name to the claim
-that arrives first, and for another registry that may be the other one.  So the claims go through a
-log: the client submits a claim as a command, and every registry takes the commands in the
+that arrives first, but the claims may reach two registries in different orders.  So the claims go
+through a log: the client submits a claim as a command, and every registry takes the commands in the
 order of the log, one in each tick.
 
 The log is inserted where the fewest rows pass (`cut.py`).  The collections there are the *entries*.
@@ -12,7 +12,7 @@ the original program in which messages arrive one by one.
 
 Shards share no log.  Each takes its own arrivals in turn, from a queue: see `layout.py`.
 
-A table that is made of delivered rows alone is equal at all replicas (Schneider, "Implementing
+A table that is derived from delivered rows alone is equal at all replicas (Schneider, "Implementing
 Fault-Tolerant Services Using the State Machine Approach", 1990).  It becomes durable like the log,
 and is part of the snapshots that a replica gets when it was away.  A table that depends on its node
 is in no snapshot: see `checks/behind_logs.py`.
@@ -132,7 +132,7 @@ def insert_logs(
     for role, (mine, goals) in by_role.items():
         step, left = _Ordering(deployed, inference, role, mine, goals, options, local).insert()
         if left:
-            # The log does not help these points, so it must not be inserted because of them.
+            # A log would not settle these points, so they are no reason to insert one.
             refusals += (
                 refused(point, inference, goals, left=why, agreed=options.agreed)
                 for point, why in left.items()
@@ -231,7 +231,7 @@ class _Trial:
     after: Inference
     unguarded: tuple[Point, ...]
     is_flagged: bool
-    """Whether the role lacks a proof, even if `LogOptions.proved` ignores that."""
+    """Whether the role lacks a proof, whatever the value of `LogOptions.proved`."""
     going_on: Sequence[Unit]
     restless: Unit | None
     """A rule that may never stop changing the state, so that the log cannot wait for it."""
@@ -394,7 +394,7 @@ class _Ordering:
         return deployed, sending
 
     def _entry(self, node: str, key: Shard) -> Entry:
-        """Return an entry with the promises that its log must keep.
+        """Return the `Entry` for a collection, with the delivery guarantees that the log must keep.
 
         A log needs no durable outbox for a channel that only an earlier insertion made durable.
         """
@@ -495,7 +495,7 @@ def _apart(
 def _shared_gate(points: Sequence[Point]) -> tuple[str, ...]:
     """Return the columns that are in the `gate` of every point.
 
-    The log can be sharded by these.
+    The log can be sharded by these columns.
     """
     gates = [point.gate for point in points]
     return tuple(column for column in gates[0] if all(column in gate for gate in gates))

@@ -27,7 +27,8 @@ def refused(
 
     `goals` are the rules that need an order.  `uncut` is a collection whose rows always reach them
     unordered, because nothing can be inserted behind it; "" if there is none.  If a log was tried,
-    `left` says what is still wrong behind it, and `agreed` whether it gave agreed values.
+    `left` says what is still wrong behind that log.  `agreed` says whether the log gave agreed
+    values to `now()` and `random()`.
     """
     why = _why(point, inference, goals, uncut, left, agreed)
     return Refusal(point.id, point.rule, point.span, why)
@@ -105,7 +106,10 @@ def _asks_the_clock(inference: Inference, point: Point, agreed: bool) -> str:
 
 
 def _unprompted_writer(inference: Inference, goals: Iterable[Unit]) -> Unit | None:
-    """Return a rule that needs no message to change a table on which `goals` depend, or None."""
+    """Return a rule that changes a table without any message, or None.
+
+    Only the tables on which the `goals` depend are considered.
+    """
     system, modes = inference.system, inference.modes
     for goal in goals:
         cycle = system.components[system.component[goal.head]]

@@ -1,4 +1,4 @@
-"""Keys of rows: values that follow from a row, also from the elements of a set in it.
+"""Keys of rows: values that are computed from a row, or from the elements of a set in the row.
 
     touched(account) <= transfer(_, accounts) & each(account, accounts)
 
@@ -50,7 +50,7 @@ def in_terms_of(key: Key, columns: Mapping[int, ir.HeadArg]) -> Key:
 def of_row(
     key: Key, atom: ir.Atom, places: Iterable[int], body: Sequence[ir.Literal]
 ) -> Key | None:
-    """Express a rule's key by the columns of `atom`.  Return None if it needs other rows.
+    """Rewrite a key in terms of the columns of `atom`.  Return None if it needs other rows.
 
     Only the columns in `places` may be used.
     """

@@ -5,8 +5,8 @@ write to one register, and each replica receives the two rows in an order of its
 submits a command to the log instead, and the log delivers all commands in one order.
 
 - A rule that sends to every replica submits one command for all.
-- Any other rule may send to some.  Its rows are collected by destination, and the command names the
-  nodes that it is for.
+- Any other rule may send to only some replicas.  Its rows are collected by destination, and the
+  command names the nodes that it is for.
 - Rows from outside the cluster come by an input, a timer, or a channel on which no role sends.  The
   node that they reach submits them.
 - A node that tells the other replicas of a row needs no second command: see `forwarding.py`.
@@ -46,7 +46,7 @@ from bloomish.notation.program import Program
 
 SHARD_OF = "bloomish.programs.sharding:shard_of"
 FOR_SOME = "@"
-"""The suffix of the label of a command whose last item is the tuple of the nodes that it is for."""
+"""Ends the label of a command that is for only some nodes.  The command's last item lists them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -223,7 +223,10 @@ class _Submitter:
         sending.submitters.append(self.name)
 
     def _submit_arriving(self, entry: Entry) -> None:
-        """Submit rows from outside: an input's rows for this node only, other rows for all nodes.
+        """Submit the rows that come from outside the cluster.
+
+        A row of an input becomes a command for this node only.  Any other row becomes a command for
+        all nodes.
 
         When a timer fires at one node, all replicas act on it.  If each used its own timer, they
         would act at different positions of the log.  If each node has a queue of its own, all rows

@@ -24,7 +24,7 @@ from bloomish.notation.program import Program
 
 
 def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[Unit]:
-    """Return the rules for which a log waits: all that may change its state in a later tick.
+    """Return the rules for which a log waits, because they may change the state in a later tick.
 
     `commands` are the collections with the rows that the log delivers.  A command's own changes of
     tables are complete in the next tick.  So are the rows that a table gets from constants at the
@@ -48,7 +48,7 @@ def going_on(after: Inference, role: str, commands: Iterable[str]) -> list[Unit]
 def endless(after: Inference, rules: Iterable[Unit]) -> Unit | None:
     """Return one of these rules that may change the state again and again without any message.
 
-    A log that waited for such a rule would never deliver again.  A cycle of rules is taken to end
+    A log that waited for such a rule would never deliver again.  A cycle of rules is assumed to end
     if it only moves rows, counts up to a limit, or empties a queue.  A cycle that computes other
     values may never end.
     """

@@ -1,9 +1,9 @@
 """Which column of the messages is a key: rows with different keys never meet.
 
 Every rule that a deposit leads to joins rows of one account with rows of the same account, and
-derives rows of it.  So messages about different accounts never meet, in one tick or in several.
-Only the messages of one account need an order.  Different accounts may use different logs or
-different locks.  Source: Helland, "Life beyond Distributed Transactions" (CIDR 2007).
+derives rows of that account.  So messages about different accounts never meet, in one tick or in
+several.  Only the messages of one account need an order.  Different accounts may use different logs
+or different locks.  Source: Helland, "Life beyond Distributed Transactions" (CIDR 2007).
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def spread(
 
 
 def obstacle(program: ir.Program, entries: Sequence[str]) -> str:
-    """Return the rule that keeps the best column of these entries from being a key, and why.
+    """Describe the rule that prevents the best column of these entries from being a key.
 
     The best column is the one that reaches the most collections.  Return "" if it is a key.
     """

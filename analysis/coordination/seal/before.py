@@ -2,7 +2,8 @@
 
 An auction house accepts a bid if the item is not `closed`.  When the item is closed, the best bid
 wins.  With a seal, the house would first wait until it knows all closed items, and then accept bids
-for the others alone.  So nothing would ever be sold.  Only a log can say which bids came in time.
+only for the items that never close.  So nothing would ever be sold.  Only a log can say which bids
+came in time.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from bloomish.analysis.properties.lineage import Lineage
 
 
 def asks_what_came_before(system: System, lineage: Lineage, unit: Unit) -> tuple[Use, Unit] | None:
-    """Return a negated atom of a rule, and a second rule that contradicts it once it is sealed.
+    """Return a negated atom of `unit`, and a second rule that could never fire after a seal.
 
     The second rule joins the first rule's result with a row that had to be missing for that result.
 

@@ -76,7 +76,7 @@ def _is_single_row(system: System, stream: Stream) -> bool:
 
 
 def _prefer_declared(system: System, stream: Stream) -> None:
-    """Use the parts that the program itself declares, if it does.
+    """If the program itself declares the parts of a stream, use those parts.
 
     A program with an input "the day has ended" needs no second one for the end of each hour.
     """
@@ -109,7 +109,7 @@ def _follow(streams: Mapping[str, Stream]) -> None:
 
 
 def _agree_by_role(streams: Mapping[str, Stream]) -> None:
-    """Make a role's streams end only as a whole if they are divided into different parts.
+    """If a role's streams are divided into different parts, make each of them end as a whole.
 
     The clients of a role have only one way to end all its streams.
     """

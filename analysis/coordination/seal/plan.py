@@ -54,7 +54,7 @@ class _Plan:
         return f"{rules} {wait} until {until}{by}"
 
     def price(self, streams: Sequence[str], gate: tuple[str, ...]) -> Price:
-        """Return the number of messages besides the rows themselves, and how long they take."""
+        """Return the cost of the seals: the extra messages, and the time that these take."""
         channels = [node for node in streams if self.is_channel(node)]
         messages = sum(map(self.messages, channels))
         cycles = [node for node in channels if self.streams[node].stream.is_cycle]

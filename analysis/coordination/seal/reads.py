@@ -17,7 +17,7 @@ from bloomish.analysis.result import Point
 
 
 def would_wait_for_ever(inference: Inference, point: Point) -> bool:
-    """Return whether a point is a read with a parameter, whose seal would wait for all clients."""
+    """Return whether a point is a read with a parameter, and a seal would wait for all clients."""
     system, survey = inference.system, Survey(inference)
     try:
         question = survey.question(point)

@@ -44,7 +44,7 @@ def sealable(inference: Inference, report: Report, point: Point) -> str:
 
 
 def too_fine(inference: Inference, point: Point) -> frozenset[str]:
-    """Return the columns by which an earlier seal has smaller parts than a point can use."""
+    """Return the columns of an earlier seal that make its parts too small for this point."""
     why = _hindrance(inference, point)
     return why.columns if isinstance(why, TooFine) else frozenset()
 
@@ -87,8 +87,9 @@ def insert_seals(
 ) -> Inserted:
     """Insert seals for as many of these points as possible.
 
-    Never divide a stream by a column named in `coarse`.  A point that depends on another one waits
-    until that one is sealed; it is refused only if no other can be sealed now.
+    Never divide a stream by a column named in `coarse`.  A point that depends on another point
+    waits until that point is sealed.  The waiting point is refused only if no other point can be
+    sealed now.
     """
     ready: list[Point] = []
     refusals: list[Refusal] = []

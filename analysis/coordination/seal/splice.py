@@ -3,11 +3,12 @@
 Take a reducer that counts the words that mappers send, job by job:
 
 - The mappers' rule sends its words through a module, which counts them.
-- A module at the reducer keeps the words, and knows when all of a job are there.
+- A module at the reducer keeps the words, and knows when all words of a job have arrived.
 - The rule for the total reads the kept words, and has one more condition: `complete(job)`.
 - If an event asks for the total, its row is kept until the answer is there.
 
-The modules are those of `programs/sealing.py`, the rules between them those of `templates/seal.py`.
+`programs/sealing.py` has the modules, and `templates/seal.py` has the rules that connect
+them to the user's program.
 """
 
 from __future__ import annotations
@@ -404,7 +405,7 @@ class Splice:
     def _atom(
         self, role: str, atom: ir.Atom, needed: set[str], question: WaitingRule | None
     ) -> list[ir.Literal]:
-        """Return what a rule reads in place of an atom."""
+        """Return the literals that replace an atom in the rewritten rule."""
         node = self.system.id(role, atom.collection)
         sealed = self.streams.get(node)
         passing = question is not None and any(use.node == node for use in question.passing)

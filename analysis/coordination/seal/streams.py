@@ -100,8 +100,8 @@ class Stream:
     part: tuple[int, ...] = ()
     """The columns that divide the stream into parts; empty if it ends as a whole."""
     is_cycle: bool = False
-    """Whether the stream's rows make nodes send more of its rows, so that only all nodes together
-    can end it."""
+    """Whether a row of the stream can make its receiver send further rows on the stream.  No single
+    node can then tell when the stream has ended."""
 
 
 @dataclass(slots=True)
@@ -118,7 +118,7 @@ class WaitingRule:
     rules: dict[int, Unit] = field(default_factory=dict)
     """The rules between the streams and the question."""
     passing: tuple[Use, ...] = ()
-    """The atoms whose rows would be gone by the time the seal comes, and must therefore be kept."""
+    """The atoms whose rows must be stored, because they would be gone when the seal comes."""
 
 
 class Survey:
@@ -219,7 +219,7 @@ class Survey:
         return node in self.contracts.by_rows
 
     def _askers(self, asking: list[Use]) -> frozenset[ir.Expr] | None:
-        """Return the variables that the `asking` atoms bind, or None if all of these are constant.
+        """Return the variables that the `asking` atoms bind, or None if they all read constants.
 
         An asking atom is one that triggers the question, such as a request.
         """

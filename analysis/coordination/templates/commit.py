@@ -113,7 +113,7 @@ class OverwritesTwice(Transactions):
 
 
 class GuardsClash(Transactions):
-    """Veto two parts with the same lock if both guards read more than the overwritten row."""
+    """Veto two parts that share a lock, if their guards read more than the rows they overwrite."""
 
     guarded = scratch(ticket=Ticket, part=Any)
 

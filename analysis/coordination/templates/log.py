@@ -1,8 +1,8 @@
 """Rules between a user's program and a log.
 
 A command of the log is a tuple: the name of the collection whose row it is, then the row.  If it is
-not for all replicas, `@` follows the name, and the tuple of the nodes that it is for ends it.
-If rules behind the log read `now()` or `random()`, a stamp follows: the sender's clock, and a seed.
+for only some replicas, `@` follows the name, and a tuple of these replicas follows the row.  If
+rules behind the log read `now()` or `random()`, a stamp follows: the sender's clock, and a seed.
 
 In these templates, `row` stands for the columns of the user's collection, `to` for the address
 that a channel has before them, and "entry" for its name.  Where several logs share the work, every
@@ -130,7 +130,7 @@ class SeenByAll(Log):
 
 
 class Stamp(Log):
-    """Reads the stamp of a command.  `filled` moves the fields past the command's row."""
+    """Reads the stamp of a command.  `filled()` shifts the field indices past the command's row."""
 
     stamp = scratch(time=float, seed=float)
 
@@ -168,7 +168,7 @@ class AgreedSeed(Program):
 class Settled(Log):
     """The next command waits until no rule changes the state any more.
 
-    The phase changes while it waits.  Otherwise the node would rest, and not take another tick.
+    `phase` changes in each tick of the wait, because a node whose tables stay equal stops ticking.
     """
 
     changing = scratch(yes=bool)

@@ -30,7 +30,7 @@ class Given(Program):
 class EndsAfter(Program):
     """A sender has sent all rows of a part once `complete` lists that part.
 
-    If there are several such collections, one rule asks for all of them.
+    If a sender waits for several `complete` collections, one rule joins all of them.
     """
 
     complete = scratch(part=Any)
