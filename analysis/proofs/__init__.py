@@ -6,12 +6,13 @@ the promises (`promises`), the forms of rules (`core`, `casts`, `snapshots`) and
 (`origins`, `ticks`).  `prover`, `search`, `proof`, `words` and `refutations` look for proofs, and
 are not trusted.  A *place* is a collection as one role has it; `normal` defines the other terms.
 
-The docstring of each step has its premises, and the reason why it is sound.  Several steps share
+The docstring of each step gives its premises, and the reason why it is sound.  Several steps share
 these arguments:
 
-- Merge.  Let `T(S, M)` be a tick from the state `S` with the batch `M`, and let `N` settle the node
-  by a few empty ticks, and then each timer alone.  z3 shows that `N(T(T(S, M1), M2))` has the same
-  result as `N(T(S, M1 | M2))`.  `S` and `M` range over all rows that their origin allows.
+- Merge.  Let `T(S, M)` be a tick from the state `S` with the batch `M`, and let `N` settle the
+  node.  To settle, the node takes a few empty ticks, and then fires each timer alone.  z3 shows
+  that `N(T(T(S, M1), M2))` has the same result as `N(T(S, M1 | M2))`.  `S` and `M` range over all
+  rows that their origin allows.
 - Sleep.  A real node must not sleep while an empty tick would derive more.  So if a rule negates a
   message, a node that got such a message takes another tick.  Where a node may still sleep too
   early, merge is not used.
@@ -21,13 +22,13 @@ these arguments:
 - Cursors.  The rule `at(k, n + 1) <+- at(k, n) & rows(k, n, _)` passes each row up to the first gap
   in exactly one tick, so its steps are a source.  Rules may delete the rows that the cursor has
   reached, because the cursor never reads them again.
-- Queues.  A table that only arrivals fill, and from which each tick deletes the rows that an
-  aggregate picks, is empty at rest.  So each of its rows was taken in some tick, and the taken rows
-  are a source.
+- Queues.  Suppose that only arrivals fill a table, and that each tick deletes the rows that an
+  aggregate picks.  Then the table is empty at rest.  So each of its rows was taken in some tick,
+  and the taken rows are a source.
 - Logs.  A shipped log delivers only what was submitted, waits while `busy` has a row, and skips a
   command whose tick fails.  A snapshot brings the tables of another replica, but not the events of
   the commands that it replaces.  If a rule fills `touched`, any commands may share a tick.
 - FIFO logs.  A tick takes at most one message of a sender, and takes it whole.  So the ticks of a
-  channel's only sender are the slots of a log.  Nothing is promised about which rows of a slot a
-  conflict rejects, so a proof with such a log must show that no key has a conflict.
+  channel's only sender are the slots of a log.  A key conflict may reject any rows of a slot, so a
+  proof with such a log must show that no key has a conflict.
 """

@@ -35,8 +35,8 @@ def keeps_apart(value: ir.Type, column: ir.Type) -> bool:
 def keeps_order(value: ir.Type, column: ir.Type) -> bool:
     """Return whether the conversion to a column's type never reverses the order of two values.
 
-    Rounding keeps the order of numbers.  It does not keep that of tuples, whose later items decide
-    once the first ones are equal.
+    Rounding keeps the order of numbers.  It can reverse the order of two tuples: if rounding makes
+    their first items equal, their later items decide the order.
     """
     return keeps_apart(value, column) or (plain(value), plain(column)) == (INT, FLOAT)
 

@@ -24,10 +24,10 @@ from bloomish.ir.walk import atoms_of
 def closed(place: Place) -> Premises:
     """Conclude that a view keeps its rows, because it shows only groups that are closed.
 
-    Premises: each rule reads a table of closed groups that only grows.  All else that it reads is
-    constant, or belongs to that group.  Each rule that changes the rows of a group needs it to be
-    open.  The closed groups are as durable as these rows.  A table that snapshots replace is the
-    SAME at all replicas.
+    Premises: each rule reads a table of closed groups that only grows.  Every other row that the
+    rule reads is constant, or belongs to the closed group.  A rule changes the rows of a group only
+    while the group is open.  The closed groups are as durable as these rows.  A table that
+    snapshots replace is the SAME at all replicas.
     Reason: from the tick in which a group is closed, the rule reads the same rows in every tick.  A
     snapshot has the rows that the node would have had after some more commands.
     """

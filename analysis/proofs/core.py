@@ -1,7 +1,7 @@
 """The core: rules that are monotone by their form (CALM).  It needs no solver.
 
-A *positive* rule deletes nothing, reads no clock, and negates only what cannot change any more.  It
-uses lattice values only in ways that rise with them.  It reads either one *passing* collection,
+A *positive* rule deletes nothing, reads no clock, and negates only rows that cannot change any
+more.  It uses lattice values only in monotone ways.  It reads either one *passing* collection,
 whose rows last for one tick, or several collections that keep their rows.  Whatever is not listed
 here is not positive.
 """
@@ -132,7 +132,7 @@ def _sealed(
         return named or isinstance(arg, ir.Const)
 
     def is_complete(place: Place, fixed: Mapping[int, ir.Expr]) -> bool:
-        """Return whether the rows that have the values `fixed` follow from sealed rows alone.
+        """Return whether the rows that match `fixed` are derived from sealed rows alone.
 
         `fixed` maps the index of a column to its value.
         """

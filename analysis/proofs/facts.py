@@ -57,8 +57,8 @@ def is_behind_a_log(place: Place) -> bool:
 def vanishes(place: Place) -> bool:
     """Return whether a place of one-tick rows is empty at rest.
 
-    That holds if it has rows only in ticks in which something arrives, and it does not deliver them
-    as events.
+    That holds if the place has rows only in ticks in which something arrives, and does not deliver
+    these rows as events.
     """
     return place.sudden and place.name not in place.role.events
 
@@ -99,10 +99,10 @@ def ends_empty(place: Place, depth: int = 3) -> bool:
 def composed(place: Place, shared: Sources | None = None) -> Premises:
     """Conclude that a place has one end, because each node is a function of its arrivals.
 
-    Premises: the place and all that is sent to it are FUNCTIONs.  What feeds a cursor, queue or
-    seal is one too, and KEEPS its rows.  A seal gets its rows IN TIME.  A view whose
-    windows are closed is a FUNCTION.  No conflict loses an
-    arrival.  For FOLLOWS, the `shared` places count as inputs, and must be SHARED.
+    Premises: the place, and each place with rows that are sent to it, are FUNCTIONs.  Each place
+    that feeds a cursor, queue or seal is a FUNCTION too, and KEEPS its rows.  A seal gets its rows
+    IN TIME.  A view whose windows are closed is a FUNCTION.  No conflict loses an arrival.  For
+    FOLLOWS, the `shared` places count as inputs, and must be SHARED.
     Reason: no send is taken back, so each node's function is monotone.  At rest the messages are
     the least fixed point of these functions (Kahn, 1974).
     """
@@ -171,8 +171,8 @@ def view(place: Place) -> Premises:
 def calm(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
     """Conclude that rules which only rise compute a function, with any recursion (CALM).
 
-    Premises: each rule of the `inner` places RISES.  All else that they read is a FUNCTION, and
-    KEEPS its rows or passes.
+    Premises: each rule of the `inner` places RISES.  Every other place that these rules read is a
+    FUNCTION, and either KEEPS its rows or has only one-tick rows.
     Reason: no rule derives a row that the least fixed point lacks, and at rest each rule has
     derived all of its rows.
     """
@@ -214,7 +214,7 @@ def recomputed(place: Place, tables: Sources) -> Premises:
 
     Premises: only `<=` rules over state fill these tables.  As views, they KEEP their rows, and the
     place is a FUNCTION.
-    Reason: a view that loses no row has the rows of such a table in every tick.
+    Reason: if the view never loses a row, it has the same rows as the table in every tick.
     """
     require(all(one.kind == "table" and one.role is place.role for one in tables))
     require(not any("@" in one.name or one.guard or one.promise for one in (place, *tables)))
@@ -249,8 +249,8 @@ def stays(place: Place) -> Premises:
 def grows(place: Place, inner: Collection[Place], reads: Reads) -> Premises:
     """Conclude that places take no row back, because their rules rise with what grows.
 
-    Premises: each rule of the `inner` places derives events, or RISES with places that do not pass.
-    These are `inner` too, or KEEP their rows.
+    Premises: each rule of the `inner` places derives events, or RISES with places that have no
+    one-tick rows.  Those places are `inner` too, or KEEP their rows.
     Reason: an event that was delivered cannot be taken back.  Each other row is derived again in
     every tick: by induction over the ticks, and over the rounds of a recursion.
     """

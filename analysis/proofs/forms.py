@@ -1,7 +1,7 @@
 """Patterns of rules that the normal form rewrites.  Only an exact match is rewritten.
 
-The constants 1, 1.0 and True compare equal as syntax nodes.  So no pattern compares constants that
-stand in a column of `Any`.
+The constants 1, 1.0 and True compare equal as syntax nodes.  So no pattern compares constants in a
+column of type `Any`.
 """
 
 from __future__ import annotations
@@ -112,9 +112,10 @@ def _inlined(role: Role, rule: ir.Rule) -> list[ir.Rule]:
 
 
 def _without_idle_rules(role: Role) -> None:
-    """Drop the rules that need a row of a collection which can never have one.
+    """Drop the rules that can never fire, because they read a collection that is always empty.
 
-    An operator may load a durable table.  The rules of protocols stay, because promises name them.
+    A durable table never counts as empty, because an operator may load rows into it.  The rules of
+    protocols stay, because promises name them.
     """
     program = role.written
     promised = {
@@ -179,7 +180,8 @@ def _frame(place: Place) -> None:
 def _timed(place: Place) -> None:
     """Handle the rules and facts that name a tick with `@`.
 
-    Each becomes a fact or an arrival, or else makes proofs about the place impossible.
+    Each of them becomes a fact or an arrival.  If neither fits, nothing can be proved about the
+    place.
     """
     for rule in place.makers:
         if any(atom.at is not None for atom in atoms_of(rule)):
@@ -350,7 +352,8 @@ def _cursor(at: Place) -> None:
 def _starts(at: Place, rule: ir.Rule, own: ir.Atom, row: ir.Atom) -> bool:
     """Return whether a rule is `at(k, 0) <+ constants(k) & notin(at(k, _))`.
 
-    In place of the constants, it may ask for any row with that key among the cursor's rows.
+    Instead of `constants(k)`, the rule may have `rows(k, _, _)`: any row that the cursor will step
+    over for that key.
     """
     absent = ir.Atom(at.name, (*head_of(rule).args[:-1], ir.Wild()), True)
     rest = _with(rule, absent)

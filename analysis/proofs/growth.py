@@ -17,8 +17,8 @@ def rising(
 ) -> Generator[Claim, None, list[Place]]:
     """Yield the claims that the rules of the `inner` places are monotone.
 
-    Also yield that each other place that they read keeps its rows, unless it is passing.  Return
-    these other places.
+    These rules may read places outside `inner`.  Also yield the claim KEEPS for each of those
+    places that is not passing, and return all of them.
     """
     outer: dict[Place, None] = {}
     for place in inner:

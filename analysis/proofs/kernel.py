@@ -1,7 +1,7 @@
 """The checker of proofs.  Only this file makes a `Theorem`.
 
-A *step* concludes a fact about a place.  It tests its conditions with `require`, and yields what it
-rests on: other claims, goals for the solver, and promises of the program.  A search chooses the
+A *step* concludes a fact about a place.  It tests its conditions with `require`, and yields its
+premises: other claims, goals for the solver, and promises of the program.  A search chooses the
 step, gives it hints, and finds a theorem for each premise.  A bad choice only loses the proof.
 """
 

@@ -35,9 +35,10 @@ def conflicts(role: Role) -> tuple[list[Place], dict[Place, list[Place]]]:
     """Return `(keyed, rejecting)`, which describe the possible key conflicts of a role.
 
     `keyed` lists the places in which two different rows could have the same key.  `rejecting` maps
-    a place to the places in `keyed` whose conflicts may reject a row that arrives in it.
+    a place P to each place in `keyed` where a conflict may make the node reject a row that arrives
+    in P.
 
-    A conflict among constants does not count: it stops the first tick of every run.
+    A conflict among constants is ignored, because it stops the first tick of every run.
     """
     if conflicts not in role.known:
         keyed = [
@@ -71,9 +72,10 @@ def _only_deletes(role: Role, rule: ir.Rule, atom: ir.Atom) -> bool:
 def grouped(place: Place, reads: Reads) -> Premises:
     """Conclude from the form of its only rule that a place has one row for each key.
 
-    Premises: the rule aggregates all columns outside the key, and no column makes one key of two
-    groups.  In a table, its rows replace the old ones, or the rule never takes one back.  A second
-    rule may give constants to the keys for which the first one has no match, as `or_zero` does.
+    Premises: the rule aggregates all columns outside the key, and no type conversion gives two
+    groups the same key.  In a table, its rows replace the old ones, or the rule never takes one
+    back.  A second rule may give constants to the keys for which the first rule has no match, as
+    `or_zero` does.
     Reason: an aggregate gives one row for each group.
     """
     adding = [rule for rule in place.rules if rule.op != "<-"]
@@ -229,7 +231,7 @@ def unchanged(place: Place) -> Premises:
 
 
 def can_reject(places: Iterable[Place]) -> Premises:
-    """Yield the promises that let a node reject rows that arrive in `places`, and tick anyway.
+    """Yield the promises which show that a node can reject arrivals in `places`, and still tick.
 
     A shipped log can skip a command.  A cursor, a seal and any other log derive their rows by
     rules, so the node cannot reject these rows.

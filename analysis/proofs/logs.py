@@ -84,8 +84,8 @@ def idle(place: Place, within: bool) -> Premises:
         elif not kept or not any(one.arrives for one in in_one_tick(role.read(rule))):
             require(rule.op == "<=")
         else:
-            # An empty tick repeats the tick before it if no rule stages a row.  The rule must also
-            # have no match in the first tick.
+            # An empty tick repeats the tick before it if no rule stages a row.  The first tick has
+            # no predecessor, so the rule must have no match there.
             below = {*slice_of(head)}
             require(any(map(_starts_empty, role.positives(rule))))
             for other in (other for one, other in pairs if one in below):
@@ -209,7 +209,7 @@ class _Calm:
         return any(self._is_compared(rule, name) for name in self._previews(rule))
 
     def _is_silent(self, rule: ir.Rule, above: tuple[str, ...] = ()) -> bool:
-        """Return whether a rule needs a row that this tick lacks."""
+        """Return whether a rule cannot fire, because it needs a row that this tick lacks."""
 
         def is_empty(name: str) -> bool:
             """Return whether a collection has no row in this tick."""

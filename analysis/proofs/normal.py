@@ -1,7 +1,7 @@
 """The normal form: the collections of each role, called *places*, and what fills each.
 
-A place takes its rules and its senders from the graph.  Only `forms` replaces these rules.  What a
-role sends on a channel is a collection of its own, `channel~`.
+A place takes its rules and its senders from the graph.  Only `forms` replaces these rules.  The
+rows that a role sends on a channel form a collection of their own, `channel~`.
 
 Logs, and the collections that a module promises to seal, are sources.  A source is *given*: proofs
 do not look at the rules that fill it.  `forms` finds more sources.  On request, a FIFO channel on
@@ -63,13 +63,14 @@ class Place:
     """The protocol whose promise covers this place.  Each of its rules then belongs to a
     protocol."""
     sequence: str = ""
-    """The log or cursor that passes its rows on one by one, in the same order in every run."""
+    """The log or cursor that delivers this place's rows one by one, in the same order in every
+    run."""
     lanes: tuple[int, ...] = ()
     """The columns that split its rows into separate sequences, one for each value.  Rows of
     different sequences may share a tick."""
     restores: bool = False
-    """Whether it holds the snapshots of a log.  The log promises that each snapshot is of a state
-    at rest."""
+    """Whether it holds the snapshots of a log.  The log promises that it takes each snapshot from a
+    state at rest."""
     opaque: str = ""
     """The reason why nothing can be proved about its final rows, or ""."""
     is_fifo_log: bool = False
@@ -101,7 +102,7 @@ class Place:
 
     @cached_property
     def makers(self) -> list[ir.Rule]:
-        """The rules that fill it: those of the graph, until a form replaces them."""
+        """The rules that fill this place: the graph's rules, unless `forms` replaced them."""
         units = self.role.normal.graph.producers[self.id]
         rules = (unit.rule for unit in units if unit.role == self.role.name)
         return [
@@ -112,7 +113,7 @@ class Place:
 
     @cached_property
     def senders(self) -> list[Place]:
-        """For a channel, what each role sends on it."""
+        """For a channel: one place for each sending role, with the rows that this role sends."""
         return self.role.normal.sent(self.id) if self.kind == "channel" else []
 
     @property
@@ -260,7 +261,7 @@ class Role:
         return {name for name, events in waiting_rules(self.written).items() if events is None}
 
     def _add_sent(self, channel: Place) -> None:
-        """Add the place for what is sent on a channel.
+        """Add the place that holds the rows which this role sends on a channel.
 
         It has a key only if the channel has lattice columns.
         """
@@ -275,7 +276,7 @@ class Role:
 
     @cached_property
     def _guards_within(self) -> dict[str, list[ir.Guard]]:
-        """Map each path at which some role embeds a protocol to this role's protocols under it."""
+        """Return this role's protocols under each path at which any role embeds a protocol."""
         programs = self.normal.programs.values()
         paths = {guard.scope: guard for program in programs for guard in program.guards}
         return {
@@ -458,11 +459,11 @@ def entry_of(log: Place, name: str) -> Place | None:
 def interference(promised: Place, entry: str = "") -> str:
     """Describe how the program changes a protocol's own state, or return "" if it does not.
 
-    The state in question is all that feeds `promised`, which is a log or a sealed place.
+    `promised` is a log or a sealed place.  The protocol's state is every place that feeds it.
 
-    A program may fill only the collections that no rule of the protocol fills, those that it calls
-    `extensible`, and the `entry`.  A shipped protocol spans roles, so this also goes for its
-    messages, and the rules that send them.
+    A program may fill a collection only if no rule of the protocol fills it, if the protocol
+    declares it `extensible`, or if it is the `entry`.  A shipped protocol spans roles, so the same
+    restriction covers its channels, and the rules that send on them.
     """
     guard = promised.promise
     assert guard is not None
@@ -530,7 +531,7 @@ def _entries(sealed: Place) -> Iterator[Place]:
 
 
 def _behind(place: Place) -> list[Place]:
-    """Return the places that a place's rules read, even if it is given.
+    """Return the places that the rules of `place` read, even if `place` counts as a source.
 
     For a channel, add the place that has the rows sent on it.
     """

@@ -117,8 +117,8 @@ def _awake(place: Place) -> list[Place]:
     for one in places:
         waits = any(rule.name in role.sleepless for rule in one.rules)
         require(not waits, "a rule waits for a tick without a message")
-        # An event may keep a lattice value as it was, while a rule would reset that value in the
-        # next tick without an event.
+        # An event may leave a lattice value unchanged, so that the node goes to sleep.  But an
+        # overwriting rule would have reset that value in the next empty tick.
         staged = [rule for rule in one.rules if one.cells and rule.op in ("<+", "<+-")]
         resets = any(rule.op == "<+-" and not role.is_prompted(rule) for rule in staged)
         raised = any(read.passing for rule in staged for read in role.positives(rule))
@@ -218,10 +218,10 @@ def rises(place: Place, number: int, reads: tuple[Place, ...], joins: bool) -> P
 def refresh(place: Place) -> Premises:
     """Conclude that a table which rules only overwrite is a function of what they read.
 
-    Premises: all that they read is a FUNCTION, and KEEPS its rows or its keys.  The solver shows
-    that the rules never stop deriving a key.
-    Reason: at rest the table has the rows that the rules derive from the final rows of what they
-    read.  For all other keys it has its facts.
+    Premises: each place that the rules read is a FUNCTION, and KEEPS its rows or its keys.  The
+    solver shows that the rules never stop deriving a key.
+    Reason: at rest the table has the rows that the rules derive from the final rows of those
+    places.  For all other keys it has its facts.
     """
     require(place.table and not (place.arrives or place.volatile))
     require(all(rule.op == "<+-" for rule in place.rules))
@@ -340,8 +340,9 @@ def key_by_rules(place: Place, reads: Reads) -> Premises:
 def key_by_tick(place: Place) -> Premises:
     """Conclude that no tick has a conflict in a place.
 
-    Premises: the solver shows that for any state without a conflict, and any batch.  A cursor that
-    is alone passes one row at a time, and so does each of its lanes if no rule joins two of them.
+    Premises: the solver shows that for any state without a conflict, and any batch.  If there is
+    only one cursor, it passes one row at a time.  So does each of its lanes, if no rule joins two
+    lanes.
     Reason: by induction over the ticks.
     """
     node, places = Node(place.role), slice_of(place)
@@ -373,8 +374,9 @@ def key_by_sender(place: Place) -> Premises:
 def goes_on(place: Place, depth: int) -> Premises:
     """Conclude that an empty tick has no conflict in a place.
 
-    Premises: the solver shows that after any `depth` ticks that had no conflict, and after fewer
-    from the start.  The node can leave out all that arrives.  A log delivers one slot per tick.
+    Premises: the solver shows that after any `depth` ticks that had no conflict, and also after
+    fewer ticks from the start.  The node can reject every arrival.  A log delivers one slot
+    per tick.
     Reason: a node that rejects enough arrivals then always finds a tick that succeeds.
     """
     yield from can_reject(in_one_tick([place, *place.reads()]))

@@ -125,7 +125,7 @@ class ObligationEncoder(Encoder):
 
         @cache
         def rows(place: Place) -> SymbolicRelation:
-            """Return the rows of a constant place, or arbitrary rows if it is long or recursive."""
+            """Return a constant place's rows, or any rows if it is recursive or has many facts."""
             if len(place.facts) > search.FACTS or place in reach(place.reads(), Place.reads):
                 return self.free(place, here)
             return self.view(place, rows, here)
@@ -193,7 +193,7 @@ class ObligationEncoder(Encoder):
     ) -> Term:
         """Return the formula that a fact, rule or sender could produce a row.
 
-        Beyond the limits of the search, the formula allows any row.
+        Once the limits `search.DEPTH` or `search.UNFOLDED` are reached, the formula allows any row.
 
         The places in `copies` only copy the row from this place, so the row cannot originate in
         them.
@@ -388,7 +388,7 @@ def is_addressed(place: Place) -> bool:
 
 
 def _receivers(senders: Sequence[Place]) -> str:
-    """Return a role if each message on a channel goes to all nodes of that role; otherwise ""."""
+    """Return the role to whose nodes the `senders` broadcast every message, or ""."""
     roles = {to_all(sent.role, rule) for sent in senders for rule in sent.rules}
     return roles.pop() if len(roles) == 1 else ""
 

@@ -74,8 +74,8 @@ def every(proofs: Iterable[Proof]) -> Proof:
 def first(attempts: Iterable[Proof], fact: str, place: Place) -> Proof:
     """Return the first attempt that is a proof.
 
-    If all fail, return the most telling gap.  A gap in another place is preferred, and then a gap
-    with a specific reason.
+    If all fail, return the most informative gap.  A gap in another place is preferred, and then a
+    gap with a specific reason.
     """
     gaps = [Gap(fact, place)]
     for proof in attempts:

@@ -32,7 +32,7 @@ from bloomish.analysis.proofs.sequences import follows_a_log, is_ordered
 from bloomish.analysis.proofs.ticks import bases
 
 NESTING = 50
-"""The deepest nesting of proofs, each of which is a premise of the one before."""
+"""The maximum depth to which the proofs of premises may be nested."""
 REASONS = {
     "sat": "no proof",
     "unknown": "limit reached",
@@ -60,7 +60,7 @@ class _Unproved(Exception):
 
 
 class Prover:
-    """Proves facts about the collections of a deployment.  `sizes` has the nodes of each role."""
+    """Proves facts about the collections of a deployment.  `sizes` counts each role's nodes."""
 
     def __init__(
         self,
@@ -75,8 +75,9 @@ class Prover:
         self._is_refuted = cache(is_refuted)
         self._nesting = 0
         self._too_long: set[tuple[Step, Place]] = set()
-        """The obligations that were too long for the solver.  The same step is not tried for the
-        places that they feed, whose obligations are longer still."""
+        """The obligations that were too long for the solver.  Each is a step and a place.  That
+        step is not tried for any place downstream, because the obligation there would be even
+        longer."""
 
     def place(self, role: str, collection: str) -> Place:
         return self.normal.roles[role].places[collection]

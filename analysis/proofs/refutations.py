@@ -23,7 +23,9 @@ LATE_CONFLICT = "a key conflict can come a tick after its command, too late for 
 
 
 def is_refuted(place: Place, assumption: ir.Assume) -> bool:
-    """Return whether the rules break an assumption at the start, or for every row of some input.
+    """Return whether the rules are certain to break an assumption.
+
+    They must break it at the start, or as soon as any row arrives in one particular input.
 
     A proof that relies on this assumption would hold only for runs that never get such a row.
     """

@@ -31,8 +31,8 @@ SKIPPED = "a replica that catches up by snapshot skips some of its events"
 def same(place: Place, shared: Sources) -> Premises:
     """Conclude that all nodes of a role end with the same rows in a place.
 
-    Premises: it is a FUNCTION, or ends empty.  Each source is SHARED, or is a log that all replicas
-    agree on, and that each follows as far as the others.  They agree on a FIFO log if each rule
+    Premises: it is a FUNCTION, or ends empty.  Each source is SHARED, or is a log.  All replicas
+    must agree on such a log, and follow it equally far.  They agree on a FIFO log if each rule
     sends to the whole roster.  No rule lets the node's address decide anything.  No conflict loses
     an arrival.  No snapshot takes the place of its events.
     Reason: all nodes compute one function of the same rows.
@@ -160,8 +160,8 @@ def _address_columns(places: Sequence[Place]) -> set[tuple[Place, int]] | None:
 
     The first column of a channel holds the node's address.  Any other column may hold it too, if it
     does so in all rows.  Rules may only copy such a column into another one.  The other columns are
-    then the same at two nodes that get the same rows, and so are the key conflicts.  But `choose`
-    picks by all values of its group, and so by the address.
+    then the same at two nodes that get the same rows, and so are the key conflicts.  The exception
+    is `choose`: its pick depends on all values of its group, and so on the address.
     """
     own = {(one, 0) for one in places if one.kind == "channel"}
     rules = [(one, rule) for one in places for rule in one.rules]
@@ -203,8 +203,8 @@ def below(
 ) -> Premises:
     """Conclude that each event of a place would also occur if every message were kept.
 
-    Premises: rules that RISE lead to it, from places that have ENDS or FOLLOWS.  These need no tick
-    without a message.  No conflict loses an arrival.
+    Premises: rules that RISE lead to the place, from places that have ENDS or FOLLOWS.  Those
+    places need no tick without a message.  No conflict loses an arrival.
     Reason: a tick has at most the final rows and all messages, and the rules are monotone in both.
     """
     require(place in inner and all(one.passing and not one.given for one in inner))

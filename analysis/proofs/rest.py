@@ -150,7 +150,7 @@ def spreads(table: Place) -> Premises:
 
     Premises: the table loses no rows.  The solver shows that the messages which keep flowing bring
     each row and each part of a cell to any other node.  No conflict rejects them.
-    Reason: at rest these messages change nothing, so the other node has it all.
+    Reason: at rest these messages change nothing, so the other node already has all these rows.
     """
     require(table.table and not (table.loses_rows or table.given or table.senders))
     one = Node(table.role)
@@ -209,7 +209,8 @@ def drains(table: Place) -> Premises:
     """Conclude that a table is empty at rest, because an answer deletes each row.
 
     Premises: only arrivals fill it.  The solver shows that each row is sent, and that the answer
-    deletes it.  If it only stores arrivals, it may keep rows that no rule can ever delete.
+    deletes it.  If the table only stores arrivals, it may keep the rows that no rule can ever
+    delete.
     Reason: at rest the messages still flow and change nothing, so no such row is left.
     """
     role, adding = table.role, [rule for rule in table.rules if rule.op != "<-"]
@@ -223,7 +224,8 @@ def drains(table: Place) -> Premises:
     named = [x for x, type_ in zip(row, table.types, strict=True) if type_ == ADDRESS]
     for other in dict.fromkeys(one.role for one in sends):
         nodes += [Node(other, question, here) for here in named] or [Node(other, question)]
-        # The row names no node, so take any node to which the table is sent, if there is one.
+        # The row contains no address.  So consider any node that the table's rows are sent to, if
+        # such a node exists.
         if not named:
             alone, x = Flow([node], resent=True), question.theory.variable()
             own = (one for one in sends if one.role is role and table in one.reads())

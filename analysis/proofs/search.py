@@ -22,13 +22,13 @@ from bloomish.ir.walk import atoms_of, mentions, walk
 RULES, SETTLING = 40, 3
 """The maximum number of rules in one question, and of empty ticks in which a node may settle."""
 DEPTH, UNFOLDED, FACTS = 7, 60, 24
-"""The maximum number of levels and of collections that an origin formula unfolds, and of facts that
-a formula lists."""
+"""Limits on formulas.  An origin formula unfolds at most `DEPTH` levels and `UNFOLDED` collections.
+A formula lists at most `FACTS` facts."""
 HOPS = 5
 """The maximum number of passing collections through which a message is followed."""
 FEW, SOME, USUAL, MOST = 30_000, 50_000, 150_000, 1_500_000
 """Limits on the solver's steps for one search.  A million steps take about a second.  Most proofs
-need few."""
+need far fewer steps."""
 
 
 @dataclass(slots=True)
@@ -37,8 +37,8 @@ class Effort:
 
     left: int = 6_000_000
     letters: int = 2_000_000
-    """The budget, in characters, for questions that are longer than their limit.  Each of these may
-    be up to four times as long as the limit."""
+    """The budget, in characters, for solver queries that exceed the length limit.  One such query
+    may be up to four times as long as the limit."""
 
     def searches(self, goal: Goal, steps: int) -> list[tuple[Search, int]]:
         """Return the searches to try for a goal, each with its limit of steps.
@@ -122,7 +122,7 @@ def grows_in_steps(place: Place) -> bool:
 
 
 def delay(place: Place, path: tuple[Place, ...] = ()) -> int:
-    """Return the longest chain of staged rules that leads to a place, without cycles."""
+    """Return the length of the longest acyclic chain of staged rules that leads to a place."""
     longest = 0
     for rule in place.rules if place not in path and len(path) < 2 * SETTLING else ():
         below = (delay(one, (*path, place)) for one in place.role.read(rule))

@@ -41,7 +41,7 @@ def keeps_lanes_apart(places: Sequence[Place]) -> bool:
 
 
 def follows_a_log(place: Place) -> bool:
-    """Return whether a place follows from one sequence of commands, which a protocol promises."""
+    """Return whether a place follows from one sequence of commands that a protocol orders."""
     sources = [one for one in slice_of(place) if one.arrives]
     if not is_ordered(place) or any(one.is_fifo_log or one.lanes for one in sources):
         return False
@@ -160,8 +160,8 @@ def _keeps_keys_apart(
     Each place must have a key column, and each rule must use one value in all these columns.
 
     `items` maps the label of a command to the position of the key in that command.  The first place
-    needs no key column if it only collects events.  `known` has the key columns of sources without
-    commands.
+    needs no key column if it only collects events.  `known` has the key columns of the sources
+    whose rows are not commands.
     """
     role, columns = places[0].role, dict(known)
     pending = [

@@ -96,7 +96,7 @@ class Node:
         return arrivals
 
     def slot(self, logs: Sequence[Place]) -> Batch:
-        """Return what some logs deliver in one tick.
+        """Return the batch that these `logs` deliver in one tick.
 
         That is one command, or any number if the log lets commands share a tick.
         """
@@ -105,9 +105,12 @@ class Node:
         return lambda place: many(place) if place in sharing else one(place)
 
     def messages(self, channels: Sequence[Place]) -> Batch:
-        """Return what some FIFO logs deliver in one tick: rows that the sender sent in one tick.
+        """Return the batch that the FIFO `channels` deliver in one tick.
 
-        In the sender's tick, each of its logs that delivers one slot per tick has at most one slot.
+        The batch has rows that the sender sent in a single tick.
+
+        The sender may have logs of its own.  If such a log promises one slot per tick, it delivers
+        at most one slot in the sender's tick.
         """
         question, anything = self.question, self.batch()
 
@@ -129,7 +132,7 @@ class Node:
 
         @cache
         def delivered(place: Place) -> Sequence[SymbolicRelation]:
-            """Return any subset of the sent rows: a standing send sends only its new rows."""
+            """Return any subset of the derived rows, because a rule may send only its new rows."""
             if place not in channels or place.cells or place.flattens:
                 return anything(place)
             (sent,), (some,) = place.senders, anything(place)

@@ -41,7 +41,7 @@ def one_outcome(prover: Prover, places: Sequence[Place]) -> Judgement:
 
 
 def convergent(prover: Prover, places: Sequence[Place], shared: Sources) -> Judgement:
-    """Prove that places follow from what all nodes share, and from their own inputs."""
+    """Prove that `places` depend only on the `shared` places and on the node's own inputs."""
     return _checked(prover, places, "convergent", (), shared)
 
 
