@@ -230,7 +230,7 @@ class Case:
 
     @property
     def is_given(self) -> bool:
-        """Whether the rule hands rows to a module that seals them, which is final like a send."""
+        """Whether the rule hands rows to a sealing module.  Like a send, this cannot be undone."""
         return self.known.contracts.gives(self.unit)
 
     def is_constant(self, node: str) -> bool:
@@ -238,7 +238,7 @@ class Case:
         return self.modes[node] is CONST
 
     def reads_constant(self, use: Use) -> bool:
-        """Return whether an atom has the same rows in every tick.  `p(x)@3` has none at first."""
+        """Return whether an atom has the same rows in every tick.  `p(x)@3` is empty at first."""
         return self.is_constant(use.node) and use.atom.at in (None, 1)
 
     def cells_of(self, use: Use) -> list[Cell]:

@@ -78,7 +78,7 @@ def t5_irreversible(case: Case) -> None:
 
 
 def _changing(case: Case) -> str:
-    """Name the part of the body that may still change, for a message."""
+    """Name the part of the body that may still change, for the text of a finding."""
     if case.origins:
         return case.origins[-1].subject
     for use in case.unit.positives:
@@ -181,7 +181,7 @@ def t7_deletion(case: Case) -> None:
 
 
 def _has_a_tombstone(case: Case) -> bool:
-    """Return whether the reason for a deletion stays, so that the rule deletes a row again."""
+    """Return whether a deletion's trigger is stored, so that it also deletes late rows."""
     return not case.unit.negatives and (case.mode in LASTING or case.pulsed and case.mode is EVENT)
 
 

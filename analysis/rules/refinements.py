@@ -104,8 +104,8 @@ def r4_once_per_key(case: Case) -> None:
 def _adds_to_facts(case: Case) -> bool:
     """Return whether rules only add rows to a table, so that its facts are always there first.
 
-    A message that contradicts a fact is always rejected. But if two joined rows contradict it
-    together, whichever comes later is rejected, so the rule may read only one message.
+    A message that contradicts a fact is always rejected. But if two joined messages contradict the
+    fact only together, the later message is rejected.  So the rule may read only one message.
     """
     ops = {other.op for other in case.system.producers[case.head.id]}
     modes = [case.modes[use.node] for use in case.unit.positives]
@@ -117,7 +117,8 @@ def _is_alone(case: Case, columns: Iterable[int]) -> bool:
     if case.system.has_late_facts(case.head.id):
         return False
     rivals = [u for u in case.system.producers[case.head.id] if u.op != "<-"]
-    # A row may conflict with a row of another tick, in which the negated atom may have been empty.
+    # A row may conflict with a row of another tick.  So a negation keeps two rules apart only if
+    # the negated collection is constant.
     same = {node for node, mode in case.modes.items() if mode is CONST}
     passing = not case.head.persisted and not case.is_send
     whole = frozenset(range(len(case.head.columns)))
@@ -162,7 +163,7 @@ def _level(case: Case, for_good: bool) -> Level:
 
 
 def _is_own_key(case: Case, use: Use) -> bool:
-    """Return whether a negated atom asks for columns of the head itself, or of a view of it.
+    """Return whether a negated atom looks up the new row's values in the head or in its view.
 
     The head must keep its rows. Otherwise a row that the guard keeps out may be gone.
     """
@@ -184,11 +185,11 @@ def _is_own_key(case: Case, use: Use) -> bool:
 
 
 def disjoint(first: Unit, second: Unit, keys: Iterable[int], same: Set[str] | None = None) -> bool:
-    """Return whether two rules never derive rows of one key.
+    """Return whether two rules never derive rows with the same key.
 
     Either a constant in the key tells them apart, or one rule negates an atom of the other.  The
-    negation separates the rules within one tick. If `same` is given, they must be disjoint over all
-    ticks, so the atom must read one of these constant collections.
+    negation separates the rules within one tick. If `same` is given, the rules must be disjoint
+    over all ticks.  The negated atom must then read one of the constant collections in `same`.
     """
     for i in keys:
         a, b = first.rule.args[i], second.rule.args[i]
