@@ -1,4 +1,4 @@
-"""Blame: which points of order affect a collection, and the path from the channel to it."""
+"""Finds the points of order that affect a collection, and the paths from channels to them."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Blame:
 
     @cached_property
     def rejections(self) -> Mapping[str, tuple[Finding, ...]]:
-        """The key races that may reject a row behind a collection, by collection."""
+        """Maps each collection to the key races that may reject a row which feeds it."""
         return rejections(self.inference)
 
     def findings(self, collection: str) -> tuple[Finding, ...]:
@@ -104,7 +104,7 @@ class Blame:
         return self.system.nodes[node].kind == "output"
 
     def origin(self, finding: Finding) -> Origin | None:
-        """Return where the rows that a finding acts on may first be taken back, or None."""
+        """Return the nearest rule that may take back the rows behind a finding, or None."""
         if finding.origin is not None:
             return finding.origin
         seen = {finding.through}
@@ -122,8 +122,8 @@ class Blame:
     def entry(self, finding: Finding) -> tuple[Hop, ...]:
         """Return the path from the nearest channel or input to the head of the finding's rule.
 
-        It leads through the collection that a fix would order or seal: the one that is negated or
-        aggregated.
+        The path leads through the negated or aggregated collection, because a fix would order or
+        seal that collection.
         """
         if finding not in self._entries:
             self._entries[finding] = self._entry(finding)

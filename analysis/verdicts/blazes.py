@@ -144,7 +144,7 @@ def _reconcile(
     paths: Sequence[tuple[Component, Path]],
     labels: Mapping[str, Label],
 ) -> Label:
-    """Return the label that one of the paths to an output gives it: rules 1 to 4 and p."""
+    """Return the label that one path gives to its output, by the paper's rules 1 to 4 and p."""
     label, annotation = labels.get(path.input, ASYNC), path.annotation
     disordered = label.severity in (Severity.ASYNC, Severity.RUN)
     mismatched = label.severity is Severity.SEAL and not _fits(flow, annotation.gate, label.key)

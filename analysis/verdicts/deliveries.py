@@ -1,4 +1,4 @@
-"""Finds the rows that a crash can lose for good: rows sent once, for a durable table.
+"""Finds rows that a durable table needs, but that a crash can lose because they are sent once.
 
 A score board stores each result, and tells the others about it:
 
@@ -42,7 +42,7 @@ class Loss:
     differs: bool
     """Whether nodes differ for good if a row is lost."""
     emptied: str = ""
-    """The table from which the rule sends, if it may lose a row too early."""
+    """The table from which the rule sends, if that table may lose a row before delivery."""
     forgotten: str = ""
     """A table in memory that the rule reads.  Nobody repeats its rows after a crash."""
 
@@ -205,7 +205,7 @@ class Deliveries:
         return ""
 
     def _views_behind(self, nodes: Iterable[str]) -> list[str]:
-        """Return these collections, and what a node derives them from in the same tick."""
+        """Return `nodes`, and the collections from which they are derived in the same tick."""
         queue = list(dict.fromkeys(nodes))
         for node in queue:
             if self.system.nodes[node].kind == "channel" or self.system.nodes[node].persisted:
@@ -271,7 +271,7 @@ class Deliveries:
     # ------------------------------------------------- what a receiver keeps in memory
 
     def _forgotten(self, table: str) -> Iterator[Loss]:
-        """Yield a loss for each rule that waits with rows from memory, which a crash can erase."""
+        """Yield a loss for each rule whose rows in memory a crash can erase while it waits."""
         for node in self._sources(table):
             for unit in self.system.producers[node]:
                 for use in unit.positives if self._waits(unit) else ():

@@ -1,7 +1,7 @@
 """Chooses the verdict for a collection, such as `monotone`, from the facts that are proved.
 
-The inference only proposes a word.  That decides which facts are tried first, and so saves
-questions to the solver.  It never makes a verdict green.
+The inference only proposes a word.  The proposal decides which facts are tried first, and so saves
+questions to the solver.  The proposal alone never makes a verdict green.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from bloomish.ir.walk import atoms_of, mentions
 
 FLAGGED: Word = "needs coordination"
 KNOWN_RACES = (LATE_CONFLICT, *seals.RACES)
-"""The reasons for a gap that say what can go wrong, and not only that a proof is missing."""
+"""The reasons for a failed proof that describe a known race, not just a missing proof."""
 
 
 class Evidence:
@@ -84,7 +84,7 @@ class Evidence:
         return sorted(set(filter(None, map(only_fifo_sender, feeding))))
 
     def follows_fifo_logs(self, id: str) -> bool:
-        """Return whether only the rows within one message can race for a collection."""
+        """Return whether FIFO channels order a collection's rows, except within one message."""
         if not self.fifo_senders(id):
             return False
         ordered = self._with_fifo_logs
@@ -192,7 +192,10 @@ class Evidence:
         return any(self.prover.is_replicated(place.role) for place in places)
 
     def has_replicas(self, id: str) -> bool:
-        """Return whether several nodes hold a collection, and some messages for it go to all."""
+        """Return whether several nodes hold a collection as replicas, not as shards.
+
+        That is so if some rule broadcasts the messages that feed it, or if no message feeds it.
+        """
         places = [one for place in self.places(id) for one in slice_of(place)]
         sends = [(to, sent, rule) for to in places for sent in to.senders for rule in sent.rules]
         to_all = (core.to_all(sent.role, rule) == to.role.name for to, sent, rule in sends)

@@ -1,4 +1,4 @@
-"""Fixes for a point of order, the cheapest first, with the names of the user's own rule."""
+"""Fixes for a point of order, the cheapest first.  Their texts use the names in the user's rule."""
 
 from __future__ import annotations
 
@@ -153,7 +153,7 @@ def _overwrite(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
         # order.
         pass
     elif any(map(_computes_from_old_row, writers)):
-        # A lattice would keep one of two changes that were made to the same row.
+        # A lattice is no fix here, because it would keep only one of two changes to the same row.
         yield Fix(
             "rewrite",
             f"if the order of the changes does not matter, store each change of {name} as a row "
@@ -359,7 +359,7 @@ def _irreversible(
 
 
 def _sent_once(system: System, unit: Unit) -> Iterator[Fix]:
-    """Yield fixes for a rule that sends once what a durable table needs."""
+    """Yield fixes for a rule that sends rows only once, although a durable table needs them."""
     for use in unit.positives:
         for other in system.readers[use.node]:
             yield from _sent_from_table(system, unit, use, other)
@@ -374,7 +374,7 @@ def _sent_once(system: System, unit: Unit) -> Iterator[Fix]:
 def _sent_from_table(system: System, unit: Unit, event: Use, store: Unit) -> Iterator[Fix]:
     """Yield the fix that sends from the table that `store` fills, instead of from the event.
 
-    The table must hold all that the rule needs, and hold it forever.
+    The table must hold every value that the rule needs, and must never lose a row.
     """
     table = system.nodes[store.head]
     copies = (

@@ -1,7 +1,7 @@
 """Explains missing proofs.
 
-It names the unproved fact about a point of order, and the points of order that may explain a gap in
-a proof.
+Given a point of order, this file names the fact that has no proof.  Given a gap in a proof, it
+finds the points of order that may explain the gap.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def missing_fact(system: System, finding: Finding) -> str:
 def findings_of(gap: Gap, blame: Blame, evidence: Evidence) -> tuple[Finding, ...]:
     """Return the findings that may explain a gap; there is at least one.
 
-    `blame` has the findings of the inference from before any proof withdrew some.
+    `blame` has all findings of the inference, including the findings that proofs later withdrew.
     """
     is_key = gap.is_about_a_key
     found = [

@@ -8,7 +8,8 @@ A path is order-sensitive if one of its rules is a point of order, or may take r
 write if it passes a persisted collection. If only rules after the last write are order-sensitive,
 the path is an order-sensitive read.
 
-What reaches all nodes counts as an input with the label `Run`, because the nodes agree on it.
+A collection whose rows reach all nodes counts as an input with the label `Run`, because the nodes
+agree on it.
 
 Modules that seal their rows are trusted, so no path inside them is order-sensitive. A rule that
 waits for complete data also makes the path before it harmless (see `r14_contract`).

@@ -31,7 +31,8 @@ class Outboxes:
     def emptied_early(self, unit: Unit, table: str) -> str:
         """Return a table that may lose a row while a receiver still waits for it, or "".
 
-        `table` itself does not count: if its rows are sent to others, so are its deletions.
+        `table` itself is never returned.  If its rows are sent to other nodes, so are its
+        deletions.
         """
         for one in self.unfolding.alternatives(unit):
             for use in self._carried(one):
@@ -110,7 +111,7 @@ class Outboxes:
         return len(self.dependencies.determined(kept.node, named, level)) == len(end.rule.args)
 
     def _returns_to_sender(self, sending: Unit, node: str) -> bool:
-        """Return whether each row of the collection `node` replies to its holder's message."""
+        """Return whether each reply in the collection `node` goes back to the node that asked."""
         columns = self.lineage.holder(node, sending.head)
         return any(sending.rule.args[column] == ir.Here() for column in columns)
 

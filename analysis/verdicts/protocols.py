@@ -75,7 +75,7 @@ class Protocols:
         return id in self._fed
 
     def _following(self, racing: set[str]) -> set[str]:
-        """Return the `heirs` that read only what protocols decide."""
+        """Return the `heirs` that no arrival, clock or race reaches except through a protocol."""
         system, lineage = self.system, self.inference.known.lineage
         arriving = {id for id, node in system.nodes.items() if node.kind in SOURCES}
         timed = {unit.head for unit in system.units if lineage.clocks(unit)}
@@ -88,7 +88,7 @@ class Protocols:
         }
 
     def findings(self, id: str) -> tuple[Finding, ...]:
-        """Return the points of order behind a collection that protocols guard."""
+        """Return the protocol-guarded points of order that affect a collection."""
         behind = self.promises.keys() & self.system.upstream([id], lambda _: True)
         declared = (one for one in self.inference.conclusions if one.unit.head in behind)
         return tuple(finding for one in declared for finding in one.findings)

@@ -5,7 +5,8 @@ A row that causes a key conflict is rejected as a whole, so no rule sees it:
     owner(name, who) <= claim(_, name, who)     # the second claim of a name is a key conflict
     asked(who) <= claim(_, _, who)              # so this table never sees it
 
-Each replica may reject another claim, so `asked` depends on the order of arrival as `owner` does.
+Two replicas may reject different claims, so `asked` depends on the order of arrival as `owner`
+does.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ ENTRIES = ("channel", "input")
 
 
 def rejections(inference: Inference) -> Mapping[str, tuple[Finding, ...]]:
-    """Return the key races that may reject a row behind a collection, by collection.
+    """Map each collection to the key races that may reject a row which feeds it.
 
     Races that a protocol guards are left out.
     """
@@ -71,7 +72,7 @@ def _missing(system: System, race: Unit) -> Iterable[str]:
 
 
 def _rejected(system: System, race: Unit) -> Iterator[tuple[Unit, Use]]:
-    """Yield the atoms that read the arrived rows behind a rule in the same tick."""
+    """Yield each atom on a channel or input that feeds the rule `race` within one tick."""
     seen = {race.id}
     queue = [race]
     while queue:

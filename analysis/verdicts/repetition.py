@@ -14,7 +14,7 @@ from bloomish.analysis.graph import Node, System, Unit, Use
 
 
 class Repetition:
-    """Finds the collections whose rows come again."""
+    """Finds the collections whose rows are derived again after a crash."""
 
     def __init__(self, system: System) -> None:
         self.system = system
@@ -80,7 +80,11 @@ class Repetition:
         )
 
     def _ends(self, use: Use, change: Unit) -> bool:
-        """Return whether a rule makes an atom false: it deletes or replaces a row, or adds one."""
+        """Return whether the rule `change` can make an atom false.
+
+        A positive atom becomes false if its row is deleted or replaced.  A negated atom becomes
+        false if a row is added.
+        """
         if use.atom.negated:
             return change.op != "<-"
         values = (use.atom.args[i] for i in self.system.nodes[use.node].plain_values)

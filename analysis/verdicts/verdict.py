@@ -1,7 +1,7 @@
 """Verdicts: what a user may rely on.
 
-Proofs decide whether a verdict is green.  The inference explains the others: it names the points of
-order, their paths and their fixes.
+Proofs decide whether a verdict is green.  The inference explains the other verdicts: it names the
+points of order, their paths and their fixes.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ class Judge:
         self.points: dict[tuple[Finding, bool], Point] = {}
         self.after_logs = self.system.downstream(inference.known.lineage.logs)
         self.split = self.system.downstream(self._rules_for_some_nodes())
-        """Collections that depend on log entries for some of the replicas only."""
+        """Collections that depend on log entries which only some of the replicas apply."""
         self._labels: dict[Blame, dict[str, str]] = {}
         self._guess = cache(self._guessed)
         self._guards = cache(lambda unit: guards(self.inference, self.system.units[unit]))
@@ -404,7 +404,7 @@ class Judge:
 
 
 def _renumbered(report: Report) -> Report:
-    """Give the first numbers to the unguarded points, which the short report shows."""
+    """Give the lowest numbers to the unguarded points, because the short report shows them."""
     ranked = sorted(report.points, key=lambda point: bool(point.guards))
     if ranked == list(report.points):
         return report
