@@ -39,7 +39,7 @@ class Cell:
 class Typing:
     """The cells of one rule.
 
-    Lattice columns of `constant` collections never change, so they are no cells.  Neither are the
+    Lattice columns of `constant` collections never change, so they are not cells.  Neither are the
     columns that `fixed` returns, whose values the other columns determine.
     """
 
@@ -51,7 +51,8 @@ class Typing:
         fixed: Callable[[str], frozenset[int]] = lambda _: frozenset(),
     ) -> None:
         self.opaque: set[int] = set()
-        """Atoms of views with aggregates that the rule uses for more than threshold tests."""
+        """Atoms on aggregate views, if the rule uses the aggregate for more than a threshold
+        test."""
         uses = {use.index: use for use in unit.uses if use.node not in constant}
         growing: dict[Position, ir.Lattice] = {}
         for n, use in uses.items():

@@ -105,7 +105,7 @@ class Contracts:
         return tuple(entries)
 
     def mode(self, unit: Unit, modes: Mapping[str, Mode]) -> Mode | None:
-        """Return the mode that a module promises for what a rule derives, or None."""
+        """Return the mode that a module promises for the rows that a rule derives, or None."""
         entries = self.interface.get(unit.head)
         if entries is None or self.scope(unit) is None:
             return None

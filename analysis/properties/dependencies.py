@@ -49,7 +49,7 @@ class Dependencies:
         self._assumed.setdefault(node, []).append((key, value))
 
     def determined(self, node: str, columns: Iterable[int], level: Level) -> frozenset[int]:
-        """Return the columns of a collection that these columns determine."""
+        """Return the columns of a collection whose values follow from the given `columns`."""
         start = frozenset(columns)
         memo = (node, start, level)
         if memo not in self._proofs:
@@ -72,7 +72,7 @@ class Dependencies:
         return determined | self._proven(node, start, level)
 
     def _stated(self, node: str, start: frozenset[int]) -> frozenset[int]:
-        """Return these columns, and the columns that they determine by the user's declarations."""
+        """Return `start`, and the columns that follow from it by the user's declarations."""
         stated = (value for key, value in self._assumed.get(node, ()) if key <= start)
         return start.union(*stated)
 
@@ -124,7 +124,8 @@ class Dependencies:
     ) -> frozenset[int]:
         """Return the columns in which rows of two rules must agree if they agree in `start`.
 
-        Both rules may copy a value from rows in which these columns determine it:
+        For example, both rules below copy `text` from `todo`.  If `n` determines `text` there,
+        their rows with the same `n` have the same `text`:
 
             task(to, n, text) <~ todo(n, text) & workers(to)
             task(to, n, text) <~ late(n) & todo(n, text) & others(to)
@@ -166,7 +167,7 @@ class Dependencies:
         level: Level,
         settled: frozenset[int] = frozenset(),
     ) -> frozenset[int]:
-        """Return the columns of a rule's head that these columns of the head determine.
+        """Return the columns of a rule's head whose values follow from the given head columns.
 
         `settled` has the indices of atoms whose rows are the same in all ticks that matter.
         """
@@ -184,7 +185,7 @@ class Dependencies:
         return frozenset(determined) | self._stated(unit.head, start)
 
     def _ranked(self, unit: Unit, start: frozenset[int], known: frozenset[str]) -> set[int]:
-        """Return the head columns that an `index` aggregate makes determined within a tick.
+        """Return the head columns that are determined within a tick because of an `index`.
 
         A rank determines the ranked value, and the value determines its rank.
         """
@@ -203,7 +204,7 @@ class Dependencies:
         return found
 
     def _one_node(self, first: Unit, second: Unit, start: Iterable[int]) -> bool:
-        """Return whether rows of two rules that agree in the columns `start` come from one node."""
+        """Return whether two rules' rows must come from the same node if they agree in `start`."""
         by_address = any(
             isinstance(item, ir.Here) and isinstance(rival, ir.Here)
             for i in start
@@ -240,7 +241,7 @@ class Dependencies:
         level: Level,
         settled: frozenset[int] = frozenset(),
     ) -> frozenset[str]:
-        """Return all variables of the body that these variables determine."""
+        """Return all variables of the body whose values follow from the given variables."""
         names = set(known)
         grown = True
         while grown:
@@ -331,12 +332,12 @@ def _equal(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr]]:
 
 
 def variables_at(args: tuple[ir.HeadArg, ...], columns: frozenset[int]) -> set[str]:
-    """Return the variables of a head that the values of these columns determine."""
+    """Return the variables whose values follow from these `columns` of a rule's head."""
     return {name for i in columns for name in _names_in(args[i])}
 
 
 def _names_in(term: ir.HeadArg) -> Iterator[str]:
-    """Yield the variables that the value of a term determines."""
+    """Yield the variables whose values follow from the value of a term."""
     return (item.name for item in _items(term) if isinstance(item, ir.Var))
 
 
@@ -363,7 +364,7 @@ def _item_pairs(one: ir.HeadArg, other: ir.HeadArg) -> Iterator[tuple[ir.HeadArg
 
 
 def _determined_in_rows(rows: list[tuple[object, ...]], start: frozenset[int]) -> frozenset[int]:
-    """Return the columns that these columns determine in a fixed list of rows."""
+    """Return the columns whose values follow from the columns `start` in these `rows`."""
     if not rows:
         return start
     determined = set(start)

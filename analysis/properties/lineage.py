@@ -1,4 +1,4 @@
-"""Lineage: whether rows come from timers, clocks, decided logs or messages, and which columns.
+"""Lineage: where rows and their columns come from: timers, clocks, decided logs or messages.
 
 Several inference rules need more than the graph of collections. `t13_clock` asks whether a timer is
 only a trigger. `t14_ordered` asks whether a rule applies a log slot by slot.
@@ -18,8 +18,8 @@ from bloomish.ir.walk import variables_of, walk
 from bloomish.lattices.structure import is_chain
 
 Columns = Mapping[int, frozenset[int]]
-"""Maps each column of a collection to the columns of another collection from which it is always
-copied."""
+"""Maps each column of a collection to its origins: the columns of another collection that it always
+copies."""
 
 
 CLOCKS: dict[type, str] = {
@@ -114,11 +114,11 @@ class Lineage:
         )
 
     def races(self, unit: Unit) -> bool:
-        """Return whether what a local rule derives depends on when its node ticks.
+        """Return whether the result of a local rule depends on when its node ticks.
 
-        It does if a clock reading or chance flows into the rule. It also does if two causes change
-        what the rule reads, because either may come first: two timers, or a timer and changes that
-        follow each other tick by tick.
+        It does if a clock reading or chance flows into the rule. It also does if two independent
+        causes change the rule's inputs, because either cause may come first.  The causes may be two
+        timers, or a timer and changes that follow each other tick by tick.
         """
         return self.is_clocked(unit) or len(self._causes_in(unit)) > 1
 
@@ -162,7 +162,7 @@ class Lineage:
 
     @cached_property
     def _passing(self) -> frozenset[str]:
-        """Return the collections whose rows last for one tick: arrivals, and what they prompt."""
+        """Return the collections whose rows last one tick: arrivals, and views that need them."""
         nodes, facts = self.system.nodes, self.system.facts
         given = {id for id, node in nodes.items() if node.kind in SOURCES}
         given |= {id for id in self.logs if not nodes[id].persisted}
@@ -173,8 +173,8 @@ class Lineage:
     ) -> frozenset[str]:
         """Return `given`, and the views that have rows only when one of `given` has a row.
 
-        All rules of such a view must satisfy `may`. A rule that satisfies `does` counts even if it
-        reads none of these collections.
+        `may` and `does` are tests on rules. Each rule of such a view must pass `may`. It must also
+        read one of these collections, unless it passes `does`.
         """
         producers = self.system.producers
         views = {
@@ -259,7 +259,7 @@ class Lineage:
 
     @cached_property
     def _advancing(self) -> frozenset[str]:
-        """Registers that some rule advances."""
+        """The tables in which some `<+-` rule adds to the stored value, as a counter does."""
         registers = set()
         for unit in self.system.units:
             if unit.op == "<+-" and self.system.nodes[unit.head].persisted:
@@ -313,7 +313,7 @@ class Lineage:
 
     @cached_property
     def _followed(self) -> Mapping[str, frozenset[object]]:
-        """Maps each collection to the cursors and modules that apply the log entries it depends on.
+        """Maps each collection to the cursors and modules through which log entries reach it.
 
         The modules `order_1` and `order_2` are shards of one log. No rule joins the rows of one
         shard with those of another.
@@ -436,9 +436,9 @@ class Lineage:
         return carried
 
     def holder(self, node: str, channel: str, seen: Set[str] = frozenset()) -> frozenset[int]:
-        """Return the columns of `channel` that hold the address of the node which has a row.
+        """Return the columns of `channel` that say at which address a derived row is held.
 
-        The row is one of the collection `node`, and is derived from a message on `channel`.
+        The row belongs to the collection `node`, and is derived from a message on `channel`.
         """
         if self.system.nodes[node].kind == "channel":
             traced = self.trace(node, channel)

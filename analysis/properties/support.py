@@ -1,7 +1,7 @@
 """Support: the collections that the answer of a rule depends on.
 
 A seal says that all rows of a group have arrived. An answer about this group is final if everything
-that it depends on is sealed and derived in the same tick. `Walk` finds out. It starts at an atom,
+that it depends on is sealed and derived in the same tick. `Walk` checks this. It starts at an atom,
 follows the rules of views downwards, and remembers which columns hold the group.
 
 The walk has two uses. Seal insertion walks down to channels and inputs. `r14_contract` stops at
@@ -18,8 +18,8 @@ from bloomish.analysis.graph import System, Unit, Use
 from bloomish.analysis.modes import CONST, LASTING, Mode
 
 Fixed = tuple[tuple[int, ir.Expr], ...]
-"""Columns of a collection, each with the constant that it holds, or a variable of the asking
-rule."""
+"""Pairs of a column index and the value in that column: a constant, or a variable of the rule at
+which the walk started."""
 
 
 @dataclass(frozen=True, slots=True)

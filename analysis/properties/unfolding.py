@@ -35,7 +35,7 @@ class Unfolding:
         self._unit = len(system.units)
 
     def alternatives(self, unit: Unit, whole: Set[str] = frozenset()) -> tuple[Unit, ...]:
-        """Return rules without views that together derive what a rule derives.
+        """Return rules that read no views, and together derive the same rows as `unit`.
 
         Collections in `whole` are not unfolded.
         """
@@ -183,7 +183,7 @@ class Terms:
         self.values: dict[str, ir.Expr] = {}
 
     def change(self, part: ir.Expr) -> ir.Expr | None:
-        """Replace a variable by its value, and an item of a written tuple by the item."""
+        """Replace a variable by its value, and `field((a, b), 0)` by `a`."""
         if isinstance(part, ir.Var) and part.name in self.values:
             return self.of(self.values[part.name])
         if isinstance(part, ir.Field):
