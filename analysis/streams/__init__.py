@@ -1,6 +1,6 @@
 """Waits for the windows of an endless stream, and for the rounds of an iteration.
 
-A rule *waits* if it hands out, stores or sends what it derives from a stream's tables.  It then
+A rule *waits* if it outputs, stores or sends rows that it derives from a stream's tables.  It then
 emits the rows of each window once, when no row can change that window any more.
 
 | file | what it answers |
@@ -14,7 +14,7 @@ emits the rows of each window once, when no row can change that window any more.
 | `rounds.py` | inserts a barrier for a cycle of messages that counts its rounds |
 | `checked_keys.py` | turns a key that cannot be proved into an invariant |
 | `advice.py` | what does `check` propose for a rule behind a watermark? |
-| `batch.py` | recognises all that, and gives the prover the same program over finished windows |
+| `batch.py` | recognises the waits, and gives the prover the program over finished windows |
 
 A green verdict on such a program trusts these files, and the modules in `programs/streams.py`.
 """

@@ -19,7 +19,7 @@ CANNOT = "`--coordinate` cannot make the rule wait for its windows"
 
 
 def advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
-    """Map `(role, rule)` to a text: that the rule will wait for its windows, or why it cannot."""
+    """Map `(role, rule)` to a text that says that the rule will wait, or why it cannot."""
     return _advice(roles) if any(watermarks(role.program) for role in roles) else {}
 
 

@@ -7,7 +7,8 @@ form* of a program says just that:
 - It has the user's rules, without marks and deletions.
 - A waiting rule derives a view, `open`.  Its head reads an input, `final`, instead.
 - By an assumption "final", that input is the same in all runs if the final rows of `open` are.
-- An assumption "reclaimed" names each collection that in truth loses the rows of closed windows.
+- An assumption "reclaimed" names each collection from which the real program deletes the rows of
+  closed windows.
 
 The waits are not taken on trust.  They are taken out, inserted anew, and compared with what was
 there.  A program that differs, such as an edited file of `coordinate -o`, is judged as it is.
@@ -71,7 +72,7 @@ def _verified(target: ir.Deployment) -> ir.Deployment | None:
 
 
 def _content(deployment: ir.Deployment) -> list[object]:
-    """Return what decides how a deployment runs, whatever the order and the names of its rules."""
+    """Return a deployment in a form for comparison, which ignores the order and names of rules."""
     return [
         (
             {replace(one, doc="") for one in program.collections},

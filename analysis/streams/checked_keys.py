@@ -54,7 +54,7 @@ def with_checked_keys(
 
 
 def _can_conflict(collection: ir.Collection) -> bool:
-    """Return whether a collection has a key, and other columns of which none merges."""
+    """Return whether a collection has a key and other columns, but no lattice column."""
     columns = collection.columns
     return not merges(columns) and 0 < sum(one.key for one in columns) < len(columns)
 

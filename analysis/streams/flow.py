@@ -15,7 +15,7 @@ from bloomish.ir.walk import atoms_of
 
 
 class Name(NamedTuple):
-    """A collection of a role.  A channel has no role, and the name that it has on the wire."""
+    """A collection of a role.  For a channel, the role is empty and the name is its wire name."""
 
     role: str
     name: str
@@ -25,7 +25,7 @@ class Name(NamedTuple):
 
 
 class Flow:
-    """The graph of a deployment, by the names of its collections.  Ghosts have no rules."""
+    """The graph of a deployment, by the names of its collections.  Ghost rules are left out."""
 
     def __init__(self, deployment: ir.Deployment) -> None:
         self.programs = {role.name: role.program for role in deployment.roles}
@@ -75,7 +75,7 @@ class Flow:
         return {self._names[id] for id in found}
 
     def upstream(self, names: Iterable[Name]) -> set[Name]:
-        """Return some collections, and all that feed them."""
+        """Return `names`, and all collections that feed them."""
         found = self._graph.upstream((self.ids[name] for name in names), lambda id: True)
         return {self._names[id] for id in found}
 

@@ -1,4 +1,4 @@
-"""Finds the times that the conditions of a rule keep near each other.
+"""Finds pairs of times whose difference is bounded by the conditions of a rule.
 
     paid(id, t) <= orders(id, t) & payments(id, u) & (u >= t) & (u < t + 600)
 

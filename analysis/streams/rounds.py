@@ -5,8 +5,8 @@
     rank(round + 1, page, sum_(value)) <= got(round, _, page, value)
 
 Round r + 1 depends on round r alone, so all nodes can close one round after the other.  Each round
-of each waiting rule gets a *stamp*, which is greater than the stamps of all that it depends on.
-`Rounds` in `programs/streams.py` closes the stamps in their order.
+of each waiting rule gets a *stamp*, which is greater than the stamp of every round that it depends
+on.  `Rounds` in `programs/streams.py` closes the stamps in their order.
 
 Inputs must have ended before the first round.  A rule that only works on the inputs waits for a
 stamp below the stamps of all rounds.  A rule that reads all rounds waits for a stamp above them.
@@ -52,8 +52,7 @@ class _Stamps:
     width: int
     offsets: Mapping[Wait, int]
     steps: Mapping[Wait, int]
-    """Maps each rule that feeds others to the least distance from its stamp to the stamp of a rule
-    that it feeds."""
+    """For each rule that feeds other rules: the smallest gap between its own stamp and theirs."""
 
 
 def with_rounds(deployed: CompiledCluster) -> Waiting | None:
@@ -178,7 +177,7 @@ class _Rounds:
         raise Untimed("a cycle does not count its rounds")
 
     def _shifts(self, waits: Sequence[Wait]) -> Iterator[tuple[Wait, Wait, int]]:
-        """Yield each rule that feeds another, and by how much the round rises on the way."""
+        """Yield `(feeding rule, fed rule, increase of the round number)` for each dependence."""
         for wait in waits:
             if self._flow.type_of(wait.stated, wait.window) != INT:
                 raise Untimed("a round is an int")

@@ -57,7 +57,7 @@ class Waiting:
     """The channels that have become FIFO."""
     reclaimed: Sequence[Name] = ()
     growing: Sequence[Name] = ()
-    """The other tables of the stream."""
+    """The tables of the stream that never lose the rows of closed windows."""
     feeding: set[Unit] = field(default_factory=set)
     """The rules on the way to the waits.  No other mechanism may change them."""
     hindrances: Mapping[Unit, str] = field(default_factory=dict)
@@ -83,7 +83,7 @@ def path_of(wait: Wait) -> str:
 
 
 def cast(value: ir.Expr, type_: ir.Type) -> ir.Expr:
-    """Return a value of `Any` with its type."""
+    """Return an expression that casts a value of type `Any` to `type_`."""
     return ir.Field(ir.TupleExpr((value,)), 0, type_)
 
 
@@ -170,7 +170,7 @@ class Splice:
             self.deployed = with_durable(self.deployed, role, {name})
 
     def least(self, role: str, head: str, bounds: Sequence[tuple[ir.Atom, ir.Type, Rise]]) -> None:
-        """Fill `head` with the least value of some functions, once all their arguments are known.
+        """Fill `head` with the minimum of the functions in `bounds`, once all have an argument.
 
         Each atom in `bounds` has its function's argument in the last column, as a value of `Any`.
         """
@@ -193,8 +193,8 @@ class Splice:
     def refuse_late(self, input: Name, passed: ir.Atom, late: ir.Literal | None) -> None:
         """Let rules read only the rows of an input that are in time.
 
-        A row is late if the atom `passed` has a match and `late` holds.  That literal may use the
-        variables `cells`.
+        A row is late if the atom `passed` has a match and `late` holds.  The literal `late` may
+        refer to the input's columns by the variables that `cells()` returns.
         """
         role, declared = input.role, self.flow.declared[input]
         row, timely = cells(declared), TIMELY + flat(input.name)
@@ -253,7 +253,8 @@ class Splice:
     def reclaim(self, table: Name, ways: Sequence[tuple[Wait, Path]]) -> None:
         """Delete each row of a table when all windows that it belongs to have been emitted.
 
-        Rows with the same last windows form a bucket.  So a new mark only looks at the buckets.
+        Rows form a bucket if the last window that needs them is the same.  So after a new mark, the
+        deleting rules scan the buckets instead of all rows.
         """
         role, declared = table.role, self.flow.declared[table]
         path, row, names = f"{PREFIX}table_{flat(table.name)}", cells(declared), choice_names()

@@ -1,9 +1,9 @@
 """Which columns follow the time of a stream, which rules wait, and which rows can go.
 
-A column is *timed* if each of its values is a non-decreasing function of a timed column in each
-stream row that helps to derive it, or to prevent it.  No rule on the way may delay a row, delete
-one, or read anything else that changes.  Then a bound on the times still to come is a bound on the
-values that can still change.
+Take any value of a column, and any stream row that helps to derive or to prevent that value.  The
+column is *timed* if the value is always a non-decreasing function of a timed column of that row.
+No rule on the way may delay a row, delete one, or read anything else that changes.  Then a bound on
+the times still to come is a bound on the values that can still change.
 
 Rows are held in *bases*: inputs, channels and tables.  Scratches only show the rows of bases.
 """
@@ -40,7 +40,7 @@ class Column(NamedTuple):
 
 
 class Path(NamedTuple):
-    """How a value depends on stored or arriving rows: only through `rise` of their `column`."""
+    """Says that a value depends on stored or arriving rows only through `rise(column)`."""
 
     column: Column
     rise: Rise
@@ -69,8 +69,8 @@ class Survey:
 
     `stream` has the collections of the stream, and `marked` the input columns with a watermark.
 
-    Rules may also read what is `settled`: it does not change while the stream runs.  Only the
-    columns in `allowed` may be timed, if it is given.
+    Rules may also read the `settled` collections, which do not change while the stream runs.  Only
+    the columns in `allowed` may be timed, if it is given.
     """
 
     def __init__(
@@ -101,7 +101,7 @@ class Survey:
 
     @cached_property
     def sinks(self) -> list[Unit]:
-        """The rules that store, send or finally hand out what they derive from stored rows."""
+        """The rules that read a stream's stored rows, and whose results cannot be taken back."""
         return [one for one in self.flow.rules if self.is_sink(one) and self._reads_stream(one)]
 
     def is_sink(self, one: Unit) -> bool:
@@ -190,7 +190,7 @@ class Survey:
         return not self.stream.isdisjoint(self.flow.reads(one))
 
     def _head_value(self, one: Unit, column: Column) -> ir.Expr:
-        """Return what a rule puts into a column, if that may be a time."""
+        """Return the expression that a rule puts into a column, if it may be a time."""
         value, declared = one.rule.args[column.place], self.flow.declared[column.of]
         own = declared.columns[column.place]
         if isinstance(value, ir.Aggregate) or self.flow.type_of(one, value) != own.type:
@@ -294,7 +294,7 @@ class Survey:
         return [one for one in readers if not is_view(one) and one not in windowed]
 
     def reclaimed(self, waits: Sequence[Wait]) -> dict[Name, list[tuple[Wait, Path]]]:
-        """Return the tables that only these waits need, each with its paths to their windows."""
+        """Map each table that only these `waits` read to the paths from it to their windows."""
         found: dict[Name, list[tuple[Wait, Path]]] = {}
         for wait in waits:
             for path in wait.paths:
@@ -305,7 +305,7 @@ class Survey:
 def _most_telling(reasons: list[Untimed]) -> Untimed | None:
     """Return the most informative reason.
 
-    Every column that is not a window gives a trivial reason.
+    Most reasons are trivial, because each column that is not a window gives one.
     """
     dullness = {NO_TIME: 2, MIXES: 1}
     return min(

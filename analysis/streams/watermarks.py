@@ -1,8 +1,8 @@
 """Inserts the marks, the frontiers and the waits for the watermarks of a deployment.
 
-A watermark is a bound on the times that an input will get.  Each function on the way from there
-turns it into a bound on the next timed column.  A channel's bound travels as a mark, and a waiting
-rule closes the windows below its own bound.
+A watermark is a bound on the times that an input will get.  Each rule that computes a new time
+turns this bound into a bound on the next timed column.  A channel's bound travels as a mark, and a
+waiting rule closes the windows below its own bound.
 """
 
 from __future__ import annotations
@@ -137,7 +137,7 @@ class _Watermarks:
         self._splice.least(role, head, [*bounds])
 
     def _refuse_late(self, column: Column) -> None:
-        """Remember the watermark of an input, and refuse the rows behind it."""
+        """Store the watermark of an input, and refuse the rows that are older than it."""
         splice, watermark, path = self._splice, self._marked[column], self._path(column)
         role, time = column.of.role, ir.Var("time")
         if not splice.has(role, f"{path}.passed"):
@@ -150,7 +150,7 @@ class _Watermarks:
         splice.refuse_late(column.of, atom(f"{path}.passed", WILD, time), late)
 
     def _given_at_once(self, column: Column, feeders: Sequence[Feeder]) -> ir.Atom | None:
-        """Return the atom with a new watermark, if its mark may leave in the same tick.
+        """Return the atom that holds a new watermark, if its mark may be sent in that tick.
 
         That needs two things: the producer sends each row in the tick of its input, and one
         watermark covers all these inputs.  The mark then shares a message with the rows.
