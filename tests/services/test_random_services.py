@@ -10,7 +10,7 @@ import pytest
 from bloomish import compile
 from bloomish.analysis.logic.solver import solve
 from bloomish.analysis.services.plan import plan_of
-from bloomish.analysis.services.prover import QUICK, Prover, Question
+from bloomish.analysis.services.prover import QUICK, PairQuestion, Prover
 from bloomish.ir.service import Written
 from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.simulation.world.fault_schedule import format_schedule
@@ -75,7 +75,7 @@ def test_keys_with_a_prefix():
 def test_the_translation_by_key_proves_the_same(number, kind):
     prover, compared = Prover(Written(service(number, kind).ir)), 0
     for asked in product(("stable", "commuting", "independent"), prover.calls, prover.calls):
-        machine, goal = prover.negation(question := Question(*asked))
+        machine, goal = prover.negation(question := PairQuestion(*asked))
         if (result := solve(machine.theory, goal, QUICK).result) != "unknown":
             is_proved = prover.is_proved_by_key(question)
             assert is_proved == (result == "unsat"), f"{question}\n{source(number, kind)}"
