@@ -10,9 +10,12 @@ import logging
 from collections.abc import Iterable
 from pathlib import Path
 
+import psutil
+
 from benchmarks.delays import delayed
 from benchmarks.row import Row, beside
 from benchmarks.services import Call, latency, replicas
+from benchmarks.turns import settled
 from bloomish import Acting, RemoteNode
 
 log = logging.getLogger(__name__)
@@ -67,6 +70,7 @@ async def _growth(sizes: tuple[int, int], calls: int) -> list[Row]:
             while rows < size:
                 await node.ask("fill", [*range(rows, rows + AT_ONCE)], timeout=60)
                 rows += AT_ONCE
+            await settled(*psutil.Process().children())  # the replicas still write the new rows
             for name, call in timed.items():
                 took.setdefault(name, []).append(await latency(call, calls))
             rows += calls
