@@ -422,7 +422,11 @@ class Prover:
         return self._by(claim, rest.reaches_all)
 
     def _below(self, claim: Claim) -> Proof:
-        """Try to prove BELOW: follow monotone rules back from a passing place, across nodes."""
+        """Try to prove the fact BELOW for a collection whose rows last only one tick.
+
+        Walk backwards from that collection through monotone rules, also to the senders of a
+        channel.  Each collection at which the walk stops needs a proof of FOLLOWS or of ENDS.
+        """
         (shared,), places = claim.about, [claim.place]
         inner: dict[Place, None] = {}
         following = set()

@@ -336,7 +336,8 @@ class Monotonicity:
         elif op in (">", ">=", "<", "<="):
             high, low = (left, right) if op[0] == ">" else (right, left)
             way = either(high.way, opposite(low.way))
-            # Among values of `Any`, a Decimal is greater than every int, yet compares by its value.
+            # Lattices of `Any` are excluded.  A merge ranks a Decimal above every int, but `>`
+            # compares the two as numbers.
             if own and other and all(one.name in ("Max", "Min") for one in (own, other)):
                 is_alike = _is_same(own, ir.Lattice(own.name, other.args))
                 lattice = TRUTH if is_alike and own.args != (ANY,) else None

@@ -292,6 +292,9 @@ def can_name_collection(name: str) -> bool:
 
 
 def can_name_path(name: str) -> bool:
-    """Return whether this is the path of an embedded collection, not a name with dots in it."""
+    """Return whether each part of `name` before a dot could be the name of a `use`.
+
+    For `inner.put`, that is true.  Any other name merely contains dots.
+    """
     *path, last = name.split(".")
     return bool(last) and all(map(can_name_collection, path))
