@@ -422,7 +422,7 @@ class Prover:
         return self._by(claim, rest.reaches_all)
 
     def _below(self, claim: Claim) -> Proof:
-        """Try to prove the fact BELOW for a collection whose rows last only one tick.
+        """Try to prove the fact BELOW for a collection whose rows may last only one tick.
 
         Walk backwards from that collection through monotone rules, also to the senders of a
         channel.  Each collection at which the walk stops needs a proof of FOLLOWS or of ENDS.
