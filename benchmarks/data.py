@@ -34,14 +34,14 @@ BLOOMISH = [sys.executable, "-m", "bloomish"]
 TABLE = "CREATE TABLE notes (id bigint PRIMARY KEY, name text, text text, made timestamptz)"
 PATIENCE, MB = 1800, 1e6
 TRICKLE = 180
-"""For so many seconds, a replica gets one row a second.  Its answers begin to expire after 120."""
+"""The seconds in which a replica gets one row a second.  Its answers expire after 120 seconds."""
 HASTY = [
     sys.executable,
     "-c",
     "from bloomish.runtime.node.step import upkeep; upkeep.ERASE_DELAY /= 10\n"
     "from bloomish.cli.main import main; main()",
 ]
-"""The command with a tenth of the usual delay of erasures, so that one would begin within 33 s."""
+"""`bloomish` with a tenth of the usual delay of erasures.  An erasure would begin within 33 s."""
 SECTOR = 512
 
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import logging
 import subprocess
-import sys
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -23,6 +22,7 @@ from typing import NamedTuple
 import psutil
 
 from benchmarks import postgres
+from benchmarks.data import BLOOMISH
 from benchmarks.embedded import free_ports
 from benchmarks.row import Row, at_most, beside
 from bloomish import RemoteNode, RequestFailed, connect
@@ -30,7 +30,6 @@ from bloomish.runtime.node.step.upkeep import TIDY_DELAY
 
 log = logging.getLogger(__name__)
 NAMES = ("hotel-0", "hotel-1", "hotel-2")
-BLOOMISH = [sys.executable, "-m", "bloomish"]
 AT_ONCE, PATIENCE = 10_000, 600.0
 ROWS_PER_SECOND = 70_000
 """The replicas write their new tables faster than that."""

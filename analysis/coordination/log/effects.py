@@ -37,7 +37,7 @@ class Root:
 def roots_of(after: Inference, log: str) -> Iterable[Root]:
     """Return the collections into which rules unpack the commands of a log.
 
-    Such a rule is `row(field(command, 1, int)) <= deliver(_, command)`.
+    For example, the rule `row(field(command, 1, int)) <= deliver(_, command)` makes `row` a root.
     """
     for unit in after.system.readers[log]:
         labels = [
