@@ -14,7 +14,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from bloomish.ir import Program, Span
 from bloomish.ir.service import SCANNING
@@ -170,18 +170,50 @@ class Received:
     sender: str = ""
 
 
+class Revealing(NamedTuple):
+    """Appends the hidden cells of `table` to each row.  `ir/hidden.py` describes hidden rows."""
+
+    collection: str
+    """The collection with the hidden rows."""
+    table: str
+    defaults: Row
+    """The cells of a row for which nothing is stored."""
+
+
+class Hiding(NamedTuple):
+    """Turns rows into hidden rows of `table`.  Their first `key` columns are the key."""
+
+    table: str
+    key: int
+    defaults: Row | None
+    """A row whose other columns have exactly these values is left out."""
+    block: int
+    """How many hidden rows, in value order, get the same block number."""
+
+
 @dataclass(frozen=True, slots=True)
 class Held:
     """Refers to the rows that `collection` has in another evaluator at its next tick.
 
-    For each column, `places` gives the column of that collection that fills it.  Where it gives
-    None, the value comes from `constants`.
+    `revealing` is applied first.  Without a `collection`, it yields all rows of a hidden table.
+    For each column, `places` then gives the column that fills it.  Where it gives None, the value
+    comes from `constants`.  `hiding` is applied last.
     """
 
     evaluator: Evaluator
     collection: str
     places: Sequence[int | None]
     constants: Row
+    revealing: Revealing | None = None
+    hiding: Hiding | None = None
+
+
+def parts_of(rows: Iterable[Row]) -> list[tuple[Iterable[Row], Held | None]]:
+    """Split the rows of a table into their `parts`, each with where it is `held`.
+
+    Rows may lack both attributes.
+    """
+    return [(one, getattr(one, "held", None)) for one in getattr(rows, "parts", [rows])]
 
 
 class Evaluator(Protocol):
@@ -260,7 +292,10 @@ class Evaluator(Protocol):
         """Leave `Tick.durable` empty from now on, because nobody stores it."""
 
     def keep_only(self, collections: Set[str]) -> None:
-        """Free the rows of all other collections.  No tick may follow."""
+        """Free the rows of all other collections.  No tick may follow.
+
+        From now on, the kept tables have the rows with which their next tick would begin.
+        """
 
     def save_memory(self, thrift: int, at_once: bool) -> None:
         """From now on, free unused values at `2 ** -thrift` times the size of the used values.
@@ -308,6 +343,6 @@ class Evaluator(Protocol):
     def load(self, tables: Mapping[str, Iterable[Row]]) -> None:
         """Load durable tables as they were committed.  Call this before the first tick.
 
-        The facts of these tables are then not inserted again.  If rows have an attribute `held`,
-        the evaluator may take them from there: see `Held`.
+        The facts of these tables are then not inserted again.  The evaluator may take rows from the
+        memory of another one: see `parts_of`.
         """

@@ -23,6 +23,7 @@ from bloomish.runtime.evaluate.evaluator import (
     Series,
     Tick,
     TickFailed,
+    parts_of,
 )
 from bloomish.runtime.evaluate.native_selections import NativeSelections
 from bloomish.runtime.evaluate.plan.data import Plan
@@ -180,15 +181,15 @@ class NativeEvaluator:
             schema = self._schemas.get(name)
             if schema is None or not schema.collection.durable:
                 raise RowRefused(f"{name} is not a durable table of this program")
-        held = {
-            name: (one.evaluator.engine, one.collection, one.places, [one.constants])
-            for name, rows in tables.items()
-            if (one := getattr(rows, "held", None)) and isinstance(one.evaluator, NativeEvaluator)
-        }
         try:
-            self.engine.load({n: tables[n] for n in tables if n not in held}, self._converted)
-            for name, source in held.items():
-                self.engine.take_over(name, *source)
+            self.engine.load({}, self._converted)  # even without rows, no facts are inserted again
+            for name, rows in tables.items():
+                for part, held in parts_of(rows):
+                    if held and isinstance(other := held.evaluator, NativeEvaluator):
+                        shape = (held.places, held.constants, held.revealing, held.hiding)
+                        self.engine.take_over(name, other.engine, held.collection, *shape)
+                    else:
+                        self.engine.load({name: part}, self._converted)
         except (Misfit, ValueError) as error:
             raise RowRefused(str(error)) from None
 

@@ -5,8 +5,9 @@ affected table first gets back its hidden columns.  It then gets the columns of 
 the columns that this version lacks are hidden again.  `serving/core/hidden.py` keeps the hidden
 data until a version declares it.
 
-Only cells that differ from their defaults are kept, and the engine finds these cells.  So the time
-of a rollback depends on the rows that the later version has written, and not on all rows.
+Only cells that differ from their defaults are kept.  At a switch, calls do not wait for the Python
+code here.  The new engine derives the same rows from the memory of the old one (`handover.rs`), and
+the Python code runs later, when the store writes its tables.
 """
 
 from __future__ import annotations
@@ -22,9 +23,16 @@ from bloomish.ir.migrations import new_migrations, stored_name
 from bloomish.ir.order import order_key
 from bloomish.ir.service import Written
 from bloomish.lattices.values import Values
-from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.evaluator import Held, Hiding, Revealing, Row
 from bloomish.runtime.evaluate.selection import Comparison, in_order
-from bloomish.runtime.store.lazy_rows import rearranged, selected
+from bloomish.runtime.store.lazy_rows import (
+    Joined,
+    LazyRows,
+    held_rows,
+    rearranged,
+    selected,
+    steps_of,
+)
 from bloomish.runtime.store.migrations import Tables
 from bloomish.runtime.store.shapes import (
     UpgradeRefused,
@@ -42,8 +50,6 @@ from bloomish.runtime.store.tables import row_key
 
 BLOCK = 20_000
 """How many hidden rows one command drops."""
-Cells = Sequence[tuple[Any, Any]]
-"""Keys, each with the hidden cells of its rows."""
 
 
 @dataclass(frozen=True)
@@ -191,36 +197,30 @@ def with_hidden(
     shapes = {one.name: one for one in old.collections if one.name not in gone}
     result = {name: rows for name, rows in tables.items() if name not in gone}
     left = {name: one for name, one in parts.items() if one.is_table and name not in gone}
-    cells: dict[str, Cells] = {}
+    hidden: dict[str, Iterable[Row]] = {}
     for move in moves:
         rows, target = tables.get(move.name, ()), move.target
         if target and move.part and _keeps_part(move, target, service.key_size(target.name)):
             left[target.name] = move.part
             move = replace(move, part=None)
         elif move.part:
-            rows = _revealed(move, move.part, rows, _cells_of(tables, move.name))
+            rows = _revealed(move, move.part, rows, tables[HIDDEN_ROWS])
         if target is None:
             shape = replace(old_table := user_tables(old)[move.name], columns=move.columns)
             size = sum(one.key for one in old_table.columns) or len(shape.columns)
             left[move.name] = HiddenPart(shape, is_table=True)
-            cells[move.name] = [(row[:size], (row[size:],)) for row in in_order(selected(rows))]
+            hidden[move.name] = _hidden(move.name, rows, size, ())
             continue
         hiding = tuple(_in_form(move.columns[at], old_values) for at in move.leaving)
         shapes[target.name], rows = target, _converted(move, target, rows, values)
         if hiding:
             left[target.name] = HiddenPart(replace(target, columns=hiding), is_table=False)
-            rows, cells[target.name] = _split(target, service.key_size(target.name), hiding, rows)
+            rows, hidden[target.name] = _split(target, service.key_size(target.name), hiding, rows)
         result[target.name] = rows
     result[HIDDEN_SHAPES] = [(name, one.text) for name, one in left.items()]
-    if cells or left.keys() != hidden_parts(tables).keys():
-        result[HIDDEN_ROWS] = [
-            *(row for name in left.keys() - cells for row in _rows_of(tables, name)),
-            *(
-                (name, key, hidden, number // BLOCK)
-                for name, some in cells.items()
-                for number, (key, hidden) in enumerate(some)
-            ),
-        ]
+    if hidden or left.keys() != hidden_parts(tables).keys():
+        staying = [_rows_of(tables, name) for name in left.keys() - hidden]
+        result[HIDDEN_ROWS] = Joined([*staying, *hidden.values()])
     return replace(old, collections=tuple(shapes.values())), result
 
 
@@ -241,25 +241,38 @@ def _rows_of(tables: Tables, name: str) -> list[Row]:
     return selected(tables[HIDDEN_ROWS], [Comparison(0, "==", name)])
 
 
-def _cells_of(tables: Tables, name: str) -> Cells:
-    return [(key, cells) for _, key, cells, _ in _rows_of(tables, name)]
-
-
 def _in_form(column: ir.Column, values: Values) -> ir.Column:
     return replace(column, default=(values.lift(column.default[0], column.type),))
 
 
-def _revealed(move: _Move, part: HiddenPart, rows: Iterable[Row], cells: Cells) -> Iterable[Row]:
-    """Return the rows of a table with its hidden columns."""
-    if move.stored is None:
-        return [(*key, *some) for key, variants in cells for some in variants]
-    defaults, width = tuple(one.default[0] for one in part.shape.columns), len(move.visible)
-    if not cells:
-        places = [*range(width), *[None] * len(defaults)]
-        return rearranged(rows, places, (*[None] * width, *defaults))
-    key_of = row_key(move.stored)
-    find, usual = {key_of(key): variants for key, variants in cells}.get, (defaults,)
-    return [row + some for row in selected(rows) for some in find(key_of(row), usual)]
+def _revealed(
+    move: _Move, part: HiddenPart, rows: Iterable[Row], hidden: Iterable[Row]
+) -> Iterable[Row]:
+    """Return the rows of a table with its hidden columns.  `hidden` has those of all tables."""
+    stored, name = move.stored, move.name
+    defaults = tuple(one.default[0] for one in part.shape.columns) if stored else ()
+    if stored and not selected(hidden, [Comparison(0, "==", name)], limit=1):
+        places = [*range(len(stored.columns)), *[None] * len(defaults)]
+        return rearranged(rows, places, (*[None] * len(stored.columns), *defaults))
+
+    def steps() -> Iterator[list[Row]]:
+        cells: list[Any] = [row for row in hidden if row[0] == name]
+        if stored is None:
+            yield [(*key, *some) for _, key, variants, _ in cells for some in variants]
+            return
+        key_of = row_key(stored)
+        find, usual = {key_of(key): variants for _, key, variants, _ in cells}.get, (defaults,)
+        for step in steps_of(rows):
+            yield [row + some for row in step for some in find(key_of(row), usual)]
+
+    # The engine needs both tables unchanged, and in one evaluator.
+    source, visible = (one.held if isinstance(one, LazyRows) else None for one in (hidden, rows))
+    if not source or (stored and not (visible and visible.evaluator is source.evaluator)):
+        return LazyRows(steps)
+    collection, size = visible.collection if visible else "", len(move.columns)
+    revealing = Revealing(source.collection, name, defaults)
+    held = Held(source.evaluator, collection, range(size), (None,) * size, revealing)
+    return LazyRows(steps, held=held)
 
 
 def _converted(
@@ -283,8 +296,8 @@ def _converted(
 
 def _split(
     table: ir.Collection, size: int, hiding: Sequence[ir.Column], rows: Iterable[Row]
-) -> tuple[Iterable[Row], Cells]:
-    """Return the rows without the columns to hide, and the hidden cells that are not defaults."""
+) -> tuple[Iterable[Row], Iterable[Row]]:
+    """Return the rows without the columns to hide, and the hidden rows for these columns."""
     width, defaults = len(table.columns), tuple(one.default[0] for one in hiding)
     if size == width and not any(one.key for one in table.columns):
         # If the table has no key, rows that differ only in hidden columns merge into one row while
@@ -296,12 +309,34 @@ def _split(
             visible.append(first[:width])
             if others or order_key(first[width:]) != order_key(defaults):
                 cells.append((first[:width], tuple(row[width:] for row in (first, *others))))
-        return visible, cells
-    tests = [Comparison(place, "==", one) for place, one in enumerate(defaults, width)]
-    differing = [
-        row
-        for first, test in enumerate(tests)
-        for row in selected(rows, [*tests[:first], test._replace(op="!=")])
-    ]
-    cells = [(row[:size], (row[width:],)) for row in in_order(differing)]
-    return rearranged(rows, range(width), (None,) * width), cells
+        return visible, _numbered(table.name, cells)
+    places = [*range(size), *range(width, width + len(hiding))]
+    keyed = rearranged(rows, places, (None,) * len(places))
+    hidden = _hidden(table.name, keyed, size, hiding)
+    return rearranged(rows, range(width), (None,) * width), hidden
+
+
+def _hidden(name: str, rows: Iterable[Row], size: int, columns: Sequence[ir.Column]) -> LazyRows:
+    """Return the hidden rows for rows that have a key of `size` columns, and then the cells.
+
+    A row is left out if its cells are the defaults of `columns`.  Without `columns`, the whole
+    table is hidden, and each row is kept.
+    """
+    defaults = tuple(one.default[0] for one in columns) if columns else None
+
+    def steps() -> Iterator[list[Row]]:
+        kept = rows
+        if defaults:
+            keys = tuple(replace(one, key=True) for one in columns)
+            exactly = row_key(ir.Collection(name, "table", keys))
+            usual = exactly(defaults)
+            kept = (row for row in rows if exactly(row[size:]) != usual)
+        yield _numbered(name, ((row[:size], (row[size:],)) for row in in_order([*kept])))
+
+    held = held_rows(rows)
+    return LazyRows(steps, held=held and replace(held, hiding=Hiding(name, size, defaults, BLOCK)))
+
+
+def _numbered(name: str, cells: Iterable[tuple[Row, Row]]) -> list[Row]:
+    """Return a hidden row for each key with the hidden cells of its rows."""
+    return [(name, key, some, number // BLOCK) for number, (key, some) in enumerate(cells)]

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain, repeat
+from itertools import chain, islice, repeat
 from operator import itemgetter
 from sys import maxsize
 
 from bloomish import ir
-from bloomish.runtime.evaluate.evaluator import Evaluator, Held, Row
+from bloomish.runtime.evaluate.evaluator import Evaluator, Held, Row, parts_of
+from bloomish.runtime.evaluate.garbage import collector_paused
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 
 
@@ -21,6 +22,8 @@ class LazyRows:
     stored_as: str = ""
     """The name of the store's table that holds exactly these rows, or ""."""
     held: Held | None = None
+    """Where an evaluator has the same rows.  It frees them when the next evaluator has begun, and
+    the store writes its tables later.  So `steps` must not read from there."""
 
     @staticmethod
     def of(evaluator: Evaluator, table: ir.Collection) -> LazyRows:
@@ -58,8 +61,7 @@ class Rearranged:
         return held and replace(held, places=self.places, constants=self.constants)
 
     def __iter__(self) -> Iterator[Row]:
-        steps = self.rows.steps() if isinstance(self.rows, LazyRows) else [list(self.rows)]
-        return chain.from_iterable(map(self._step, steps))
+        return chain.from_iterable(map(self._step, steps_of(self.rows)))
 
     def _step(self, rows: list[Row]) -> Iterator[Row]:
         columns = (
@@ -67,6 +69,49 @@ class Rearranged:
             for place, constant in zip(self.places, self.constants, strict=True)
         )
         return zip(*columns, strict=True)
+
+
+@dataclass(frozen=True, eq=False)
+class Joined:
+    """The rows of a table, in parts that come from different places."""
+
+    parts: Sequence[Iterable[Row]]
+
+    def __iter__(self) -> Iterator[Row]:
+        return chain.from_iterable(self.parts)
+
+
+def steps_of(rows: Iterable[Row]) -> Iterable[list[Row]]:
+    """Return some rows as lists.  Lazy rows come in short lists."""
+    if isinstance(rows, Rearranged):
+        return ([*replace(rows, rows=step)] for step in steps_of(rows.rows))
+    return rows.steps() if isinstance(rows, LazyRows) else [list(rows)]
+
+
+def held_rows(rows: Iterable[Row]) -> Held | None:
+    """Return where an evaluator holds these rows in memory, if one does."""
+    return rows.held if isinstance(rows, (LazyRows, Rearranged)) else None
+
+
+def from_memory(
+    evaluator: Evaluator,
+    shapes: Mapping[str, ir.Collection],
+    convert: Callable[[Mapping[str, Iterable[Row]]], Mapping[str, Iterable[Row]]],
+    stored: Mapping[str, LazyRows],
+) -> Mapping[str, Iterable[Row]]:
+    """Convert the tables of a store.  Those in `shapes` are read from `evaluator` if possible.
+
+    The evaluator frees all rows that the result does not need, and takes no more ticks.
+    """
+    evaluator.keep_only({*shapes})
+    held = {name: stored[name].also_in(evaluator, one) for name, one in shapes.items()}
+    with collector_paused():
+        tables = convert({**stored, **held})
+    found = (one for rows in tables.values() for _, one in parts_of(rows))
+    sources = [one for one in found if one and one.evaluator is evaluator]
+    hidden = {one.revealing.collection for one in sources if one.revealing}
+    evaluator.keep_only(hidden | {one.collection for one in sources if one.collection})
+    return tables
 
 
 def rearranged(rows: Iterable[Row], places: Sequence[int | None], constants: Row) -> Rearranged:
@@ -80,20 +125,22 @@ def rearranged(rows: Iterable[Row], places: Sequence[int | None], constants: Row
     return Rearranged(rows.rows, [place for place, _ in cells], tuple(one for _, one in cells))
 
 
-def selected(rows: Iterable[Row], tests: Sequence[Comparison] = ()) -> list[Row]:
-    """Return the rows that pass some tests.
+def selected(
+    rows: Iterable[Row], tests: Sequence[Comparison] = (), limit: int | None = None
+) -> list[Row]:
+    """Return the rows that pass some tests, or any `limit` of them.
 
-    If an evaluator holds the rows, it must not change them any more.
+    If an evaluator holds the rows, it must still have them, and must not change them any more.
     """
-    held = rows.held if isinstance(rows, (LazyRows, Rearranged)) else None
-    if held is None:
-        return [row for row in rows if all(test.holds(row) for test in tests)] if tests else [*rows]
+    held = held_rows(rows)
+    if held is None or held.revealing or held.hiding:
+        passing = (row for row in rows if all(test.holds(row) for test in tests))
+        return [*islice(passing if tests else rows, limit)]
     places = [held.places[test.column] for test in tests]
     pairs = [*zip(tests, places, strict=True)]
     if not all(test.holds(held.constants) for test, place in pairs if place is None):
         return []
     stored = tuple(test._replace(column=place) for test, place in pairs if place is not None)
-    found = LazyRows(
-        lambda: held.evaluator.select([Selection(held.collection, stored)], maxsize)[0]
-    )
+    wanted = [Selection(held.collection, stored, limit)]
+    found = LazyRows(lambda: held.evaluator.select(wanted, maxsize)[0])
     return [*Rearranged(found, held.places, held.constants)]

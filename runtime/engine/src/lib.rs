@@ -76,6 +76,7 @@ mod maintenance {
     pub mod agenda;
     pub mod aggregate;
     pub mod engine;
+    pub mod handover;
     pub mod maintain;
     pub mod selectors;
     pub mod snapshot;

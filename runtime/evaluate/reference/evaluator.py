@@ -306,8 +306,9 @@ class ReferenceEvaluator:
         self._tells = False
 
     def keep_only(self, collections: Set[str]) -> None:
-        for name in self._state.contents.keys() - collections:
-            del self._state.contents[name]
+        known = {**self._state.contents, **self._state.tables}
+        kept = {name: rows for name, rows in known.items() if name in collections}
+        self._state = replace(self._state, tables={}, contents=kept)
 
     def save_memory(self, thrift: int, at_once: bool) -> None:
         pass  # Python frees each value at once

@@ -15,7 +15,7 @@ import logging
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any, cast
 
@@ -29,7 +29,6 @@ from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.programs.log.restoring import has_state
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
-from bloomish.runtime.evaluate.garbage import collector_paused
 from bloomish.runtime.node.replica.digests import PREFIX, code_digest, digest, known_digests
 from bloomish.runtime.node.replica.kept_code import keep_code, kept_modules
 from bloomish.runtime.node.replica.membership import log_prefixes, membership_inputs
@@ -37,7 +36,7 @@ from bloomish.runtime.node.replica.token_digests import OUR_FUNCTIONS, had_diges
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.database import NEXT, PROGRAM, RELEASE
 from bloomish.runtime.store.errors import store_error
-from bloomish.runtime.store.lazy_rows import LazyRows
+from bloomish.runtime.store.lazy_rows import from_memory
 from bloomish.runtime.store.migrations import Tables, at_switch, migrated
 from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
 from bloomish.runtime.store.store import Store
@@ -293,17 +292,9 @@ def switch_store(
     evaluator frees the rows that are no longer needed.
     """
     convert = converter(old, newest.program, newest.values, migrate, store.path)
-
-    def from_memory(stored: Mapping[str, LazyRows]) -> Tables:
-        held = {n: stored[n].also_in(evaluator, one) for n, one in durable_tables(old).items()}
-        with collector_paused():
-            tables = convert({**stored, **held})
-        sources = filter(None, (getattr(rows, "held", None) for rows in tables.values()))
-        evaluator.keep_only({one.collection for one in sources if one.evaluator is evaluator})
-        return tables
-
+    held = partial(from_memory, evaluator, durable_tables(old), convert)
     notes = {OFFERED: json.dumps({newest.name: newest.text})}
-    store.rewrite(newest.program, newest.values, TABLES, from_memory, notes, later=True)
+    store.rewrite(newest.program, newest.values, TABLES, held, notes, later=True)
 
 
 def saved_version(path: Path, program: ir.Program, newest: Version) -> Version:

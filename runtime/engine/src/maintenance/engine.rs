@@ -564,6 +564,8 @@ impl Engine {
     }
 
     /// Free the rows of all relations except `kept`, and the buffers of ticks. No tick may follow.
+    ///
+    /// The kept tables get their pending changes, so that a selection finds what was committed.
     pub fn keep_only(&mut self, kept: &[usize]) {
         for (place, relation) in self.relations.iter_mut().enumerate() {
             if !kept.contains(&place) {
@@ -571,6 +573,18 @@ impl Engine {
             }
         }
         self.work.buffers.clear();
+        let tables = self.plan.tables.iter().zip(&mut self.pending);
+        for (table, change) in tables.filter(|(table, _)| kept.contains(&table.relation)) {
+            let (relation, change) = (&mut self.relations[table.relation], std::mem::take(change));
+            for row in change.out.chunks_exact(relation.arity) {
+                if let Some(id) = relation.find_exact(row) {
+                    relation.remove(id);
+                }
+            }
+            let refused = relation.insert_all(&change.new, 0, TABLE);
+            debug_assert!(refused.is_empty(), "the last tick has checked the keys");
+            relation.commit();
+        }
     }
 
     /// Free some of the values that nothing refers to.

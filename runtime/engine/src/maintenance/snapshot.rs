@@ -5,12 +5,10 @@
 
 use crate::maintenance::engine::Engine;
 use crate::maintenance::state::{Change, Snapshot};
-use crate::plan::program::TABLE;
-use crate::relations::lanes::LANES;
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
-use crate::values::word::{handle_of, mix, Mixer, Value, Word};
-use hashbrown::{HashMap, HashSet};
+use crate::values::word::{mix, Mixer, Value, Word};
+use hashbrown::HashMap;
 use std::sync::Arc;
 
 impl Engine {
@@ -92,52 +90,6 @@ impl Engine {
         self.round = snapshot.round;
         self.loaded = snapshot.loaded;
         self.take_stock();
-    }
-
-    /// Fill a table with the rows that a relation of another engine has at its next tick.
-    ///
-    /// For each column of the table, `places` gives the column of the source row that fills it.
-    /// Where it gives `None`, the value comes from `row`. Return false if two rows have the same
-    /// key.
-    pub fn take_over(
-        &mut self,
-        table: usize,
-        from: &Engine,
-        source: usize,
-        places: &[Option<usize>],
-        mut row: Vec<Word>,
-    ) -> bool {
-        let (relation, nothing) = (&from.relations[source], Change::default());
-        let planned = from.plan.tables.iter().position(|one| one.relation == source);
-        let change = planned.map_or(&nothing, |at| &from.pending[at]);
-        let arity = relation.arity.max(1);
-        let leaving = change.out.chunks_exact(arity).filter_map(|row| relation.find_exact(row));
-        let leaving: HashSet<u32, Mixer> = leaving.collect();
-        let staying = relation.ids().filter(|id| !leaving.contains(id)).map(|id| relation.row(id));
-        let mut rows = staying.chain(change.new.chunks_exact(arity)).peekable();
-        let (mut known, mut words) = (HashMap::default(), Vec::new());
-        let into = &mut self.relations[table];
-        into.reserve(relation.live());
-        while rows.peek().is_some() {
-            words.clear();
-            for old in rows.by_ref().take(LANES) {
-                for (word, &place) in row.iter_mut().zip(places) {
-                    *word = match place.map(|place| old[place]) {
-                        None => *word,
-                        Some(value) if handle_of(value).is_none() => value,
-                        Some(value) => {
-                            translate(&from.interner, &mut self.interner, &mut known, value)
-                        }
-                    };
-                }
-                words.extend_from_slice(&row);
-            }
-            if !into.insert_all(&words, 0, TABLE).is_empty() {
-                return false;
-            }
-        }
-        into.commit();
-        true
     }
 
     pub fn mark_snapshots(&mut self) {
@@ -247,7 +199,8 @@ impl Digest {
     }
 }
 
-fn translate(
+/// Return the word in `into` for a word of `from`. `known` caches the results.
+pub fn translate(
     from: &Interner,
     into: &mut Interner,
     known: &mut HashMap<Word, Word, Mixer>,

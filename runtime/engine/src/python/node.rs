@@ -6,12 +6,13 @@
 use crate::execution::env::Externals;
 use crate::execution::exec::Fail;
 use crate::execution::gil::Gil;
-use crate::execution::limits::unbuilt_indexes;
-use crate::execution::limits::Limits;
+use crate::execution::limits::{unbuilt_indexes, Limits};
 use crate::maintenance::engine::{fault, Engine, Series};
+use crate::maintenance::handover::{Held, Hiding, Revealing};
 use crate::maintenance::state::{recycle, Outcome, Shown, Snapshot};
 use crate::node::frames::{take_frame, Post, USUAL};
 use crate::plan::program::TABLE;
+use crate::python::plain::Any;
 use crate::python::plan::ReadPlan;
 use crate::python::questions::Taker;
 use crate::relations::lanes::LANES;
@@ -293,6 +294,14 @@ impl Node {
             all[place].extend(words_of(&mut self.engine.interner, &rows, arity)?);
         }
         Ok(all)
+    }
+
+    fn word(&mut self, value: &Any<'_>) -> PyResult<Word> {
+        from_python(&mut self.engine.interner, value).map_err(PyValueError::new_err)
+    }
+
+    fn words(&mut self, row: &Any<'_>) -> PyResult<Vec<Word>> {
+        row.try_iter()?.map(|value| self.word(&value?)).collect()
     }
 
     fn sorted(&self, relation: &Relation, mut ids: Vec<u32>) -> Vec<u32> {
@@ -706,25 +715,44 @@ impl Node {
                     return Err(PyValueError::new_err(format!("two rows of {name} have one key")));
                 }
             }
-            self.engine.relations[place].commit();
+            self.engine.finish_loading(place, &[]);
         }
         self.engine.loaded = true;
         Ok(())
     }
 
-    /// Load a table from a collection of another node: see `Engine::take_over`.
+    /// Load rows that another node holds. The arguments after `other` are the fields of `Held`.
+    #[allow(clippy::too_many_arguments)]
     fn take_over(
         &mut self,
         table: &str,
-        other: PyRef<'_, Node>,
+        mut other: PyRefMut<'_, Node>,
         collection: &str,
         places: Vec<Option<usize>>,
-        constants: &Bound<'_, PyAny>,
+        constants: Any<'_>,
+        revealing: Option<(String, Any<'_>, Any<'_>)>,
+        hiding: Option<(Any<'_>, usize, Option<Any<'_>>, usize)>,
     ) -> PyResult<()> {
-        let (place, source) = (self.relation(table)?, other.relation(collection)?);
-        let arity = self.engine.relations[place].arity;
-        let row = words_of(&mut self.engine.interner, constants, arity)?;
-        match self.engine.take_over(place, &other.engine, source, &places, row) {
+        let place = self.relation(table)?;
+        let source = (!collection.is_empty()).then(|| other.relation(collection)).transpose()?;
+        let revealing = match revealing {
+            None => None,
+            Some((hidden, name, defaults)) => Some(Revealing {
+                relation: other.relation(&hidden)?,
+                name: other.word(&name)?,
+                defaults: other.words(&defaults)?,
+            }),
+        };
+        let held = Held { source, revealing, places, constants: other.words(&constants)? };
+        let fits = match hiding {
+            None => self.engine.take_over(place, &other.engine, &held),
+            Some((name, key, defaults, block)) => {
+                let defaults = defaults.map(|row| other.words(&row)).transpose()?;
+                let how = Hiding { name: other.word(&name)?, key, defaults, block };
+                self.engine.take_hidden(place, &other.engine, &held, &how)
+            }
+        };
+        match fits {
             true => Ok(()),
             false => Err(PyValueError::new_err(format!("two rows of {table} have one key"))),
         }

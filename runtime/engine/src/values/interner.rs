@@ -479,6 +479,13 @@ impl Interner {
         }
     }
 
+    /// Count the values that were added since the last sweep as kept, with `words` words of rows.
+    ///
+    /// Values that were just loaded are all in use, so a sweep would read all rows and free nothing.
+    pub fn keep_fresh(&mut self, words: usize) {
+        self.kept += std::mem::take(&mut self.fresh) + words / WORDS_PER_VALUE;
+    }
+
     pub fn wants_sweep(&self) -> bool {
         self.marks.is_empty() && self.room() == 0
     }

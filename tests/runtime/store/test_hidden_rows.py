@@ -1,0 +1,164 @@
+"""A replica hides and restores the same rows, whether it takes them from memory or from its disk.
+
+A generated service has optional columns and tables.  It goes back and forth between versions that
+have some of them.  In the end, the version with all of them must have the first rows again.
+"""
+
+from collections import Counter
+from dataclasses import replace
+from datetime import UTC, datetime
+from decimal import Decimal
+from functools import partial
+from random import Random
+
+import pytest
+
+from bloomish import ir
+from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES
+from bloomish.ir.migrations import PAST, rules_mark
+from bloomish.ir.order import order_key
+from bloomish.lattices.values import Values
+from bloomish.runtime.evaluate.evaluator import parts_of
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.store import hidden
+from bloomish.runtime.store.lazy_rows import LazyRows, from_memory
+from bloomish.runtime.store.shapes import durable_tables
+from bloomish.runtime.store.upgrade import upgraded
+from tests.services.test_upgraded_calls import as_stored
+
+HEAD = """
+from datetime import datetime
+from decimal import Decimal
+from bloomish import *
+class Shop(Service):
+"""
+TYPES = {  # the first value is the default
+    "int": ("0", [0, 1, -7, 2**62]),
+    "str": ('"nothing at all"', ["nothing at all", "", "a", "a text that is interned"]),
+    "float": ("1", [1.0, 0.1, -2.5]),
+    "bool": ("False", [False, True]),
+    "Decimal": ("Decimal(1)", [Decimal(1), Decimal("1.5"), Decimal("1e-20")]),
+    "datetime | None": ("None", [None, datetime(2026, 1, 2, tzinfo=UTC)]),
+    "list[str]": ("[]", [(), ("x",), ("a text that is interned", "y")]),
+    "Any": ("1", [1, True, 1.0, None, "1", (1, (2,)), frozenset({1, "x"}), b"1"]),
+}
+KEYS = ("int", "str", "Decimal", "Any")
+OWN = tuple(
+    ir.Collection(name, "table", tuple(ir.Column(*one) for one in columns), True)
+    for name, columns in {
+        HIDDEN_SHAPES: [("table", ir.Plain("str"), True), ("text", ir.Plain("str"))],
+        HIDDEN_ROWS: [
+            ("table", ir.Plain("str"), True),
+            ("key", ir.Plain("Any"), True),
+            ("cells", ir.Plain("Any")),
+            ("block", ir.Plain("int")),
+        ],
+    }.items()
+)
+VALUES = Values(())
+
+
+class Shop:
+    """Three tables.  Each of the `additions` is a column, or the name of a whole table."""
+
+    def __init__(self, chance, folder):
+        self.folder, self.tables, self.rows, self.additions = folder, {}, {}, ["t1", "t2"]
+        for name in ("t0", "t1", "t2"):
+            size = chance.randint(0, 2)
+            kinds = [*chance.choices(KEYS, k=size), *chance.choices([*TYPES], k=4)]
+            columns = {f"{name}_{place}": kind for place, kind in enumerate(kinds)}
+            self.tables[name] = size, columns
+            self.additions += chance.sample([*columns][max(size, 1) :], chance.randint(0, 3))
+            rows = (
+                tuple(chance.choice(TYPES[kind][1][: chance.choice((1, 9, 9))]) for kind in kinds)
+                for _ in range(chance.choice((0, 5, 40)))
+            )
+            self.rows[name] = [*{order_key(row[: size or None]): row for row in rows}.values()]
+
+    def version(self, lacking):
+        def declared(column, kind, is_key):
+            if column in self.additions:
+                return f"{column}=Default({kind}, {TYPES[kind][0]})"
+            return f"{column}=Key({kind})" if is_key else f"{column}={kind}"
+
+        lines = []
+        for name, (size, columns) in self.tables.items():
+            parts = (
+                declared(column, kind, place < size)
+                for place, (column, kind) in enumerate(columns.items())
+                if column not in lacking
+            )
+            lines += [f"    {name} = table({', '.join(parts)})\n"] * (name not in lacking)
+        file = self.folder / f"shop_{len([*self.folder.glob('*.py')])}.py"
+        program = as_stored(HEAD + "".join(lines), file)
+        return replace(program, collections=(*program.collections, *OWN))
+
+
+def evaluator_of(program, which):
+    """Return an evaluator for the tables of a version.  `new.NAME` inserts at the next tick."""
+    tables, inputs, rules = durable_tables(program).values(), [], []
+    for one in tables:
+        inputs.append(replace(one, name=f"new.{one.name}", kind="input", durable=False))
+        row = tuple(ir.Var(f"v{place}") for place in range(len(one.columns)))
+        rules.append(ir.Rule(one.name, one.name, row, "<+", (ir.Atom(inputs[-1].name, row),)))
+    return make_evaluator(ir.Program("shop", (*tables, *inputs), tuple(rules)), which=which)
+
+
+def exactly(tables):
+    return {name: sorted(map(order_key, rows)) for name, rows in tables.items() if name != PAST}
+
+
+def switched(old, new, tables, which, chance, happened):
+    """Switch from the memory of an evaluator.  Return what the next one has, and what is stored."""
+    running, following = evaluator_of(old, which), evaluator_of(new, which)
+    empty = running.snapshot()
+    mixed = {name: chance.sample(tables[name], len(tables[name])) for name in durable_tables(old)}
+    running.load({name: rows[2:] for name, rows in mixed.items()})
+    for name, rows in mixed.items():
+        running.insert(f"new.{name}", rows[:2])
+    running.tick()  # two rows of each table are committed, but not yet in the table
+    stored = {name: LazyRows(partial(list, [rows])) for name, rows in tables.items()}
+    convert = partial(upgraded, old, new, values=VALUES, path=None)
+    rows = from_memory(running, durable_tables(old), convert, stored)
+    for held in (held for some in rows.values() for _, held in parts_of(some) if held):
+        happened[bool(held.collection), bool(held.revealing), bool(held.hiding)] += 1
+    following.load({name: rows[name] for name in durable_tables(new)})
+    following.tick()
+    running.restore(empty)  # as a node does, before the store writes its tables
+    return {name: following.contents(name) for name in durable_tables(new)}, rows
+
+
+def play(seed, folder, happened):
+    chance = Random(seed)
+    shop, lacking = Shop(chance, folder), set()
+    old, tables = shop.version(lacking), {**shop.rows, HIDDEN_SHAPES: [], HIDDEN_ROWS: []}
+    for step in ("back", *chance.choices(("back", "forth"), k=3), "all"):
+        some = set(chance.sample(shop.additions, chance.randint(1, len(shop.additions))))
+        lacking = {"back": lacking | some, "forth": lacking - some, "all": set()}[step]
+        new = shop.version(lacking)
+        tables[PAST] = [(rules_mark(new),)]
+        from_disk = {n: [*rows] for n, rows in upgraded(old, new, tables, VALUES, None).items()}
+        for which in ("auto", "reference"):
+            in_memory, to_store = switched(old, new, tables, which, chance, happened)
+            assert exactly(in_memory) == exactly(to_store) == exactly(from_disk), (seed, which)
+        old, tables = new, from_disk
+    assert exactly(tables) == exactly({**shop.rows, HIDDEN_SHAPES: [], HIDDEN_ROWS: []}), seed
+
+
+@pytest.fixture(autouse=True)
+def small_blocks(monkeypatch):
+    monkeypatch.setattr(hidden, "BLOCK", 3)
+
+
+def test_memory_and_disk_give_the_same_rows(tmp_path):
+    happened = Counter()
+    for seed in range(20):
+        play(seed, tmp_path, happened)
+    assert len(happened) == 6, "a visible or hidden table, revealed or not, and hidden or not"
+
+
+@pytest.mark.campaign
+def test_memory_and_disk_give_the_same_rows_in_a_campaign(tmp_path, many_seeds):
+    for seed in many_seeds:
+        (folder := tmp_path / str(seed)).mkdir()
+        play(seed, folder, Counter())
