@@ -34,6 +34,7 @@ mod values {
     pub mod references;
     pub mod scalar;
     pub mod scalar_text;
+    pub mod translation;
     pub mod wire;
     pub mod word;
 }

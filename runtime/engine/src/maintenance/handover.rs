@@ -4,10 +4,10 @@
 //! the same rows in Python. All words in the structs here belong to the old engine.
 
 use crate::maintenance::engine::Engine;
-use crate::maintenance::snapshot::translate;
 use crate::plan::program::TABLE;
 use crate::relations::lanes::LANES;
-use crate::values::word::{handle_of, Mixer, Word};
+use crate::values::translation::Translation;
+use crate::values::word::{Mixer, Word};
 use hashbrown::{HashMap, HashSet};
 
 /// Rows of the old engine, with the columns that the new engine wants.
@@ -92,13 +92,12 @@ impl Engine {
     /// Add the held rows to a table. Return false if two rows have the same key.
     pub fn take_over(&mut self, table: usize, from: &Engine, held: &Held) -> bool {
         let (into, interner) = (&mut self.relations[table], &mut self.interner);
-        into.reserve(held.source.map_or(0, |place| from.relations[place].live()));
-        let (mut known, mut words, mut fits) = (HashMap::default(), Vec::new(), true);
+        into.reserve_whole(held.source.map_or(0, |place| from.relations[place].live()));
+        let (mut translation, mut words, mut fits) =
+            (Translation::new(&from.interner), vec![], true);
         held.each_row(from, |old| {
-            words.extend((0..into.arity).map(|column| match held.cell(old, column) {
-                word if handle_of(word).is_none() => word,
-                word => translate(&from.interner, interner, &mut known, word),
-            }));
+            let cells = (0..into.arity).map(|column| held.cell(old, column));
+            words.extend(cells.map(|word| translation.word(word, interner)));
             if words.len() == LANES * into.arity {
                 fits &= into.insert_all(&words, 0, TABLE).is_empty();
                 words.clear();
@@ -119,8 +118,8 @@ impl Engine {
         // Each replica must number the blocks alike, whatever the order of its rows.
         let mut rows: Vec<&[Word]> = found.chunks_exact(width).collect();
         rows.sort_unstable_by(|one, other| from.interner.cmp_rows(one, other));
-        let (interner, mut known) = (&mut self.interner, HashMap::default());
-        let mut here = |word| translate(&from.interner, interner, &mut known, word);
+        let (interner, mut translation) = (&mut self.interner, Translation::new(&from.interner));
+        let mut here = |word| translation.word(word, interner);
         let name = here(how.name);
         let cells: Vec<Word> = rows.into_iter().flatten().map(|&word| here(word)).collect();
         interner.reserve(2 * cells.len() / width);

@@ -7,8 +7,8 @@ use crate::maintenance::engine::Engine;
 use crate::maintenance::state::{Change, Snapshot};
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
-use crate::values::word::{mix, Mixer, Value, Word};
-use hashbrown::HashMap;
+use crate::values::translation::Translation;
+use crate::values::word::{mix, Word};
 use std::sync::Arc;
 
 impl Engine {
@@ -65,10 +65,9 @@ impl Engine {
 
     /// Adopt the state of another engine that runs the same plan. Its values are in `from`.
     pub fn adopt(&mut self, snapshot: &Snapshot, from: &Interner) {
-        let mut known = HashMap::default();
-        let interner = &mut self.interner;
+        let (interner, mut translation) = (&mut self.interner, Translation::new(from));
         let mut words = |words: &[Word]| -> Vec<Word> {
-            words.iter().map(|&word| translate(from, interner, &mut known, word)).collect()
+            words.iter().map(|&word| translation.word(word, interner)).collect()
         };
         let mut relation = |relation: &Relation| relation.translated(&mut words);
         self.relations = snapshot.relations.iter().map(|shared| relation(shared)).collect();
@@ -197,38 +196,4 @@ impl Digest {
         bytes[8..].copy_from_slice(&self.1.to_le_bytes());
         bytes
     }
-}
-
-/// Return the word in `into` for a word of `from`. `known` caches the results.
-pub fn translate(
-    from: &Interner,
-    into: &mut Interner,
-    known: &mut HashMap<Word, Word, Mixer>,
-    word: Word,
-) -> Word {
-    if let Some(&there) = known.get(&word) {
-        return there;
-    }
-    let mut each = |items: &[Word]| -> Vec<Word> {
-        items.iter().map(|&item| translate(from, into, known, item)).collect()
-    };
-    let new = match from.value(word) {
-        Value::None | Value::Bool(_) => word,
-        Value::Tuple(items) => {
-            let items = each(items);
-            into.tuple(&items)
-        }
-        Value::Set(items) => {
-            let items = each(items);
-            into.sorted_set(&items)
-        }
-        // Interning a number is as fast as looking it up in `known`, so numbers are not cached.
-        Value::Int(value) => return into.int(value),
-        Value::Float(value) => return into.float(value),
-        Value::Str(text) => into.str(text.read(&mut [0; 9])),
-        Value::Bytes(bytes) => into.bytes(bytes),
-        Value::Scalar(_) => into.scalar_word(from.scalar(word)),
-    };
-    known.insert(word, new);
-    new
 }

@@ -308,6 +308,12 @@ impl Relation {
         self.table.reserve(rows);
     }
 
+    /// Make room for the words of more rows too, so that loading them moves nothing.
+    pub fn reserve_whole(&mut self, rows: usize) {
+        self.reserve(rows);
+        self.data.reserve(rows * self.arity);
+    }
+
     /// Insert a row. If a row with the same key exists, return its id as the error.
     pub fn insert(&mut self, row: &[Word], rank: u64) -> Result<u32, u32> {
         debug_assert_eq!(row.len(), self.arity);

@@ -182,6 +182,11 @@ impl Interner {
         self.entries.len() - self.free.len()
     }
 
+    /// Return a number that is greater than every handle.
+    pub fn handles(&self) -> usize {
+        self.entries.len()
+    }
+
     /// Return a hash of the value itself. It is the same in every run and engine.
     pub fn content_hash(&self, word: Word) -> u64 {
         match handle_of(word) {
