@@ -29,6 +29,7 @@ from bloomish.runtime.store.lazy_rows import (
     Joined,
     LazyRows,
     held_rows,
+    mostly_unlike,
     rearranged,
     selected,
     steps_of,
@@ -330,7 +331,8 @@ def _hidden(name: str, rows: Iterable[Row], size: int, columns: Sequence[ir.Colu
             keys = tuple(replace(one, key=True) for one in columns)
             exactly = row_key(ir.Collection(name, "table", keys))
             usual = exactly(defaults)
-            kept = (row for row in rows if exactly(row[size:]) != usual)
+            some = mostly_unlike(rows, dict(enumerate(defaults, size)))
+            kept = (row for row in some if exactly(row[size:]) != usual)
         yield _numbered(name, ((row[:size], (row[size:],)) for row in in_order([*kept])))
 
     held = held_rows(rows)

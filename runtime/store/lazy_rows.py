@@ -24,6 +24,8 @@ class LazyRows:
     held: Held | None = None
     """Where an evaluator has the same rows.  It frees them when the next evaluator has begun, and
     the store writes its tables later.  So `steps` must not read from there."""
+    unlike: Callable[[Mapping[int, object]], LazyRows] | None = None
+    """A quick way to do what the function `mostly_unlike` does."""
 
     @staticmethod
     def of(evaluator: Evaluator, table: ir.Collection) -> LazyRows:
@@ -86,6 +88,17 @@ def steps_of(rows: Iterable[Row]) -> Iterable[list[Row]]:
     if isinstance(rows, Rearranged):
         return ([*replace(rows, rows=step)] for step in steps_of(rows.rows))
     return rows.steps() if isinstance(rows, LazyRows) else [list(rows)]
+
+
+def mostly_unlike(rows: Iterable[Row], usual: Mapping[int, object]) -> Iterable[Row]:
+    """Return the rows that differ from the `usual` value of some column, and perhaps others."""
+    if isinstance(rows, Rearranged) and isinstance(source := rows.rows, LazyRows) and source.unlike:
+        stored = {
+            at: one for column, one in usual.items() if (at := rows.places[column]) is not None
+        }
+        if len(stored) == len(usual):
+            return replace(rows, rows=source.unlike(stored))
+    return rows
 
 
 def held_rows(rows: Iterable[Row]) -> Held | None:

@@ -71,9 +71,32 @@ class RewritableDatabase(Database):
         """Return the rows of each table.  They can be read until `rewrite` has ended."""
 
         def lazy(table: StoredTable, digest: int) -> LazyRows:
-            return LazyRows(lambda: self._selected(self._db, table, digest, True), table.name)
+            return LazyRows(
+                lambda: self._selected(self._db, table, digest, True),
+                table.name,
+                unlike=partial(self._unlike, table),
+            )
 
         return {name: lazy(table, self._digests[name]) for name, table in self.tables.items()}
+
+    def _unlike(self, table: StoredTable, usual: Mapping[int, object]) -> LazyRows:
+        """Let SQLite find the rows that differ from the `usual` value of some column.
+
+        This cannot check the table's digest.  The caller also reads or copies the whole table, and
+        that checks it.
+        """
+        differs = " OR ".join(f"c{place} IS NOT ?" for place in usual)
+        query = f'{_as_old(table)} SELECT * FROM "-old" WHERE {differs}'
+        values = [table.columns[place].to_sql(one) for place, one in usual.items()]
+
+        def steps() -> Iterator[list[Row]]:
+            try:
+                cursor = self._db.execute(query, values)
+                yield from map(table.from_sql, iter(partial(cursor.fetchmany, MANY), []))
+            except (sqlite3.Error, ValueError) as fault:
+                raise self._error(fault, table.name) from fault
+
+        return LazyRows(steps)
 
     def rewrite(
         self,
@@ -166,13 +189,9 @@ class RewritableDatabase(Database):
             )
             if place is None
         ]
-        names = ", ".join(f"c{place}" for place in range(len(source.columns)))
         cells = ", ".join("?" if place is None else f"c{place}" for place in rows.places)
-        self._db.execute(
-            f'WITH "-old" ({names}) AS ({source.select}) INSERT INTO {draft} '
-            f'SELECT {cells} FROM "-old"',
-            constants,
-        )
+        insert = f'{_as_old(source)} INSERT INTO {draft} SELECT {cells} FROM "-old"'
+        self._db.execute(insert, constants)
 
     def _digested(self, tables: Sequence[StoredTable]) -> Iterator[tuple[StoredTable, int]]:
         """Yield each table with the digest of its rows."""
@@ -183,6 +202,12 @@ class RewritableDatabase(Database):
             else:
                 steps = iter(partial(self._db.execute(table.select).fetchmany, MANY), [])
                 yield table, sum(map(table.digest_read, steps)) % DIGESTS
+
+
+def _as_old(table: StoredTable) -> str:
+    """Return a WITH clause that names a table "-old", and its columns c0, c1 and so on."""
+    names = ", ".join(f"c{place}" for place in range(len(table.columns)))
+    return f'WITH "-old" ({names}) AS ({table.select})'
 
 
 def _is_written_alike(rows: Rearranged, source: StoredTable, table: StoredTable) -> bool:

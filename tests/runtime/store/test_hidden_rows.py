@@ -5,6 +5,7 @@ have some of them.  In the end, the version with all of them must have the first
 """
 
 from collections import Counter
+from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -21,9 +22,10 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.evaluator import parts_of
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.store import hidden
-from bloomish.runtime.store.lazy_rows import LazyRows, from_memory
+from bloomish.runtime.store.lazy_rows import from_memory
 from bloomish.runtime.store.shapes import durable_tables
-from bloomish.runtime.store.upgrade import upgraded
+from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import replace_store, upgraded
 from tests.services.test_upgraded_calls import as_stored
 
 HEAD = """
@@ -46,6 +48,7 @@ KEYS = ("int", "str", "Decimal", "Any")
 OWN = tuple(
     ir.Collection(name, "table", tuple(ir.Column(*one) for one in columns), True)
     for name, columns in {
+        PAST: [("mark", ir.Plain("str"))],
         HIDDEN_SHAPES: [("table", ir.Plain("str"), True), ("text", ir.Plain("str"))],
         HIDDEN_ROWS: [
             ("table", ir.Plain("str"), True),
@@ -105,44 +108,56 @@ def evaluator_of(program, which):
 
 
 def exactly(tables):
-    return {name: sorted(map(order_key, rows)) for name, rows in tables.items() if name != PAST}
+    return {name: sorted(map(order_key, rows)) for name, rows in tables.items()}
 
 
-def switched(old, new, tables, which, chance, happened):
-    """Switch from the memory of an evaluator.  Return what the next one has, and what is stored."""
-    running, following = evaluator_of(old, which), evaluator_of(new, which)
-    empty = running.snapshot()
-    mixed = {name: chance.sample(tables[name], len(tables[name])) for name in durable_tables(old)}
-    running.load({name: rows[2:] for name, rows in mixed.items()})
+def running(program, tables, which, chance):
+    """Return an evaluator that has committed these rows.  Some of them enter at its next tick."""
+    evaluator = evaluator_of(program, which)
+    empty = evaluator.snapshot()
+    mixed = {name: chance.sample(rows, len(rows)) for name, rows in tables.items()}
+    evaluator.load({name: rows[2:] for name, rows in mixed.items()})
     for name, rows in mixed.items():
-        running.insert(f"new.{name}", rows[:2])
-    running.tick()  # two rows of each table are committed, but not yet in the table
-    stored = {name: LazyRows(partial(list, [rows])) for name, rows in tables.items()}
-    convert = partial(upgraded, old, new, values=VALUES, path=None)
-    rows = from_memory(running, durable_tables(old), convert, stored)
-    for held in (held for some in rows.values() for _, held in parts_of(some) if held):
-        happened[bool(held.collection), bool(held.revealing), bool(held.hiding)] += 1
-    following.load({name: rows[name] for name in durable_tables(new)})
-    following.tick()
-    running.restore(empty)  # as a node does, before the store writes its tables
-    return {name: following.contents(name) for name in durable_tables(new)}, rows
+        evaluator.insert(f"new.{name}", rows[:2])
+    evaluator.tick()
+    return evaluator, partial(evaluator.restore, empty)
+
+
+def switched(old, new, tables, path, which, chance, happened):
+    """Switch as a node does.  Return the rows of the next evaluator, and those on the disk."""
+    (evaluator, free), following = running(old, tables, which, chance), evaluator_of(new, which)
+    replace_store(path, "shop-0", old, VALUES, (), tables, 0, {})
+    convert = partial(upgraded, old, new, values=VALUES, path=path)
+    with closing(Store(path, "shop-0", old, VALUES)) as store:
+        held = partial(from_memory, evaluator, durable_tables(old), convert)
+        store.rewrite(new, VALUES, (), held, {}, later=True)
+        rows = store.rows()
+        following.load(rows)
+        following.tick()
+        free()
+    for one in (one for some in rows.values() for _, one in parts_of(some) if one):
+        happened[bool(one.collection), bool(one.revealing), bool(one.hiding)] += 1
+    with closing(Store(path, "shop-0", new, VALUES)) as store:
+        return {name: following.contents(name) for name in durable_tables(new)}, store.tables()
 
 
 def play(seed, folder, happened):
     chance = Random(seed)
     shop, lacking = Shop(chance, folder), set()
     old, tables = shop.version(lacking), {**shop.rows, HIDDEN_SHAPES: [], HIDDEN_ROWS: []}
-    for step in ("back", *chance.choices(("back", "forth"), k=3), "all"):
+    first = exactly(tables)
+    for number, step in enumerate(("back", *chance.choices(("back", "forth"), k=3), "all")):
         some = set(chance.sample(shop.additions, chance.randint(1, len(shop.additions))))
         lacking = {"back": lacking | some, "forth": lacking - some, "all": set()}[step]
-        new = shop.version(lacking)
+        new, path = shop.version(lacking), folder / f"{seed}-{number}.sqlite"
         tables[PAST] = [(rules_mark(new),)]
-        from_disk = {n: [*rows] for n, rows in upgraded(old, new, tables, VALUES, None).items()}
-        for which in ("auto", "reference"):
-            in_memory, to_store = switched(old, new, tables, which, chance, happened)
-            assert exactly(in_memory) == exactly(to_store) == exactly(from_disk), (seed, which)
-        old, tables = new, from_disk
-    assert exactly(tables) == exactly({**shop.rows, HIDDEN_SHAPES: [], HIDDEN_ROWS: []}), seed
+        plain = {n: [*rows] for n, rows in upgraded(old, new, tables, VALUES, path).items()}
+        which = chance.choice(("auto", "auto", "reference"))
+        in_memory, on_disk = switched(old, new, tables, path, which, chance, happened)
+        assert exactly(in_memory) == exactly(on_disk) == exactly(plain), (seed, number)
+        old, tables = new, plain
+    del tables[PAST]
+    assert exactly(tables) == first, seed
 
 
 @pytest.fixture(autouse=True)
