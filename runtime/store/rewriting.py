@@ -33,7 +33,7 @@ from bloomish.runtime.store.database import (
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.journal import next_commit
 from bloomish.runtime.store.lazy_rows import LazyRows, Rearranged
-from bloomish.runtime.store.pages import copied_pages
+from bloomish.runtime.store.pages import copied_pages, pragma_number
 from bloomish.runtime.store.tables import DIGESTS, ENGINE, StoredTable, quoted
 
 
@@ -161,8 +161,7 @@ class RewritableDatabase(Database):
                 self._copy(*copies[name], table, draft)
             else:
                 digests[name] = self._fill(rows[name], table, draft)
-        for name in old.keys() - staying:
-            run(f"DROP TABLE {quoted(old[name].sql_name)}")
+        self._drop([old[name] for name in old.keys() - staying])
         for place, table in enumerate(changing.values()):
             run(f'ALTER TABLE "-new {place}" RENAME TO {quoted(table.sql_name)}')
         if dict(run("SELECT name, sql FROM sqlite_master")) != self._schemas:
@@ -171,6 +170,19 @@ class RewritableDatabase(Database):
         for table, digest in self._digested([changing[name] for name in copies]):
             digests[table.name] = digest
         return digests | {name: old_digests[name] for name in staying}
+
+    def _drop(self, tables: Sequence[StoredTable]) -> None:
+        """Drop tables without overwriting their pages.
+
+        Some builds of SQLite overwrite them by default.  That more than doubles the bytes that the
+        rewrite writes, and commits wait behind those.  A service erases its store after each switch
+        anyway: see `erasing.py`.
+        """
+        usual = pragma_number(self._db, "secure_delete")
+        self._db.execute("PRAGMA secure_delete = OFF")
+        for table in tables:
+            self._db.execute(f"DROP TABLE {quoted(table.sql_name)}")
+        self._db.execute(f"PRAGMA secure_delete = {usual}")
 
     def _fill(self, rows: Iterable[Row], table: StoredTable, draft: str) -> int:
         """Insert rows, and return their digest.  Few statements mean few waits for the GIL."""

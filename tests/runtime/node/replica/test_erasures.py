@@ -125,3 +125,26 @@ def test_a_time_below_ten_minutes_is_refused(hours):
             notes = table(id=Key(int))
             put = operation(id=int)
             erase_within(hours=hours)
+
+
+@pytest.mark.slow
+def test_what_a_migration_leaves_out_is_erased(tmp_path, rewrites):
+    migrated = """
+from bloomish import *
+from bloomish import _
+id, text = variables("id text")
+class Diary(Service):
+    notes = table(id=Key(int))
+    brief = migration(notes=table(id=Key(int), text=str))
+    notes(id) <+ brief.notes(id, _)
+cluster = Cluster(replica=Diary * 1)
+"""
+    lines, data = (f"{n},{f'secret{n:06}' * 100}\n" for n in range(30)), tmp_path / "replica-0"
+    with diary(tmp_path) as site:
+        assert site.load(notes="id,text\n" + "".join(lines))[0] == 0
+        site.stop("replica-0")
+        assert len(secrets_in(data)) == 30
+        (tmp_path / "diary.py").write_text(migrated)
+        site.start("replica-0")
+        until(lambda: not secrets_in(data))
+        assert site.rows("notes") == [(number,) for number in range(30)]
