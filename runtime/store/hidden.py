@@ -5,9 +5,9 @@ affected table first gets back its hidden columns.  It then gets the columns of 
 the columns that this version lacks are hidden again.  `serving/core/hidden.py` keeps the hidden
 data until a version declares it.
 
-Only cells that differ from their defaults are kept.  At a switch, calls do not wait for the Python
-code here.  The new engine derives the same rows from the memory of the old one (`handover.rs`), and
-the Python code runs later, when the store writes its tables.
+Only cells that differ from their defaults are kept.  Most rows here are lazy, so that calls do not
+wait for them at a switch.  The new engine derives the same rows from the memory of the old one
+(`handover.rs`), and the store reads the lazy ones later, when it writes its tables.
 """
 
 from __future__ import annotations
@@ -267,7 +267,8 @@ def _revealed(
             yield [row + some for row in step for some in find(key_of(row), usual)]
 
     # The engine needs both tables unchanged, and in one evaluator.
-    source, visible = (one.held if isinstance(one, LazyRows) else None for one in (hidden, rows))
+    source = hidden.held if isinstance(hidden, LazyRows) else None
+    visible = rows.held if stored and isinstance(rows, LazyRows) else None
     if not source or (stored and not (visible and visible.evaluator is source.evaluator)):
         return LazyRows(steps)
     collection, size = visible.collection if visible else "", len(move.columns)

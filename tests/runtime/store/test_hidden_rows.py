@@ -44,6 +44,11 @@ TYPES = {  # the first value is the default
     "list[str]": ("[]", [(), ("x",), ("a text that is interned", "y")]),
     "Any": ("1", [1, True, 1.0, None, "1", (1, (2,)), frozenset({1, "x"}), b"1"]),
 }
+LATTICES = {
+    "SetUnion(int)": ("frozenset()", [frozenset(), frozenset({1}), frozenset({1, 2**62})]),
+    "Max(int)": ("0", [0, 5, -5]),
+}
+KINDS = TYPES | LATTICES
 KEYS = ("int", "str", "Decimal", "Any")
 OWN = tuple(
     ir.Collection(name, "table", tuple(ir.Column(*one) for one in columns), True)
@@ -68,20 +73,22 @@ class Shop:
         self.folder, self.tables, self.rows, self.additions = folder, {}, {}, ["t1", "t2"]
         for name in ("t0", "t1", "t2"):
             size = chance.randint(0, 2)
-            kinds = [*chance.choices(KEYS, k=size), *chance.choices([*TYPES], k=4)]
+            merges = chance.random() < 0.25
+            others = chance.choices([*(LATTICES if merges else TYPES)], k=4)
+            kinds, key = [*chance.choices(KEYS, k=size), *others], size if size or merges else None
             columns = {f"{name}_{place}": kind for place, kind in enumerate(kinds)}
             self.tables[name] = size, columns
             self.additions += chance.sample([*columns][max(size, 1) :], chance.randint(0, 3))
             rows = (
-                tuple(chance.choice(TYPES[kind][1][: chance.choice((1, 9, 9))]) for kind in kinds)
+                tuple(chance.choice(KINDS[kind][1][: chance.choice((1, 9, 9))]) for kind in kinds)
                 for _ in range(chance.choice((0, 5, 40)))
             )
-            self.rows[name] = [*{order_key(row[: size or None]): row for row in rows}.values()]
+            self.rows[name] = [*{order_key(row[:key]): row for row in rows}.values()]
 
     def version(self, lacking):
         def declared(column, kind, is_key):
             if column in self.additions:
-                return f"{column}=Default({kind}, {TYPES[kind][0]})"
+                return f"{column}=Default({kind}, {KINDS[kind][0]})"
             return f"{column}=Key({kind})" if is_key else f"{column}={kind}"
 
         lines = []
