@@ -69,8 +69,8 @@ VERSIONS = {
 }
 WRITTEN = 100
 """The release with the new column fills that column in every 100th row."""
-TURNS = 5
-"""How often the column is added and rolled back.  Single pauses differ by a factor of two."""
+TURNS = 9
+"""How often the column is added and rolled back.  Single pauses differ by half."""
 
 
 class _Switch(NamedTuple):
