@@ -19,6 +19,7 @@
 //! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
 //! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/tables.py` |
 //! | read a store | `store/pages.rs` | `sqlite3` |
+//! | hide and restore cells at a rollback | `maintenance/handover.rs` | `runtime/store/hidden.py` |
 //!
 //! Python also handles the unusual cases: a question that is repeated or does not fit its columns,
 //! and a set or a Decimal that is written to SQLite.
