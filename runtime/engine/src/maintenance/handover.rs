@@ -92,9 +92,12 @@ impl Engine {
     /// Add the held rows to a table. Return false if two rows have the same key.
     pub fn take_over(&mut self, table: usize, from: &Engine, held: &Held) -> bool {
         let (into, interner) = (&mut self.relations[table], &mut self.interner);
-        into.reserve_whole(held.source.map_or(0, |place| from.relations[place].live()));
-        let (mut translation, mut words, mut fits) =
-            (Translation::new(&from.interner), vec![], true);
+        let size = |place: usize| from.relations[place].live();
+        let (visible, hidden) = (held.source.map(size), held.revealing.as_ref());
+        let rows = visible.or(hidden.map(|one| size(one.relation))).unwrap_or(0);
+        into.reserve_whole(visible.unwrap_or(0));
+        let mut translation = Translation::new(&from.interner, rows * into.arity);
+        let (mut words, mut fits) = (Vec::new(), true);
         held.each_row(from, |old| {
             let cells = (0..into.arity).map(|column| held.cell(old, column));
             words.extend(cells.map(|word| translation.word(word, interner)));
@@ -118,7 +121,8 @@ impl Engine {
         // Each replica must number the blocks alike, whatever the order of its rows.
         let mut rows: Vec<&[Word]> = found.chunks_exact(width).collect();
         rows.sort_unstable_by(|one, other| from.interner.cmp_rows(one, other));
-        let (interner, mut translation) = (&mut self.interner, Translation::new(&from.interner));
+        let interner = &mut self.interner;
+        let mut translation = Translation::new(&from.interner, found.len());
         let mut here = |word| translation.word(word, interner);
         let name = here(how.name);
         let cells: Vec<Word> = rows.into_iter().flatten().map(|&word| here(word)).collect();

@@ -65,7 +65,7 @@ impl Engine {
 
     /// Adopt the state of another engine that runs the same plan. Its values are in `from`.
     pub fn adopt(&mut self, snapshot: &Snapshot, from: &Interner) {
-        let (interner, mut translation) = (&mut self.interner, Translation::new(from));
+        let (interner, mut translation) = (&mut self.interner, Translation::new(from, usize::MAX));
         let mut words = |words: &[Word]| -> Vec<Word> {
             words.iter().map(|&word| translation.word(word, interner)).collect()
         };

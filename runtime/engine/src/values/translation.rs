@@ -5,16 +5,21 @@ use crate::values::word::{handle_of, Value, Word};
 
 /// No interned value has this word.
 const UNKNOWN: Word = 0;
+/// Clearing this many entries of `known` takes about as long as copying one value.
+const ENTRIES_PER_COPY: usize = 256;
 
 pub struct Translation<'a> {
     from: &'a Interner,
-    /// The new word of each value that was copied already, by its old handle.
+    /// The new word of each value that was copied already, by its old handle. Empty if only a few
+    /// words are translated.
     known: Vec<Word>,
 }
 
 impl<'a> Translation<'a> {
-    pub fn new(from: &'a Interner) -> Self {
-        Translation { from, known: vec![UNKNOWN; from.handles()] }
+    /// Prepare to translate about this many `words`.
+    pub fn new(from: &'a Interner, words: usize) -> Self {
+        let is_worth_it = words >= from.handles() / ENTRIES_PER_COPY;
+        Translation { from, known: vec![UNKNOWN; if is_worth_it { from.handles() } else { 0 }] }
     }
 
     /// Return the word that a value has in `into`. Each call must pass the same `into`.
@@ -23,10 +28,14 @@ impl<'a> Translation<'a> {
         let Some(handle) = handle_of(word).map(|handle| handle as usize) else {
             return word;
         };
-        if self.known[handle] == UNKNOWN {
-            self.known[handle] = self.copy(word, into);
+        match self.known.get(handle) {
+            None => self.copy(word, into),
+            Some(&UNKNOWN) => {
+                self.known[handle] = self.copy(word, into);
+                self.known[handle]
+            }
+            Some(&known) => known,
         }
-        self.known[handle]
     }
 
     fn copy(&mut self, word: Word, into: &mut Interner) -> Word {
