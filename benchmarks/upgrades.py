@@ -70,7 +70,7 @@ VERSIONS = {
 WRITTEN = 100
 """The release with the new column fills that column in every 100th row."""
 TURNS = 9
-"""How often the column is added and rolled back.  Single pauses differ by half."""
+"""How often the column is added and rolled back.  Single pauses vary by up to 50 %."""
 
 
 class _Switch(NamedTuple):

@@ -5,9 +5,10 @@ affected table first gets back its hidden columns.  It then gets the columns of 
 the columns that this version lacks are hidden again.  `serving/core/hidden.py` keeps the hidden
 data until a version declares it.
 
-Only cells that differ from their defaults are kept.  Most rows here are lazy, so that calls do not
-wait for them at a switch.  The new engine derives the same rows from the memory of the old one
-(`handover.rs`), and the store reads the lazy ones later, when it writes its tables.
+Only cells that differ from their defaults are kept.  The functions here mostly return `LazyRows`,
+so that calls do not wait for Python at a switch.  The new engine derives the same rows from the
+memory of the old engine (`handover.rs`).  The store reads the `LazyRows` later, when it writes its
+tables.
 """
 
 from __future__ import annotations

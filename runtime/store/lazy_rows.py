@@ -22,10 +22,13 @@ class LazyRows:
     stored_as: str = ""
     """The name of the store's table that holds exactly these rows, or ""."""
     held: Held | None = None
-    """Where an evaluator has the same rows.  It frees them when the next evaluator has begun, and
-    the store writes its tables later.  So `steps` must not read from there."""
+    """Where an evaluator has the same rows.
+
+    At a switch, a node empties its old evaluator before the store writes the new tables.  So the
+    `steps` of a new table must not read from that evaluator.
+    """
     unlike: Callable[[Mapping[int, object]], LazyRows] | None = None
-    """A quick way to do what the function `mostly_unlike` does."""
+    """Lets the store filter its own rows for `mostly_unlike`."""
 
     @staticmethod
     def of(evaluator: Evaluator, table: ir.Collection) -> LazyRows:
@@ -84,14 +87,16 @@ class Joined:
 
 
 def steps_of(rows: Iterable[Row]) -> Iterable[list[Row]]:
-    """Return some rows as lists.  Lazy rows come in short lists."""
-    if isinstance(rows, Rearranged):
-        return ([*replace(rows, rows=step)] for step in steps_of(rows.rows))
+    """Return the steps of `LazyRows`, or any other rows as a single step."""
     return rows.steps() if isinstance(rows, LazyRows) else [list(rows)]
 
 
 def mostly_unlike(rows: Iterable[Row], usual: Mapping[int, object]) -> Iterable[Row]:
-    """Return the rows that differ from the `usual` value of some column, and perhaps others."""
+    """Return the rows that differ from the `usual` value of some column.
+
+    Only a store can filter quickly.  Rows from elsewhere are all returned, so the caller must test
+    each row again.
+    """
     if isinstance(rows, Rearranged) and isinstance(source := rows.rows, LazyRows) and source.unlike:
         stored = {
             at: one for column, one in usual.items() if (at := rows.places[column]) is not None

@@ -174,9 +174,9 @@ class RewritableDatabase(Database):
     def _drop(self, tables: Sequence[StoredTable]) -> None:
         """Drop tables without overwriting their pages.
 
-        Some builds of SQLite overwrite them by default.  That more than doubles the bytes that the
-        rewrite writes, and commits wait behind those.  A service erases its store after each switch
-        anyway: see `erasing.py`.
+        Some builds of SQLite overwrite them by default.  The rewrite would then write more than
+        twice as many bytes, and commits would wait for the busy disk.  A service erases its store
+        after each switch anyway: see `erasing.py`.
         """
         usual = pragma_number(self._db, "secure_delete")
         self._db.execute("PRAGMA secure_delete = OFF")

@@ -37,7 +37,8 @@ class Root:
 def roots_of(after: Inference, log: str) -> Iterable[Root]:
     """Return the collections into which rules unpack the commands of a log.
 
-    For example, the rule `row(field(command, 1, int)) <= deliver(_, command)` makes `row` a root.
+    The first item of a command is its label.  A rule unpacks a command if it tests for one label,
+    and copies other items of the command into its head.
     """
     for unit in after.system.readers[log]:
         labels = [
