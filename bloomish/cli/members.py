@@ -11,7 +11,7 @@ import click
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.members import add_member, find_logs, remove_member
+from bloomish.runtime.operate.members import accept_loss, add_member, find_logs, remove_member
 
 
 @click.command()
@@ -24,7 +24,14 @@ from bloomish.runtime.operate.members import add_member, find_logs, remove_membe
 @click.option(
     "--force", is_flag=True, help="Remove a replica even if that loses calls or the majority."
 )
-def members(action: str, name: str, cluster_file: str, patience: float, force: bool) -> int:
+@click.option(
+    "--empty",
+    is_flag=True,
+    help="With `replace`: let a node without a log go on, although its rows are lost.",
+)
+def members(
+    action: str, name: str, cluster_file: str, patience: float, force: bool, empty: bool
+) -> int:
     """Show or change which nodes are the replicas of a log.
 
     \b
@@ -45,17 +52,42 @@ def members(action: str, name: str, cluster_file: str, patience: float, force: b
     makes progress. Both return when the node has its vote. To be removed, a replica of a service
     must be running, because it first brings its free calls into the log.
 
+    A node without a log cannot get the rows of a lost disk back. `replace --empty` accepts that
+    loss, so that the node and its peers exchange rows again.
+
     Exit status: 0 if the members are as you want them, 1 if --patience ran out first.
     """
     if (action == "list") == bool(name):
         raise BloomishError(f"`{action}` takes {'no name' if name else 'the name of a node'}")
+    if empty and action != "replace":
+        raise BloomishError("`--empty` is only for `replace`\n  help: leave it out")
     file = ClusterFile.read(cluster_file)
     if name and action != "remove" and name not in file.nodes:
         raise BloomishError(
             f"{cluster_file} has no node {name}\n"
             f'  help: write `{name} = "HOST:PORT"` into it, on all machines'
         )
+    if empty:
+        return asyncio.run(_accept_loss(file, name, patience))
     return asyncio.run(_run(file, action, name, patience, force))
+
+
+async def _accept_loss(file: ClusterFile, name: str, patience: float) -> int:
+    try:
+        async with asyncio.timeout(patience):
+            was_lost = await accept_loss(file, name, partial(click.echo, err=True))
+    except TimeoutError:
+        return _not_done(patience)
+    if was_lost:
+        click.echo(f"{name} goes on without the rows of its earlier disk")
+    else:
+        click.echo(f"no running node knows another disk of {name}; nothing has changed")
+    return 0
+
+
+def _not_done(patience: float) -> int:
+    click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
+    return 1
 
 
 async def _run(file: ClusterFile, action: str, name: str, patience: float, force: bool) -> int:
@@ -65,7 +97,11 @@ async def _run(file: ClusterFile, action: str, name: str, patience: float, force
     async with AsyncExitStack() as stack:
         logs = await find_logs(file, stack, name, partial(click.echo, err=True))
         if not logs:
-            raise BloomishError("no replica with a log answers\n  help: see `bloomish status`")
+            empty = f". If {name} has no log and has lost its disk, add `--empty`"
+            raise BloomishError(
+                "no replica with a log answers\n  help: see `bloomish status`"
+                + (empty if action == "replace" else "")
+            )
         for log in logs:
             if action != "list":
                 try:
@@ -76,8 +112,7 @@ async def _run(file: ClusterFile, action: str, name: str, patience: float, force
                             advances = partial(renew, limit)
                             await add_member(file, log, name, action == "replace", advances)
                 except TimeoutError:
-                    click.echo(f"not done within {patience:g} s; see `bloomish status`", err=True)
-                    return 1
+                    return _not_done(patience)
             title = log.group or (log.path if len(logs) > 1 else "") or "members"
             click.echo(f"{title}: {', '.join(await log.members())}")
     return 0

@@ -59,7 +59,8 @@ FOLDER = click.Path(file_okay=False, path_type=Path)
 @click.option(
     "--wait-for-founding",
     is_flag=True,
-    help="If all replicas have empty disks, wait for `bloomish found` or `restore --send`.",
+    help="If all replicas have empty disks, wait for `bloomish found` or `restore --send`. "
+    "A node without a log waits until all its peers answer.",
 )
 @click.option(
     "--listen",

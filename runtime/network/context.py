@@ -113,6 +113,16 @@ class ClientCallbacks(Protocol):
         """React to a queue that has gone over its limit, or has come back below it."""
 
 
+class Greeter(Protocol):
+    """Decides in each handshake whether rows may flow: see `node/guards/greetings.py`."""
+
+    def greeting(self, peer: str) -> dict[str, Any]:
+        """Return this node's greeting for a peer."""
+
+    def greeted(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
+        """Take note of a peer's greeting.  Return why no rows may flow between the two, or ""."""
+
+
 @dataclass
 class Context:
     """What all connections of a node share."""
@@ -132,6 +142,7 @@ class Context:
     """The identity that the cluster adopted later, because it was founded with the identity ""."""
     departed: set[str] = field(default_factory=set)
     """Nodes that have left the log.  Nobody keeps trying to reach them."""
+    greeter: Greeter | None = None
     loop: LoopCallbacks = field(init=False)
     clients: ClientCallbacks = field(init=False)
     """The node sets `loop` and `clients` when it is created."""
@@ -144,6 +155,14 @@ class Context:
     def origin(self) -> Origin:
         """Which cluster this node belongs to."""
         return Origin(self.identity, self.adopted)
+
+    def greeting(self, peer: str) -> dict[str, Any] | None:
+        """Return what this node tells a peer about disks and rosters."""
+        return self.greeter.greeting(peer) if self.greeter else None
+
+    def greeted(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
+        """Take note of a peer's greeting.  Return why no rows may flow between the two, or ""."""
+        return self.greeter.greeted(peer, greeting) if self.greeter else ""
 
 
 class PeerQueue(Protocol):

@@ -144,14 +144,14 @@ class InboundConnection(FramedConnection):
     def _hello_overdue(self) -> None:
         self._refuse(f"no HELLO message within {self.context.limits.handshake:g} s", True)
 
-    def _refuse(self, reason: str, may_return: bool = False) -> None:
-        """Refuse a connection whose other side has not identified itself."""
+    def _refuse(self, reason: str, *more: object) -> None:
+        """Refuse a connection before its WELCOME.  `more` are the further fields of REFUSED."""
         if not self.open:
             return
         self.inbound.unidentified.pop(self, None)
         self.context.counters.connections_refused += 1
         self.context.warn("connection", f"refused the connection from {self.name}: {reason}")
-        self.send(pack([Kind.REFUSED, reason, True] if may_return else [Kind.REFUSED, reason]))
+        self.send(pack([Kind.REFUSED, reason, *more]))
         self.close()
 
     def protocol_error(self, reason: str) -> None:
@@ -311,6 +311,8 @@ class InboundConnection(FramedConnection):
                 f"{claimed} and {context.address} have disks of different clusters\n"
                 "  help: `bloomish status` says which replica has the wrong one"
             )
+        elif claimed and (why := context.greeted(claimed, hello.get("greeting"))):
+            self._refuse(why, False, context.greeting(claimed))
         elif claimed:
             self._welcome_peer(claimed, int(hello["incarnation"]))
         else:
@@ -360,7 +362,7 @@ class InboundConnection(FramedConnection):
         self.spare = PEER_BUFFER
         keep_freed_memory()
         self.rows_prefix = START_OF_ROWS + pack(peer)
-        self._welcome(position=position.position)
+        self._welcome(position=position.position, greeting=self.context.greeting(peer))
         self._check_for_silence_later()
 
     def _check_for_silence_later(self) -> None:

@@ -77,12 +77,14 @@ class OutboundConnection(FramedConnection):
                 self._fail(wrong)
                 return
         cluster, more = context.directory.cluster, context.origin._asdict() | {"checksums": True}
+        more["greeting"] = context.greeting(peer)
         self._hello = hello(cluster, context.address, peer, context.incarnation, **more)
         self.send(self._hello)
 
     def frame_received(self, body: bytes) -> None:
         """Handle a message of the peer: WELCOME, ACK or REFUSED."""
         self.heard += 1
+        context, peer = self.outbound.context, self.outbound.peer
         try:
             message = unpack(body)
             kind = message[0]
@@ -91,10 +93,15 @@ class OutboundConnection(FramedConnection):
             elif kind == Kind.WELCOME and not self.welcome.done():
                 self.allow_large_frames()
                 self.check_welcome(self._hello, body, message[1])
-                if message[1]["node"] != self.outbound.peer:
+                if message[1]["node"] != peer:
                     raise Malformed(f"this is {message[1]['node']!r}")
-                self.welcome.set_result(int(message[1]["position"]))
+                if why := context.greeted(peer, message[1].get("greeting")):
+                    self._fail(why)
+                else:
+                    self.welcome.set_result(int(message[1]["position"]))
             elif kind == Kind.REFUSED:
+                if len(message) > 3:
+                    context.greeted(peer, message[3])
                 self._fail(f"it refuses the connection: {message[1]}")
             else:
                 raise Malformed(f"unexpected message of kind {kind}")
@@ -313,6 +320,11 @@ class Outbound:
         else:
             self.context.loop.repeat_to(self.peer)
         self._update_congestion()
+
+    def disconnect(self) -> None:
+        """Break the connection, so that further frames wait for a new handshake."""
+        if self._connection is not None:
+            self._connection.abort()
 
     def _detach(self) -> None:
         """Forget the current connection.  Its unacknowledged frames go back to the queue."""

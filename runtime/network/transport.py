@@ -164,6 +164,14 @@ class Transport:
             if connection.is_foreign:
                 connection.abort()
 
+    def disconnect_peers(self) -> None:
+        """Break all connections with peers, so that no row flows without a new handshake."""
+        for connection in tuple(self.inbound.connections):
+            if connection.peer:
+                connection.abort()
+        for outbound in self.outbound.values():
+            outbound.disconnect()
+
     def connection_with(self, socket: int) -> FramedConnection | None:
         """Return the connection that has a socket, if it is past its handshake."""
         if (welcomed := self.inbound.welcomed.get(socket)) is not None and welcomed.works():

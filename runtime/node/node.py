@@ -23,6 +23,7 @@ from bloomish.runtime.network.context import NodeTransport
 from bloomish.runtime.node.clients.administration import Administration
 from bloomish.runtime.node.clients.copies import Copies
 from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.guards.greetings import Greetings
 from bloomish.runtime.node.replica.founding import Founding
 from bloomish.runtime.node.replica.membership import present_in_logs
 from bloomish.runtime.node.replica.repairs import RepairFiles
@@ -62,6 +63,7 @@ class Node:
         values: Values,
         store: Store | None = None,
         founding: Founding | None = None,
+        greetings: Greetings | None = None,
         suspended: SuspendedViews | None = None,
         trial: MigrationTrial | None = None,
         trace: TraceFile | None = None,
@@ -70,7 +72,7 @@ class Node:
         context = transport.context
         self.program, self.evaluator, self.transport = program, evaluator, transport
         self.address, self.log, self.counters = context.address, context.log, context.counters
-        self.founding = founding
+        self.founding, self.greetings = founding, greetings
         self.latencies = latencies = Latencies()
         self.begun = False
         self.stopped: str | None = None
@@ -158,6 +160,8 @@ class Node:
         """Return why this node should get no requests now, or ""."""
         if self.founding is not None and not self.founding.begun:
             return self.founding.waits_for()
+        if self.greetings is not None and (why := self.greetings.why_not_ready()):
+            return why
         if self.core.checksums.is_outvoted:
             return "this replica holds other rows than a majority; see `bloomish status`"
         return self.core.logs.why_not_ready(self.loop.now())

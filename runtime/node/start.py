@@ -45,6 +45,9 @@ from bloomish.runtime.network.context import Context, Limits
 from bloomish.runtime.network.directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.guards.greetings import Greetings, Needs
+from bloomish.runtime.node.guards.needs import fixed_rosters, needs_its_disk
+from bloomish.runtime.node.guards.rosters import check_rosters
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.replica.comparing import compare_for_ever
 from bloomish.runtime.node.replica.founding import RETRY, Founding
@@ -103,7 +106,8 @@ class NodeOptions:
     task_loop: asyncio.AbstractEventLoop | None = None
     """Where the tasks of a service run, if not in the node's own event loop."""
     waits_for_founding: bool = False
-    """Replicas with empty disks begin a log only when an operator says so."""
+    """Replicas with empty disks begin a log only when an operator says so.  Any other node with
+    an empty disk begins only when all its peers have answered."""
 
 
 Loaded = tuple[dict[str, tuple[str, ...]], Version]
@@ -138,11 +142,13 @@ def make_node(
     on_stop: Callable[[str], None] = lambda reason: None,
     logs: Sequence[tuple[str, ...]] = (),
     handover: Handover | None = None,
+    needs: Needs | None = None,
 ) -> Node:
     """Return a node of a cluster, ready to begin.  Raise BloomishError if that is impossible.
 
     `logs` has the replicas of each role that keeps a log.  `handover` brings what the previous node
-    of this process has prepared, and receives what this node prepares for the next one.
+    of this process has prepared, and receives what this node prepares for the next one.  With
+    `needs`, the node compares its disk and its rosters with those of its peers.
     """
     declared, newest = loaded
     restarts = handover is not None
@@ -195,17 +201,21 @@ def make_node(
         for collection in membership_inputs(program, input):
             evaluator.insert(collection, [(offered.name,)])
     replicas = next(names for names in declared.values() if name in names)
-    founding = None
+    founding, greetings, waits = None, None, options.waits_for_founding
     if membership_inputs(program, NEW_DISK):
-        waits = options.waits_for_founding
         founding = Founding(context, replicas, store, version.name, logs, waits)
+    transport = Transport(context)
+    if needs is not None:
+        context.greeter = greetings = Greetings(context, store, needs, founding is not None, waits)
+        greetings.on_loss = transport.disconnect_peers
     node = Node(
         program,
         evaluator,
-        Transport(context),
+        transport,
         values=version.values,
         store=store,
         founding=founding,
+        greetings=greetings,
         suspended=suspended,
         trial=trial,
         trace=TraceFile(options.trace, context.log.error) if options.trace else None,
@@ -284,6 +294,8 @@ async def begin(node: Node, clocks: ClockWatch | None = None) -> None:
             await _found_or_join(node, node.founding)
         finally:
             explaining.cancel()
+    if node.greetings is not None:
+        await node.greetings.before_first_tick()
     if clocks is not None:
         await clocks.before_first_tick()
     try:
@@ -434,12 +446,18 @@ async def keep_running(
     declared, newest = program or node_program(file, name, options.data)
     loaded = dict(declared.rosters), newest
     logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
+    role = declared.of(name)
+    needs = Needs(needs_its_disk(role.program), fixed_rosters(declared, role))
+    if options.data is not None:
+        check_rosters(options.data / f"{name}.sqlite", needs.rosters)
     handover, stopped = Handover(), asyncio.Event()
     begun: Callable[[], object] = tuple
     with closing(_Watching(options.http)) as watching:
         while True:
             stopped.clear()
-            node = make_node(file, name, options, loaded, lambda _: stopped.set(), logs, handover)
+            node = make_node(
+                file, name, options, loaded, lambda _: stopped.set(), logs, handover, needs
+            )
             empty = node.evaluator.snapshot()
             starts(node)
             with watching.of(node):
@@ -509,6 +527,8 @@ async def _run(
         loop.create_task(_adopt_identity(node)),
     ]
     working.append(loop.create_task(compare_for_ever(node)))
+    if node.greetings is not None:
+        working.append(loop.create_task(node.greetings.greet_the_rest()))
     try:
         with _native_steps(node):
             await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)

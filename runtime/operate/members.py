@@ -125,6 +125,19 @@ async def _connected(file: ClusterFile, name: str, say: Callable[[str], None]) -
             await asyncio.sleep(POLL)
 
 
+async def accept_loss(file: ClusterFile, name: str, say: Callable[[str], None]) -> bool:
+    """Let a node without a log go on with its present disk.  Return whether it had lost one."""
+    node = await _connected(file, name, say)
+    try:
+        return bool(await request(node, "accept_loss"))
+    except UnknownRequest:  # an earlier release notices no loss
+        return False
+    except RequestFailed as fault:
+        raise BloomishError(f"{name}: {fault}") from fault
+    finally:
+        await node.close()
+
+
 async def remove_member(file: ClusterFile, log: RunningLog, name: str, force: bool) -> None:
     """Remove a member.  Without `force`, refuse if that would lose calls or the majority."""
     before = await log.members()

@@ -133,7 +133,10 @@ def _subject(line: str) -> str:
 
 def preview(target: TargetSpec, old: str) -> Preview:
     """Compare a target with an old source, a backup or the cluster in a cluster file."""
-    found, new, path = Preview(), _versions(target), Path(old)
+    found, path = Preview(), Path(old)
+    if path.suffix == ".toml" and path.is_file() and not target.coordinate:
+        target = replace(ClusterFile.read(path).spec, text=target.text)
+    new = _versions(target)
     with TemporaryDirectory() as folder, without_warnings():
         stores = _stores(path, Path(folder))
         if stores is None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict
 from typing import Any
 
@@ -29,6 +29,7 @@ from bloomish.runtime.node.status.recorder import Recorder
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.node.step.loop import Loop
 from bloomish.runtime.node.step.upkeep import Upkeep
+from bloomish.runtime.store.errors import StoreError
 
 
 class Administration:
@@ -64,6 +65,8 @@ class Administration:
             "rejected_rows": self._rejected_rows,
             "replay": self._replay,
             "introduce": self._introduce,
+            "greet": self._greet,
+            "accept_loss": self._accept_loss,
             "beginning": self._beginning,
             "origin": self._origin,
             "reach": self._reach,
@@ -123,6 +126,7 @@ class Administration:
             "service": service_status(evaluator, self.running_tasks) if service else None,
             "identity": context.origin.name,
             **({"adopted": True} if context.adopted else {}),
+            "guards": self._node.greetings.status() if self._node.greetings else None,
             "clock": clock_status(self._program, evaluator, time.time()),
             "memory_bytes": psutil.Process().memory_info().rss,
             "memory_usage": usage and usage._asdict(),
@@ -209,6 +213,32 @@ class Administration:
         if self._node.founding is None:
             raise RequestError("this node keeps no log")
         reply(client, request, self._node.founding.introduced(replica, disk))
+
+    def _greet(
+        self, client: ClientConnection, request: int, peer: str, greeting: Mapping[str, Any]
+    ) -> None:
+        """Exchange greetings with a peer that may have no rows to send."""
+        context = self._node.transport.context
+        if context.directory.knows(peer):  # any other node learns from the reply what differs
+            context.greeted(peer, greeting)
+        reply(client, request, context.greeting(peer))
+
+    def _accept_loss(self, client: ClientConnection, request: int) -> None:
+        """Let the node go on without its lost disk.  Reply whether it had lost one."""
+        greetings = self._node.greetings
+        if greetings is None or self._node.founding is not None:
+            raise RequestError(
+                "this node is a replica, and gets its rows back from the log\n"
+                "  help: leave out `--empty`"
+            )
+
+        async def accept() -> bool:
+            try:
+                return await greetings.accept_loss()
+            except StoreError as fault:
+                raise RequestError(str(fault)) from fault
+
+        self._clients.replies.reply_later(client, request, accept())
 
     def _beginning(self, client: ClientConnection, request: int, order: str, *more: Any) -> None:
         """Answer a request about the founding of a log.

@@ -46,6 +46,7 @@ from bloomish.runtime.node.clients.reading import (
 )
 from bloomish.runtime.node.clients.replies import Replies, packed_rows, refuse, reply, update
 from bloomish.runtime.node.clients.watched_queries import WatchedQueries
+from bloomish.runtime.node.guards.greetings import Greetings
 from bloomish.runtime.node.replica.founding import Founding
 from bloomish.runtime.node.status.memory_watch import MemoryWatch
 from bloomish.runtime.node.status.observer import Observer
@@ -63,7 +64,7 @@ UNREAD_CONTENTS = 256 << 20
 contents wait."""
 STANDING = 10_000
 """One connection may have this many watches of outputs, and this many `decided` requests."""
-BEFORE_FIRST_TICK = (("introduce",), ("beginning",), ("why_not_ready",))
+BEFORE_FIRST_TICK = (("introduce",), ("greet",), ("beginning",), ("why_not_ready",))
 """The requests that a node answers before it has begun."""
 EARLY = 1 << 20
 """A client that has sent this many bytes of requests before the first tick must wait."""
@@ -76,6 +77,7 @@ class Host(Life, Protocol):
 
     core: Core
     founding: Founding | None
+    greetings: Greetings | None
     memory: MemoryWatch
     transport: NodeTransport
 
@@ -193,7 +195,7 @@ class ClientRequests:
         Return None if some client's request needs Python to handle the next tick.
         """
         traffic = self.traffic
-        if self._inserts or self._undecided or self._throttled:
+        if self._inserts or self._undecided or self._throttled or self._refusal:
             return None
         outputs = [name for name in self._watchers if name not in self._observed]
         inserts_wait = bool(self._postponed) or self.congested
@@ -201,6 +203,11 @@ class ClientRequests:
         return Awaited(
             len(self.questions.asked), outputs, bool(self._watched_queries), inserts_wait, counts
         )
+
+    @property
+    def _refusal(self) -> str:
+        """Why the node takes no rows of clients, or ""."""
+        return self._node.greetings.refusal if self._node.greetings else ""
 
     def watchers_of(self, output: str) -> Iterable[tuple[ClientConnection, int]] | None:
         """Return the clients that watch an output, each with the id of its request.
@@ -324,7 +331,7 @@ class ClientRequests:
         node, session = self._node, self.session_of(client)
         if not node.begun or node.stopped is not None or self._is_traced:
             return 0
-        if session is None or self._core.suspended.views:
+        if session is None or self._core.suspended.views or self._refusal:
             return 0
         size, count = self.questions.take(self._core.evaluator, session, buffer, span)
         if size:
@@ -402,6 +409,8 @@ class ClientRequests:
                 f"clients can insert only into inputs; "
                 f"{collection} is {with_article(declared.kind)}"
             )
+        if self._refusal:
+            raise RequestError(self._refusal)
         self._core.evaluator.insert(collection, rows)
         self._loop.inserted(collection, rows)
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import combinations
 from typing import Any, Self
 
 from rich.filesize import decimal
@@ -23,6 +24,8 @@ from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import RENEW, expiry_warning
+from bloomish.runtime.node.guards.greetings import loss_cure, loss_text
+from bloomish.runtime.node.guards.rosters import SAME_NODES, difference
 from bloomish.runtime.node.replica.checksums import differences_text
 from bloomish.runtime.node.replica.kept_commands import lost_rows_warning
 from bloomish.runtime.node.replica.logs import SAME_VERSION, STUCK
@@ -119,6 +122,7 @@ def health(statuses: Statuses) -> Health:
             warnings = _warnings_of(up[name], statuses)
             found += (Finding(*one, name, is_warning=True) for one in warnings)
     found += _of_identities({name: one for name, one in statuses.items() if name not in spare})
+    found += _of_guards({name: one["guards"] for name, one in up.items() if one.get("guards")})
     found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
     found += (*_of_migrations(up), *_of_hidden(up), *_of_repairs(up), *_of_backup(up))
     found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in wrong_clocks(up))
@@ -229,6 +233,22 @@ def _of_identities(statuses: Statuses) -> Iterator[Finding]:
     if any(foes.values()) and len(blamed) in (0, len(origins)):
         cure = "change no disk yet. Look which data folder each replica was started with"
         yield Finding(f"{mixed}; no majority shows which one is right", cure)
+
+
+def _of_guards(guards: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield the nodes without a log that have lost their disks, and rosters that differ."""
+    for name, own in guards.items():
+        # A peer that has sent the node nothing since the loss has not told it yet.
+        fitting = (None, own["disk"], *own["replaces"])
+        untold = (peer for peer, one in guards.items() if one["known"].get(name) not in fitting)
+        if witnesses := sorted({*own["witnesses"], *(untold if own["disk"] else ())}):
+            text = loss_text(witnesses, own["guarded"])
+            yield Finding(text, loss_cure(name), name, is_warning=not own["guarded"])
+    for one, other in combinations(guards, 2):
+        if found := difference(guards[one]["rosters"], guards[other]["rosters"]):
+            text = f"{one} runs with {found[0]}, but {other} with {found[1]}"
+            yield Finding(f"{text}, so they exchange no rows", SAME_NODES)
+            return
 
 
 def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:

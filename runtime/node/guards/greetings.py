@@ -1,0 +1,255 @@
+"""Lets two nodes compare their disks and their rosters before they exchange rows.
+
+Suppose that a shard starts again with an empty disk.  It would give away the names that it has
+given away before.  It cannot know that by itself, but its peers can:
+
+- Each store of a node without a log gets a random name.  Replicas have `replica/founding.py`.
+- A *greeting* has the name of its sender's disk, and the name that the sender knows for the
+  receiver's disk.  HELLO and WELCOME carry greetings.
+- A node remembers the first disk that it hears of for each peer.
+- A node that is greeted with another disk than its own has *lost* that disk, and writes this down.
+- An operator may accept the loss.  The greetings of the node then say which disks it *replaces*.
+
+A node with a queue, a commit or a window is *guarded*.  While its disk is lost, it exchanges no
+rows with peers and takes none from clients.  Any other node goes on, with a warning.
+
+A node that is guarded, or has rosters to compare, greets all peers when it starts: they may never
+send it a row.  With an empty disk, it does so before its first tick, but does not wait for peers
+that are down.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import Callable, Mapping, Sequence
+from secrets import token_hex
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.context import Context
+from bloomish.runtime.node.guards.needs import Rosters
+from bloomish.runtime.node.guards.rosters import SAME_NODES, difference, keep_rosters
+from bloomish.runtime.node.replica.peers import ask_all
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.store import Store
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
+
+NOTE = "greetings"
+"""The name under which a store keeps its own name, and those of the peers' disks."""
+RETRY = 1.0
+"""Seconds until a peer that has not answered is greeted again."""
+
+
+class Needs(NamedTuple):
+    """What a node relies on: see `needs.py`."""
+
+    is_guarded: bool
+    rosters: Rosters
+
+
+def loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:
+    """Return what is wrong with a node whose earlier disk is known to these peers."""
+    effect = "so it takes no rows" if is_guarded else "so it may lack rows that it has acknowledged"
+    return f"has lost its disk: it had another one when it met {', '.join(witnesses)}, {effect}"
+
+
+def loss_cure(name: str) -> str:
+    """Return the cure for a node without a log that runs with another disk."""
+    return (
+        f"start {name} with its own data folder. If that is gone, accept the loss of its rows: "
+        f"`bloomish members replace {name} --empty`"
+    )
+
+
+class Greetings:
+    """What one node knows about its own disk and those of its peers.
+
+    With `waits`, a node with an empty disk begins only when all peers have answered.
+    """
+
+    def __init__(
+        self, context: Context, store: Store | None, needs: Needs, has_log: bool, waits: bool
+    ) -> None:
+        self._context, self._store, self._rosters = context, store, needs.rosters
+        self.on_loss: Callable[[], None] = lambda: None
+        """Called when a guarded node learns that it has lost its disk."""
+        kept = json.loads(store.notes().get(NOTE, "{}")) if store else {}
+        self._known: dict[str, str] = kept.get("known", {})
+        """The disk of each peer."""
+        self._lost: dict[str, str] = {} if has_log else kept.get("lost", {})
+        """For each peer that knows another disk of this node: the name of that disk."""
+        self._replaces: list[str] = kept.get("replaces", [])
+        self._disk: str = "" if has_log else kept.get("disk", "")
+        if store is not None and not has_log and not self._disk:
+            self._disk = token_hex(8)
+            try:
+                self._save()
+            except StoreError as fault:
+                store.close()
+                raise BloomishError(str(fault)) from fault
+        self._has_log = has_log
+        self._is_guarded = needs.is_guarded and not has_log
+        self._is_empty = store is not None and store.is_new and not has_log
+        self._waits = waits and self._is_empty
+        greets = store is not None and not has_log and (self._is_guarded or bool(needs.rosters))
+        self._silent = self._peers if greets or self._waits else []
+        """The peers that this node has yet to greet."""
+        self._other_rosters = ""
+        """How the rosters of a peer have differed from this node's."""
+
+    @property
+    def _peers(self) -> list[str]:
+        return [one for one in self._context.directory.nodes if one != self._context.address]
+
+    def _save(self) -> None:
+        """Write down what the node knows.  Raise StoreError if that fails."""
+        if self._store is not None:
+            own = {"disk": self._disk, "lost": self._lost, "replaces": self._replaces}
+            self._store.set_note(NOTE, json.dumps(own | {"known": self._known}))
+
+    # -- what others are told
+
+    @property
+    def refusal(self) -> str:
+        """Why this node takes no rows, or ""."""
+        return self._loss() if self._is_guarded and self._lost else ""
+
+    def _loss(self) -> str:
+        name = self._context.address
+        text = loss_text(sorted(self._lost), self._is_guarded)
+        return f"{name} {text}\n  help: {loss_cure(name)}"
+
+    def why_not_ready(self) -> str:
+        """Return why this node should get no requests now, or ""."""
+        if self._waits and not self._lost:
+            return (
+                f"this node has an empty disk, and has no answer from {', '.join(self._silent)}\n"
+                "  help: start all nodes; they may know an earlier disk of this one"
+            )
+        return self.refusal
+
+    def status(self) -> dict[str, Any]:
+        """Return what `health.py` needs to compare this node with the others."""
+        return self._own() | {"witnesses": sorted(self._lost), "known": self._known}
+
+    def _own(self) -> dict[str, Any]:
+        return {
+            "disk": self._disk,
+            "replaces": self._replaces,
+            "guarded": self._is_guarded,
+            "rosters": self._rosters,
+        }
+
+    # -- greetings
+
+    def greeting(self, peer: str) -> dict[str, Any]:
+        """Return this node's greeting for a peer."""
+        return self._own() | {"lost": bool(self._lost), "yours": self._known.get(peer, "")}
+
+    def greeted(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
+        """Take note of a peer's greeting.  Return why no rows may flow between the two, or "".
+
+        Earlier releases send no greeting.  Raise ValueError, TypeError or LookupError if the
+        greeting is malformed.
+        """
+        if greeting is None:
+            return self.refusal
+        disk, yours = str(greeting["disk"]), str(greeting["yours"])
+        before = dict(self._known), dict(self._lost)
+        self._note_own_disk(peer, yours)
+        is_other = self._note_peers_disk(peer, disk, greeting["replaces"], greeting["lost"])
+        if before != (self._known, self._lost):
+            try:
+                self._save()
+            except StoreError as fault:  # the next commit stops the node, if the fault stays
+                self._context.warn("greeting", f"cannot write down the disk of {peer}: {fault}")
+        rosters = {role: [*map(str, nodes)] for role, nodes in dict(greeting["rosters"]).items()}
+        if found := difference(rosters, self._rosters):
+            self._other_rosters = (
+                f"{peer} runs with {found[0]}, but {self._context.address} with {found[1]}. The "
+                f"rules place rows or close windows by these nodes\n  help: {SAME_NODES}"
+            )
+            return self._other_rosters
+        if greeting["guarded"] and (is_other or greeting["lost"]):
+            return f"{peer} has lost its disk, so it gets no rows\n  help: {loss_cure(peer)}"
+        return self.refusal
+
+    def _note_own_disk(self, peer: str, known: str) -> None:
+        """Take note of the disk that a peer knows for this node."""
+        if self._has_log or known in ("", self._disk, *self._replaces):
+            return
+        is_first = not self._lost
+        self._lost[peer] = known
+        if is_first and self._is_guarded:
+            self._context.log.error("%s", self._loss())
+            self.on_loss()
+        elif is_first:
+            self._context.log.warning("%s", self._loss())
+
+    def _note_peers_disk(self, peer: str, disk: str, replaces: Sequence[str], lost: bool) -> bool:
+        """Take note of a peer's disk.  Return whether this node knows another one."""
+        known = self._known.get(peer, disk)
+        if known != disk and known not in replaces:
+            return True
+        if disk and not lost:
+            self._known[peer] = disk
+        else:  # the peer may yet come back with its earlier disk
+            self._known.pop(peer, None)
+        return False
+
+    async def _greet(self, peers: Sequence[str]) -> list[str]:
+        """Exchange greetings with some peers.  Return those that have not answered."""
+        if not peers:
+            return []
+        from bloomish.runtime.client.copies import UnknownRequest, request  # takes long to import
+
+        async def exchange(node: RemoteNode) -> None:
+            own, peer = self._context.address, node.address
+            try:
+                self.greeted(peer, await request(node, "greet", own, self.greeting(peer)))
+            except UnknownRequest:  # an earlier release knows no disks
+                return
+
+        answered = await ask_all(self._context, peers, exchange)
+        return [peer for peer in peers if peer not in answered]
+
+    # -- the life of a node
+
+    async def before_first_tick(self) -> None:
+        """Ask the peers about an empty disk.  Raise BloomishError if the node must not begin."""
+        if self._is_empty:
+            self._silent = await self._greet(self._silent)
+            while self._waits and self._silent and not self._lost:
+                self._context.warn("founding", self.why_not_ready())
+                await asyncio.sleep(RETRY)
+                self._silent = await self._greet(self._silent)
+            self._waits = False
+            if self._lost:  # the peers that have just met this disk must forget it
+                await self._greet(self._peers)
+            if self._other_rosters:
+                raise BloomishError(self._other_rosters)
+        if self._store is not None:
+            keep_rosters(self._store.path, self._rosters)
+
+    async def greet_the_rest(self) -> None:
+        """Greet the peers that have not answered yet, until all have."""
+        while self._silent:
+            await asyncio.sleep(RETRY)
+            self._silent = await self._greet(self._silent)
+
+    async def accept_loss(self) -> bool:
+        """Let this disk replace the earlier ones.  Return False if no peer knows an earlier one.
+
+        Raise StoreError if that cannot be written down.
+        """
+        await self._greet(self._peers)
+        if not self._lost:
+            return False
+        self._replaces, self._lost = sorted({*self._replaces, *self._lost.values()}), {}
+        self._save()
+        self._context.log.warning("an operator has accepted the loss of this node's earlier disk")
+        await self._greet(self._peers)
+        return True
