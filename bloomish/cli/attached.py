@@ -9,6 +9,7 @@ from contextlib import AsyncExitStack, contextmanager
 
 from bloomish.cli.answers import Changes, show
 from bloomish.cli.call import called, matched
+from bloomish.cli.printing import print_warning
 from bloomish.cli.query import collections
 from bloomish.cli.sources import Place
 from bloomish.ir.errors import BloomishError
@@ -80,14 +81,15 @@ class Attached:
                 self._limit = int(rest)
             case "follow":
                 changes = Changes("text")
-                async for lost, gained in PreparedQuery(source, rest).changes():
+                async for lost, gained in PreparedQuery(source, rest, warn=print_warning).changes():
                     changes.show(lost, gained)
             case "tick" | "run" | "waiting" | "drop" if not rest or rest.isdecimal():
                 raise BloomishError(f"`{word}` is for a node of your own: `bloomish repl TARGET`")
             case _ if (call := self._as_call(line)) is not None:
                 await self._call(call)
             case _:
-                show(await PreparedQuery(source, line, limit=self._limit).answer(), "text")
+                question = PreparedQuery(source, line, limit=self._limit, warn=print_warning)
+                show(await question.answer(), "text")
 
     def _as_call(self, line: str) -> ast.Call | None:
         """Return the line as a parsed call if it calls an input; otherwise None."""

@@ -9,6 +9,7 @@ import click
 
 from bloomish.cli.answers import FORMS, Changes, show
 from bloomish.cli.options import Number, Seconds
+from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.sources import Place, placed
 from bloomish.ir.errors import BloomishError
@@ -76,7 +77,7 @@ def query(
         async with place.open() as source:
             if text is None:
                 return show(collections(source), form)
-            question = PreparedQuery(source, text, filters, limit, seconds, tagged=exact)
+            question = PreparedQuery(source, text, filters, limit, seconds, exact, print_warning)
             if not follow:
                 return show(await _with_progress(question), form, exact)
             changes = Changes(form, exact)

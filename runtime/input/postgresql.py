@@ -116,7 +116,7 @@ def _parser(type_: ir.Type) -> Callable[[Any], object]:
         parse = partial(_sequence, type_, [*map(_parser, parts)], kind == "list")
     else:
         own: dict[str, Callable[[Any], object]]
-        own = {"timedelta": _interval, "float": float, "Decimal": _decimal}
+        own = {"timedelta": interval, "float": float, "Decimal": _decimal}
         parse = own.get(getattr(type_, "name", "")) or cell_parser(ir.Column("", type_), Numbers())
 
     def parsed(cell: Any) -> object:
@@ -167,7 +167,8 @@ def _decimal(cell: str) -> object:
     return typed_json(cell, ir.Plain("Decimal"))
 
 
-def _interval(cell: str) -> object:
+def interval(cell: str) -> object:
+    """Read a duration as PostgreSQL writes it, such as `-1 days +02:00:00`.  Raise ValueError."""
     found = _INTERVAL.fullmatch(cell)
     if not (found and cell):
         if "mon" in cell or "year" in cell:

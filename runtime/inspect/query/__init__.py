@@ -11,4 +11,5 @@ A node only selects rows.  Everything else is computed in the process that asks.
 | `questions.py` | what `bloomish query` asks: a collection, a rule body, or SQL |
 | `rule_text.py` | reads a rule body, and never runs it as Python |
 | `sql.py`, `decimals.py` | answer a SELECT with SQLite |
+| `typed.py`, `functions.py` | keep the types of columns through comparisons, casts and functions |
 """

@@ -7,16 +7,21 @@ exception: see `decimals.py`.
 from __future__ import annotations
 
 import json
+import re
 import sqlite3
+from calendar import monthrange
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from datetime import date, datetime, timedelta
 from functools import lru_cache, partial
-from typing import Any
+from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.scalars import BY_NAME, TABLE, Scalar, computed, total
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.input.cells import Numbers, cell_parser
 from bloomish.runtime.input.json_values import json_value, shape
+from bloomish.runtime.input.postgresql import interval
 from bloomish.runtime.inspect.query import decimals
 from bloomish.runtime.store.tables import quoted
 
@@ -26,6 +31,27 @@ _DECLARED = {
     **{name: f"TEXT COLLATE {name}" for name in BY_NAME}, "Decimal": "BLOB",
 }  # fmt: skip
 _JSON = "bloomish_json TEXT"
+PREFIX = re.compile(r"\d{4}(-(\d\d(-(\d\d[T ])?)?)?)?")
+"""Matches a prefix of a date, such as `2030-01`.  It sorts before all dates that begin with it."""
+MONTHS = {"year": 12, "month": 1}
+SECONDS = {"week": 604_800, "day": 86_400, "hour": 3600, "minute": 60, "second": 1}
+"""The lengths of the units of an `INTERVAL`."""
+
+
+class Typed(NamedTuple):
+    """The type of an expression.
+
+    A `mixed` expression may also give values of another type, as `coalesce(day, 'never')` does.
+    """
+
+    type: ir.Type
+    mixed: bool = False
+    is_computed_text: bool = False
+    """Whether a function gives this text.  SQLite takes such a text for greater than any number."""
+
+    @property
+    def name(self) -> str:
+        return sql_type(self.type)
 
 
 def _from_json(data: bytes) -> Any:
@@ -132,8 +158,46 @@ def _time_total(name: str, durations: str) -> Any:
     return _cell(total(name, [_operand("timedelta", one) for one in durations.split(",")]))
 
 
+def _cast(type_: str, cell: Any) -> Any:
+    """Convert a value to a type that SQLite lacks.  The date of a time is its date in UTC."""
+    if type_ == "bool" and type(cell) is int:
+        return cell != 0
+    if not isinstance(cell, str):
+        raise ValueError(f"{cell!r} is not a {type_}")
+    if type_ == "date" and (moment := value_of("datetime", cell)):
+        return _cell(moment.date())
+    if type_ == "timedelta":
+        return _cell(value_of(type_, cell) or interval(cell))
+    value = value_of(type_, cell) if type_ in BY_NAME else None
+    return _cell(value or cell_parser(ir.Column("", ir.Plain(type_)), Numbers())(cell))
+
+
+def _time_bound(type_: str, cell: Any) -> Any:
+    """Return a computed text, after checking that times can be compared with it."""
+    if type_ != "timedelta" and PREFIX.fullmatch(str(cell)):
+        return cell
+    _operand("timedelta" if type_ == "timedelta" else "datetime", cell)
+    return cell
+
+
+def _time_shift(cell: Any, number: float, unit: str) -> Any:
+    """Add an `INTERVAL`.  A month ends at its last day, and a date stays one if it can."""
+    is_date = value_of("date", str(cell)) and keeps_dates(number, unit)
+    moment: date | datetime = _operand("date" if is_date else "datetime", cell)
+    if unit in SECONDS:
+        return _cell(computed("+", (moment, timedelta(seconds=number * SECONDS[unit]))))
+    year, month = divmod(moment.year * 12 + moment.month - 1 + int(number * MONTHS[unit]), 12)
+    return _cell(moment.replace(year, month + 1, min(moment.day, monthrange(year, month + 1)[1])))
+
+
+def keeps_dates(number: float, unit: str) -> bool:
+    """Return whether an `INTERVAL` consists of whole days."""
+    return unit in MONTHS or number * SECONDS[unit] % SECONDS["day"] == 0
+
+
 def define(db: sqlite3.Connection) -> list[str]:
     """Add collations and functions.  Return a list that gets the errors of the functions."""
     for scalar in TABLE:
         db.create_collation(scalar.name, partial(_collated, scalar))
-    return decimals.define(db, {"time_arithmetic": _time_arithmetic, "time_total": _time_total})
+    functions = _time_arithmetic, _time_total, _time_bound, _time_shift
+    return decimals.define(db, {one.__name__[1:]: one for one in functions} | {"cast_to": _cast})

@@ -5,13 +5,17 @@ sqlglot translates between dialects, so it treats some expressions as equal that
 
 from __future__ import annotations
 
+import re
 from contextlib import suppress
+from decimal import Decimal
 from itertools import pairwise
 
 from sqlglot import Dialect, TokenType, exp, parse_one
 from sqlglot.errors import SqlglotError
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.inspect.query.column_types import MONTHS, SECONDS
+from bloomish.runtime.inspect.query.functions import cast_target
 
 HELP = 'help: write the SQL of SQLite, with double quotes around names such as "order"'
 _MOD = "bloomish_mod"
@@ -35,7 +39,31 @@ def statements_in(text: str, kind: str = "query", help_: str = HELP) -> list[exp
     for call in (one for tree in trees for one in tree.find_all(exp.Anonymous)):
         if call.name == _MOD:
             call.set("this", "mod")
+    for tree in trees:
+        for node in reversed([*tree.find_all(exp.Interval, exp.DateAdd, exp.ToChar)]):
+            _keep_time(node, kind)
     return trees
+
+
+def _keep_time(node: exp.Expr, kind: str) -> None:
+    """Rewrite or refuse a construct of another dialect.  sqlglot would drop a part of its time."""
+    if isinstance(node, exp.ToChar) and not node.args.get("format"):
+        return
+    if isinstance(node.parent, exp.DataType):
+        return
+    sum_, unit = node.parent, node.text("unit").lower().removesuffix("s")
+    if isinstance(node, exp.Interval) and isinstance(sum_, (exp.Add, exp.Sub)):
+        form = r"-?\d{1,9}" if unit in MONTHS else r"-?\d{1,12}(\.\d+)?"
+        is_plain = unit in (*MONTHS, *SECONDS) and re.fullmatch(form, node.name, re.ASCII)
+        if is_plain and node is sum_.expression:
+            number = Decimal(node.name) * (-1 if isinstance(sum_, exp.Sub) else 1)
+            arguments = [sum_.this, exp.Literal.number(number), exp.Literal.string(unit)]
+            sum_.replace(exp.Anonymous(this="time_shift", expressions=arguments))
+            return
+    raise BloomishError(
+        f"the {kind} cannot be read: SQLite has no `{node.sql('postgres')[:60]}`\n"
+        "  help: add a duration such as 'P1D' to a time, and format a time with `strftime`"
+    )
 
 
 def name_quoted_expressions(tree: exp.Query) -> None:
@@ -58,7 +86,8 @@ def text_of(tree: exp.Expr) -> str:
     tree = tree.copy()
     # Without this, sqlglot would write a cast to `DECIMAL` as `REAL`, and one to `DATE` as a call.
     for cast in [*tree.find_all(exp.Cast)]:
-        cast.set("to", exp.DataType(this=exp.DataType.Type.USERDEFINED, kind=cast.to.sql()))
+        name = "BLOB" if cast_target(cast) == "bytes" else cast.to.sql()
+        cast.set("to", exp.DataType(this=exp.DataType.Type.USERDEFINED, kind=name))
     for negation in [*tree.find_all(exp.Not)]:  # `a NOT IN (1) = b` is written with NOT in front
         if isinstance(negation.parent, exp.Predicate):
             negation.replace(bracket := exp.Paren())

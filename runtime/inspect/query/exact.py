@@ -17,6 +17,7 @@ from sqlglot.optimizer.qualify import qualify
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.inspect.query.decimals import encoded
 from bloomish.runtime.inspect.query.dialect import text_of
+from bloomish.runtime.inspect.query.functions import name_of
 from bloomish.runtime.inspect.query.scopes import Columns, Walker, merges_columns
 
 
@@ -134,8 +135,9 @@ class _Exact(Walker[Kind]):
         if condition := join.args.get("on"):
             self._give(self._value(condition), join)
 
-    def _table_function(self, call: exp.Expr) -> None:
+    def _table_function(self, call: exp.Expr) -> Columns[Kind]:
         self._value(call)
+        return []
 
     # ------------------------------------------------------------ expressions
 
@@ -152,7 +154,7 @@ class _Exact(Walker[Kind]):
                 raise _refuse(node, "compare one column at a time, or use EXISTS")
             return self._note(node, kinds[0] if len(kinds) == 1 else Kind.OTHER)
         parts = [self._value(part) for part in [*node.iter_expressions()]]
-        name = node.name.lower() if isinstance(node, exp.Anonymous) else node.key
+        name = name_of(node)
         if name in _OPERATORS or name in _IN_PYTHON:
             return self._computed(node, name, parts)
         if isinstance(node, exp.Cast):
@@ -213,7 +215,7 @@ class _Exact(Walker[Kind]):
 
         That is a truth value, a text or a float.  Refuse an expression that is not known here.
         """
-        name = node.name.lower() if isinstance(node, exp.Anonymous) else node.key
+        name = name_of(node)
         if self._of(part) != Kind.DECIMAL or name in _SORTING:
             return
         if isinstance(part, (exp.Distinct, exp.Order)):

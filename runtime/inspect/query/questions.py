@@ -78,11 +78,13 @@ class PreparedQuery:
         limit: int | None = None,
         seconds: float = SECONDS,
         tagged: bool = False,
+        warn: Callable[[str], None] = lambda text: None,
     ) -> None:
         self._answer_of = partial(QueryResult.of, tagged=tagged)
         self._source, self._limit, self._seconds = source, limit, seconds
         self._asked = None if limit is None else limit + 1
         self._selection: Selection | None = None
+        self._warn = warn
         self._ask: Callable[[], Awaitable[QueryResult]]
         if re.fullmatch(r"[\w.]+", name := text.strip()):
             self._check_holds_rows(name)
@@ -136,6 +138,8 @@ class PreparedQuery:
         select = Select(text, source.collections, Values(source.program.lattices))
         for name in (*select.unknown, *select.tables):
             self._check_holds_rows(name)
+        for warning in select.warnings:
+            self._warn(warning)
 
         async def ask() -> QueryResult:
             if select.counted and (size := await source.count(select.counted)) is not None:

@@ -50,8 +50,9 @@ class Walker(ABC, Generic[T]):
         if condition := join.args.get("on"):
             self._value(condition)
 
-    def _table_function(self, call: exp.Expr) -> None:
-        """Rewrite the arguments of a function in a FROM."""
+    @abstractmethod
+    def _table_function(self, call: exp.Expr) -> Columns[T]:
+        """Rewrite the arguments of a function in a FROM, and return its columns, if known."""
 
     def _of(self, node: exp.Expr) -> T:
         return self._found.get(id(node), (node, self._nothing))[1]
@@ -84,9 +85,9 @@ class Walker(ABC, Generic[T]):
                 columns = self._tables.get(source.name.lower(), [])
                 if not isinstance(source.this, exp.Identifier):
                     self._in_sight.append(own)
-                    self._table_function(source.this)
+                    columns = self._table_function(source.this)
                     self._in_sight.pop()
-            own[source.alias_or_name.lower()] = columns or self._unknown
+            own[source.alias_or_name.lower() or f" {len(own)}"] = columns or self._unknown
         self._in_sight.append(own)
         every = [column for columns in own.values() for column in columns]
         joins = [one for one in node.find_all(exp.Join) if one.parent_select is node]
@@ -97,7 +98,7 @@ class Walker(ABC, Generic[T]):
             elif isinstance(cell, exp.Star):
                 found += every + self._unknown * any(map(merges_columns, joins))
             else:
-                found.append((cell.alias_or_name.lower(), self._result(cell)))
+                found.append((_result_name(cell).lower(), self._result(cell)))
         own[_RESULTS] = found
         for join in joins:
             self._join(join, every)
@@ -121,11 +122,23 @@ class Walker(ABC, Generic[T]):
                 break
         return self._nothing
 
+    def _is_in_sight(self, name: str) -> bool:
+        """Return whether a table or a result of a surrounding query has a column of this name."""
+        tables = (columns for own in self._in_sight for columns in own.values())
+        return any(column == name for columns in tables for column, _ in columns)
+
     def _renamed(self, columns: Columns[T], node: exp.Expr) -> Columns[T]:
         names = [name.lower() for name in node.alias_column_names]
         if ANY_COLUMNS in dict(columns) and names:
             return [(name, self._nothing) for name in names]
         return [(name, found) for name, (_, found) in zip(names, columns, strict=False)] or columns
+
+
+def _result_name(cell: exp.Expr) -> str:
+    """Return the name by which other clauses read a result, or "" if it has none."""
+    while isinstance(cell, (exp.Paren, exp.Collate)):
+        cell = cell.this
+    return cell.name if isinstance(cell, exp.Column) else cell.alias
 
 
 def merges_columns(join: exp.Expr) -> bool:

@@ -83,6 +83,7 @@ class Select:
             raise BloomishError(
                 "the query is nested too deeply\n  help: write `IN (...)` for a long list of `OR`"
             ) from None
+        self.warnings = [*dict.fromkeys(self._typing.warnings)]
         found = dict.fromkeys(self._selection(*place) for place in places)
         self.needed = [*found] if len(found) <= SELECTIONS else [*map(Selection, self.tables)]
 

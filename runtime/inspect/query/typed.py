@@ -3,15 +3,13 @@
 SQLite compares any two values, so `active != 'true'` holds for every row.  It also forgets a
 collation behind a function, and adds times by their first digits.  Here each expression gets a
 type.  A constant is read as a cell of the type that it meets, a computed time gets its collation,
-and arithmetic on times calls the functions of `column_types.py`.
+and casts and arithmetic on times call the functions of `column_types.py`.
 """
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import NamedTuple
 
 from sqlglot import exp
 
@@ -21,41 +19,44 @@ from bloomish.ir.scalars import ARITHMETIC
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Values
 from bloomish.runtime.input.cells import Numbers, cell_parser
-from bloomish.runtime.inspect.query.column_types import sql_type, storing, unless_none, value_of
+from bloomish.runtime.inspect.query.column_types import (
+    PREFIX,
+    Typed,
+    keeps_dates,
+    sql_type,
+    storing,
+    unless_none,
+    value_of,
+)
+from bloomish.runtime.inspect.query.functions import (
+    CAST_FROM,
+    OF_TEXT,
+    RESULTS,
+    cast_target,
+    inside_json,
+    name_of,
+    takes,
+)
 from bloomish.runtime.inspect.query.scopes import ANY_COLUMNS, Columns, Walker
-
-
-class Typed(NamedTuple):
-    """The type of an expression.
-
-    A `mixed` expression may also give values of another type, as `coalesce(day, 'never')` does.
-    """
-
-    type: ir.Type
-    mixed: bool = False
-
-    @property
-    def name(self) -> str:
-        return sql_type(self.type)
-
 
 _TIMES = {"date", "datetime", "timedelta"}
 _COLLATED = {*_TIMES, "UUID"}
+_NO_NUMBERS = {*_COLLATED, "bytes", ""}
+"""The types whose values SQLite would read as a number by their first digits."""
 _NUMBERS = {"int", "float", "Decimal"}
 _TEXTS = {"str", "Address"}
 _WIDENING = ["int", "Decimal", "float"]
 _OPERATORS = {"add": "+", "sub": "-", "mul": "*", "div": "/", "mod": "%"}
 _EQUALITIES = {"eq", "neq", "is", "nullsafeeq", "nullsafeneq", "in", "nullif", "case"}
 _ORDERINGS = {"lt", "lte", "gt", "gte", "between"}
-_PASSING = {"paren", "alias", "window", "filter", "firstvalue", "lastvalue", "nthvalue", "nullif"}
+_PASSING = {
+    "paren", "alias", "window", "filter", "firstvalue", "lastvalue", "nthvalue", "nullif",
+    "collate", "tsordstotimestamp",
+}  # fmt: skip
 """Expressions that give their first argument."""
 _CHOICES = {"min", "max", "least", "greatest", "coalesce", "lag", "lead", "distinct", "if"}
-_RESULTS = {
-    "date": "date", "currentdate": "date", "datetime": "datetime", "currenttimestamp": "datetime",
-    "count": "int", "length": "int", "unixepoch": "int", "julianday": "float",
-}  # fmt: skip
-_PREFIX = re.compile(r"\d{4}(-(\d\d(-(\d\d[T ])?)?)?)?")
-"""Matches a prefix of a date, such as `2030-01`.  It sorts before all dates that begin with it."""
+_CAST_NAMES = {"date": "DATE", "datetime": "TIMESTAMP", "timedelta": "INTERVAL", "bool": "BOOLEAN"}
+_OF_JSON_EACH = ("key", "value", "type", "atom", "id", "parent", "fullkey", "path")
 
 
 class Typing(Walker[Typed | None]):
@@ -70,7 +71,11 @@ class Typing(Walker[Typed | None]):
         }
         super().__init__(columns, None, [(ANY_COLUMNS, None)])
         self._values = values
+        own = {one.alias.lower() for one in tree.find_all(exp.CTE)}
+        named = {one.name.lower() for one in tree.find_all(exp.Table) if one.name}
+        self._has_unknown_tables = bool(named - own - columns.keys())
         self.has_changed = False
+        self.warnings: list[str] = []
         self.columns = self.query(tree)
 
     # ---------------------------------------------------------------- queries
@@ -81,10 +86,22 @@ class Typing(Walker[Typed | None]):
             self._tables.setdefault(table.alias.lower(), self._renamed(first, table))
 
     def _compound(self, node: exp.Expr) -> Columns[Typed | None]:
+        if isinstance(node, exp.Values):
+            rows = [[*map(self._result, [*row.expressions])] for row in node.expressions]
+            columns = enumerate(zip(*rows, strict=False), 1)
+            return [(f"column{number}", _common(types)) for number, types in columns]
         if not isinstance(node, exp.SetOperation):
             return []
         sides = self.query(node.this), self.query(node.expression)
         return [(name, _common([a, b])) for (name, a), (_, b) in zip(*sides, strict=False)]
+
+    def _table_function(self, call: exp.Expr) -> Columns[Typed | None]:
+        parts = [self._value(part) for part in [*call.iter_expressions()]]
+        if name_of(call) not in ("json_each", "json_tree"):
+            return []
+        is_flat = name_of(call) == "json_each" and len(parts) == 1
+        item = inside_json(self._of(parts[0]), None) if is_flat else None
+        return [(name, item if name == "value" else None) for name in _OF_JSON_EACH]
 
     # ------------------------------------------------------------ expressions
 
@@ -95,6 +112,8 @@ class Typing(Walker[Typed | None]):
 
     def _value(self, node: exp.Expr) -> exp.Expr:
         if isinstance(node, exp.Column):
+            if self._is_unknown_quoted(node):
+                return self._quoted_text(node)
             return self._note(node, self._column(node))
         if isinstance(node, exp.Paren) and _is_constant(constant := node.unnest()):
             if not constant.is_number:  # a number may need its brackets: `- (-1)`
@@ -102,13 +121,18 @@ class Typing(Walker[Typed | None]):
                 return constant
         if _is_constant(node):
             return node
-        if isinstance(node, (exp.Select, exp.Subquery, exp.SetOperation)):
+        if isinstance(node, (exp.Select, exp.Subquery, exp.SetOperation, exp.Values)):
             columns = self.query(node)
             self._note(node, columns[0][1] if len(columns) == 1 else None)
             is_a_list = node.arg_key == "query" or isinstance(node.parent, exp.Exists)
             return node if is_a_list else self._collate(node)
         parts = [self._value(part) for part in [*node.iter_expressions()]]
-        name = node.name.lower() if isinstance(node, exp.Anonymous) else node.key
+        name = name_of(node)
+        if isinstance(node, exp.Cast):
+            return self._cast(node)
+        if isinstance(node, exp.If) and node.parent and node.parent.args.get("this"):
+            if node.arg_key == "ifs":  # the WHEN of `CASE x` has a value, and no condition
+                return node
         if isinstance(node, exp.Case):
             branches = node.args["ifs"]
             if node.this is not None:
@@ -118,18 +142,26 @@ class Typing(Walker[Typed | None]):
         if name in _EQUALITIES or name in _ORDERINGS:
             if not (isinstance(node, exp.Is) and isinstance(node.expression, exp.Boolean)):
                 self._compare(name, parts)
-        if name in _OPERATORS:
+        if name in _OPERATORS and not isinstance(node, exp.Anonymous):
             return self._arithmetic(node, _OPERATORS[name], parts)
         if name in ("sum", "avg", "total", "neg", "abs") and parts:
             return self._amount(node, name, parts[0])
-        if name in _PASSING:
+        self._check_arguments(node)
+        if name == "time_shift":
+            return self._collate(self._note(node, self._shifted(*parts)))
+        if isinstance(node, exp.JSONExtractScalar):
+            self._note(node, inside_json(self._of(node.this), node.expression))
+        elif name in _PASSING:
             self._note(node, self._of(node.this))
         elif name in _CHOICES and node.arg_key != "ifs":
             tested = {"if": "this", "lag": "offset", "lead": "offset"}.get(name)
             self._note(node, self._choose([one for one in parts if one.arg_key != tested]))
-        elif name in _RESULTS:
-            self._note(node, _plain(_RESULTS[name]))
-        return node if name in ("alias", "paren", "distinct") else self._collate(node)
+        elif name == "substring" and self._number_or_type(parts[0]) == "bytes":
+            self._note(node, _plain("bytes"))
+        elif name in RESULTS:
+            self._note(node, _result(RESULTS[name]))
+        is_syntax = name in ("alias", "paren", "distinct", "tsordstotimestamp")
+        return node if is_syntax else self._collate(node)
 
     def _collate(self, node: exp.Expr, by: str = "") -> exp.Expr:
         """Add a COLLATE clause, so that a computed value is compared in the order of its type."""
@@ -161,6 +193,93 @@ class Typing(Walker[Typed | None]):
                     typed = typed._replace(mixed=True)
         return typed
 
+    # ----------------------------------------------------------- quoted names
+
+    def _is_unknown_quoted(self, node: exp.Expr) -> bool:
+        """Return whether SQLite would take a name for a text, because no column has that name."""
+        if not isinstance(node, exp.Column) or node.table or not node.this.args.get("quoted"):
+            return False
+        return not self._is_in_sight(node.name.lower()) and not self._has_unknown_tables
+
+    def _quoted_text(self, node: exp.Column) -> exp.Expr:
+        """Read a quoted name as a text if it is compared with a column.  Otherwise refuse it."""
+        text, test = exp.Literal.string(node.name), node.parent
+        while isinstance(test, (exp.Paren, exp.Tuple)):
+            test = test.parent
+        if isinstance(test, exp.If) and node.arg_key == "this" and test.arg_key == "ifs":
+            test = test.parent and test.parent.this
+        elif not isinstance(test, exp.Predicate):
+            test = None
+        others = test.find_all(exp.Column) if test else ()
+        if all(map(self._is_unknown_quoted, others)):
+            raise _refuse(
+                f"no such column: {node.name}",
+                f"correct the name, or write a text in single quotes: {text.sql('sqlite')}",
+            )
+        self.warnings.append(
+            f"{node.sql('sqlite')} is no column, so it is read as a text\n"
+            f"  help: write a text in single quotes: {text.sql('sqlite')}"
+        )
+        return self._replace(node, text, None)
+
+    # ---------------------------------------------------- casts and functions
+
+    def _cast(self, node: exp.Cast) -> exp.Expr:
+        value, target = node.this, cast_target(node)
+        typed, source = self._of(value), self._number_or_type(value)
+        if target == "str":
+            if source == "bool":
+                self._spell_out(value)
+            self.has_changed |= source in _NO_NUMBERS  # for SQLite, `STRING` names a number
+            return node
+        if isinstance(value, exp.Null):
+            return node
+        if (typed or source or not target) and source not in CAST_FROM[target]:
+            why = f"it takes {_said(value, typed)}" if typed and target else "no such cast exists"
+            raise _refuse(
+                f"`{_short(node)}` cannot be computed: {why}",
+                "cast to TEXT, or use a function such as `strftime`, `unixepoch` or `json_extract`",
+            )
+        if target not in _COLLATED and target != "bool":
+            return self._note(node, _plain(target) if target else None)
+        call = exp.Anonymous(this="cast_to")
+        self._replace(node, call, _plain(target))
+        call.set("expressions", [exp.Literal.string(target), value])
+        return self._collate(call)
+
+    def _check_arguments(self, node: exp.Expr) -> None:
+        """Refuse an argument whose type the function would lose.  Give bools their text."""
+        for part in [*node.iter_expressions()]:
+            if (typed := self._of(part)) is None:
+                continue
+            if typed.name == "bool" and name_of(node) in OF_TEXT:
+                self._spell_out(part)
+            elif typed.name in _NO_NUMBERS and not takes(node, part, typed.name):
+                raise _refuse(
+                    f"`{_short(node)}` cannot be computed: it takes {_said(part, typed)}",
+                    "compare the value, or convert it with `strftime`, `unixepoch` or a CAST",
+                )
+        frame, order = node.args.get("spec"), node.args.get("order")
+        if frame and order and frame.text("kind").upper() == "RANGE" and frame.find(exp.Literal):
+            if self._number_or_type(order.expressions[0].this) in _COLLATED:
+                raise _refuse(
+                    f"`{_short(frame)}` cannot be computed: a RANGE counts in numbers",
+                    "order the window by `julianday(x)` for days, or by `unixepoch(x)` for seconds",
+                )
+
+    def _spell_out(self, value: exp.Expr) -> None:
+        """Replace a bool by 'true' or 'false'."""
+        typed = self._of(value)
+        if typed and not typed.mixed:
+            words = exp.case().when("1", "'true'").when("0", "'false'")
+            self._replace(value, words, _result("str"))
+            words.set("this", exp.Paren(this=value))
+
+    def _shifted(self, time: exp.Expr, number: exp.Expr, unit: exp.Expr) -> Typed:
+        """Return the type of a time plus an `INTERVAL`."""
+        is_date = self._number_or_type(time) == "date"
+        return _plain("date" if is_date and keeps_dates(number.to_py(), unit.name) else "datetime")
+
     # ------------------------------------------------------------ comparisons
 
     def _compare(self, name: str, parts: Sequence[exp.Expr]) -> None:
@@ -171,6 +290,7 @@ class Typing(Walker[Typed | None]):
         typed = [(part, found) for part in parts if (found := self._of(part))]
         if not typed:
             return
+        self._check_computed_text(parts)
         first, wanted = typed[0]
         for part, other in typed[1:]:
             if {wanted.name, other.name} == {"date", "datetime"}:
@@ -183,6 +303,36 @@ class Typing(Walker[Typed | None]):
                 )
         for part in filter(_is_constant, parts):
             self._compared_constant(part, first, wanted, name in _EQUALITIES)
+        self._compare_texts_as_times(typed, name in _EQUALITIES)
+
+    def _check_computed_text(self, parts: Sequence[exp.Expr]) -> None:
+        """Refuse a test such as `strftime('%Y', at) > 2030`, which holds for every row."""
+        for text in parts:
+            if (typed := self._of(text)) and typed.is_computed_text and not typed.mixed:
+                for part in (one for one in parts if self._number_or_type(one) in _NUMBERS):
+                    # Beside a column of numbers, SQLite converts the text.
+                    if not isinstance(part, (exp.Column, exp.Cast)):
+                        raise _refuse(
+                            f"{_said(text, typed)} cannot be compared with the number "
+                            f"`{_short(part)}`",
+                            "convert the text with `CAST(x AS INTEGER)` or `CAST(x AS DECIMAL)`",
+                        )
+
+    def _compare_texts_as_times(
+        self, parts: Sequence[tuple[exp.Expr, Typed]], is_equality: bool
+    ) -> None:
+        """Let the type of a time decide a comparison with a text that is no constant."""
+        time = next((typed for _, typed in parts if typed.name in _COLLATED), None)
+        if time is None:
+            return
+        for part, typed in parts:
+            if typed.name not in _TEXTS or part.arg_key == "query":
+                continue
+            if typed.is_computed_text and time.name in _TIMES and not (is_equality or time.mixed):
+                call = self._replace(part, exp.Anonymous(this="time_bound"), time)
+                call.set("expressions", [exp.Literal.string(time.name), part])
+                part = call
+            self._collate(self._note(part, time))
 
     def _compared_constant(
         self, part: exp.Expr, other: exp.Expr, typed: Typed, is_equality: bool
@@ -191,7 +341,7 @@ class Typing(Walker[Typed | None]):
             return
         if not is_equality:
             text = _text(part)
-            if typed.name in ("date", "datetime") and _PREFIX.fullmatch(text):
+            if typed.name in ("date", "datetime") and PREFIX.fullmatch(text):
                 self._replace(part, exp.Literal.string(text.replace(" ", "T")), None)
                 return
             if typed.name == "date" and value_of("datetime", text) and not value_of("date", text):
@@ -251,8 +401,11 @@ class Typing(Walker[Typed | None]):
     def _arithmetic(self, node: exp.Expr, op: str, parts: Sequence[exp.Expr]) -> exp.Expr:
         names = [*map(self._number_or_type, parts)]
         if _COLLATED.isdisjoint(names) or len(parts) != 2:
+            self._check_arguments(node)
             is_known = _NUMBERS.issuperset(names)
-            return self._note(node, _plain(max(names, key=_WIDENING.index)) if is_known else None)
+            return self._note(
+                node, _plain(max(names, key=_WIDENING.index) if is_known else "float")
+            )
         for at, part in enumerate(parts):
             if part.is_string:
                 kind = "timedelta" if value_of("timedelta", part.name) else names[1 - at]
@@ -274,8 +427,8 @@ class Typing(Walker[Typed | None]):
         """Rewrite a sum, an average or a change of sign."""
         typed = self._of(part)
         if typed is None or typed.name not in _COLLATED:
-            is_number = typed is not None and typed.name in _NUMBERS
-            return self._note(node, _plain("float") if is_number else None)
+            self._check_arguments(node)
+            return self._note(node, _plain("float"))
         is_windowed = isinstance(node.parent, (exp.Window, exp.Filter)) and node.arg_key == "this"
         if typed.name != "timedelta" or name not in ("sum", "avg") or is_windowed:
             raise _refuse(
@@ -292,6 +445,10 @@ def _plain(name: str) -> Typed:
     return Typed(ir.Plain(name))
 
 
+def _result(name: str) -> Typed:
+    return Typed(ir.Plain(name), is_computed_text=name == "str")
+
+
 def _of_column(column: ir.Column) -> Typed | None:
     return None if sql_type(column.type) == "Any" else Typed(unless_none(column.type))
 
@@ -304,11 +461,11 @@ def _common(types: Sequence[Typed | None]) -> Typed | None:
     mixed = len(known) < len(types) or any(one.mixed for one in known)
     names = {one.name for one in known}
     if len({one.type for one in known}) == 1:
-        return Typed(known[0].type, mixed)
+        return Typed(known[0].type, mixed, all(one.is_computed_text for one in known))
     if names == {"date", "datetime"} or names <= _NUMBERS or (len(names) == 1 and "" not in names):
         widest = max(names, key=_WIDENING.index) if names <= _NUMBERS else max(names)
         return _plain(widest)._replace(mixed=mixed)
-    return None
+    return Typed(ir.Plain(max(times)), mixed=True) if (times := names & _COLLATED) else None
 
 
 def _are_comparable(one: str, other: str) -> bool:
@@ -326,10 +483,17 @@ def _text(constant: exp.Expr) -> str:
 
 
 def _short(node: exp.Expr) -> str:
-    def without_collation(part: exp.Expr) -> exp.Expr:
-        return part.this.unnest() if isinstance(part, exp.Collate) else part
+    def as_written(part: exp.Expr) -> exp.Expr:
+        while isinstance(part, exp.Collate):
+            part = part.this.unnest()
+        if name_of(part) == "cast_to":
+            type_, value = part.expressions
+            return exp.Var(this=f"CAST({_short(value)} AS {_CAST_NAMES.get(type_.name, 'UUID')})")
+        if isinstance(part, exp.Cast):
+            return exp.Var(this=f"CAST({_short(part.this)} AS {part.to.sql()})")
+        return part
 
-    return node.transform(without_collation).sql("sqlite")[:60]
+    return node.transform(as_written).sql("sqlite")[:60]
 
 
 def _said(node: exp.Expr, typed: Typed) -> str:

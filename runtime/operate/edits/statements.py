@@ -20,7 +20,7 @@ from bloomish.ir.order import bare
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cells import Numbers, cell_parser, holds_json, typed_json
-from bloomish.runtime.inspect.query.column_types import sql_type
+from bloomish.runtime.inspect.query.column_types import sql_type, value_of
 from bloomish.runtime.inspect.query.dialect import statements_in, text_of
 from bloomish.runtime.inspect.query.sql import Select
 from bloomish.runtime.operate.edits.draft import Draft
@@ -201,6 +201,8 @@ def _cells(
                 value = bool(value)
             elif isinstance(value, Decimal) and name in ("int", "float"):
                 value = typed_json(float(value), column.type) if name == "float" else _whole(value)
+            elif name == "datetime" and isinstance(value, str) and value_of(name, value):
+                value = value_of(name, value)  # as in a comparison, a time without a zone is in UTC
             elif isinstance(value, str) and holds_json(column) and name != "Any":
                 value = cell_parser(column, Numbers())(value)
             elif not isinstance(value, (bytes, Decimal)):

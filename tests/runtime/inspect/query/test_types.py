@@ -160,7 +160,8 @@ def test_the_items_of_in_are_looked_up():
 
 @pytest.mark.parametrize(
     "cell",
-    ["mod(370.5, 360)", "CAST('2030-01-31' AS DATE)", "2 NOT IN (1) = 5", "CAST(0.1 AS DECIMAL)"],
+    ["mod(370.5, 360)", "CAST('2030-01-31' AS DATE)", "2 NOT IN (1) = 5", "CAST(0.1 AS DECIMAL)"]
+    + ["CAST('12' AS BLOB)"],
 )
 def test_a_statement_that_is_written_back_means_the_same(cell):
     (tree,) = statements_in(f"SELECT {cell}")
