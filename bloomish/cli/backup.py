@@ -19,7 +19,10 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.backup import Replicas, take_backup
+from bloomish.runtime.operate.backup_files import is_backup
+from bloomish.runtime.operate.continuous.folder import require_unlisted
 from bloomish.runtime.operate.continuous.following import follow
+from bloomish.runtime.operate.replacing import require_replaceable
 from bloomish.runtime.store.errors import StoreError
 
 EVERY, KEEP = "1h", "3d"
@@ -88,7 +91,8 @@ def backup(
         bloomish backup --follow backups --cluster cluster.toml --every 6h --keep 7d
 
     The backup has the state after one command of the log, and all commands that were acknowledged
-    before it began. It is read back and checked before it replaces an earlier file of that name.
+    before it began. It is read back and checked before it replaces an earlier backup of that name.
+    Any other file of that name is refused.
     A partitioned service turns away new calls for a moment, so that all groups show one state.
     `bloomish restore` makes a new cluster from it.
 
@@ -108,6 +112,8 @@ def backup(
     given = click.get_current_context().get_parameter_source
     if any(given(name) is not click.core.ParameterSource.DEFAULT for name in ("every", "keep")):
         raise click.UsageError("--every and --keep need --follow.")
+    require_replaceable(target, "backup", is_backup)
+    require_unlisted(target)
     file = ClusterFile.read(cluster_file)
     replicas = Replicas.of(file)
     doubts: list[str] = []

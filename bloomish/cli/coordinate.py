@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from dataclasses import replace
 from pathlib import Path
 
@@ -16,7 +17,7 @@ from bloomish.analysis.load import missing_coordination
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
-from bloomish.cli.printing import print_json
+from bloomish.cli.printing import print_json, write_file
 from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
@@ -158,7 +159,9 @@ def _services(
 
 def _write(output: Path, data: ir.Program | ir.Deployment) -> None:
     text = to_json(data, indent=2) + "\n" if output.suffix == ".json" else printed(data)
-    try:
-        output.write_text(text, encoding="utf-8")
-    except OSError as error:
-        raise BloomishError(f"{output}: {error.strerror}") from None
+    loaded = (getattr(module, "__file__", None) for module in [*sys.modules.values()])
+    if output.resolve() in (Path(file).resolve() for file in loaded if file):
+        raise BloomishError(
+            f"{output} is a source of the program, so it is not replaced\n  help: name another file"
+        )
+    write_file(output, text, "program that bloomish has written", b"from ", b"import ", b'{\n  "')

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shlex
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -24,6 +26,7 @@ from bloomish.runtime.operate.export.kubernetes import (
 )
 from bloomish.runtime.operate.export.placement import crowded, placed
 from bloomish.runtime.operate.export.systemd import systemd_units
+from bloomish.runtime.operate.replacing import begins_with, replace_file, require_replaceable
 from bloomish.targets.roles import roles
 from bloomish.version import __version__
 
@@ -83,8 +86,8 @@ def export(
     run the HTTP API, the console and a continuous backup. Without --api-authorize or --api-caller,
     the API asks for the token in DIR/secrets/api.token.
 
-    Files of an earlier export are replaced. DIR/secrets stays, and so do the lines that you have
-    added to the Dockerfile.
+    Files of an earlier export are replaced, and no other file is. DIR/secrets stays, and so do the
+    lines that you have added to the Dockerfile.
     """
     file = ClusterFile.read(cluster, needs_nodes=False)
     if not file.tls and not insecure:
@@ -109,14 +112,18 @@ def export(
             f"the export would replace {cluster}, which it reads\n"
             "  help: name another folder, such as `manifests`"
         )
-    for name, content in written.items():
+    contents = {
+        name: one.encode() if isinstance(one, str) else one for name, one in written.items()
+    }
+    _require_exported(folder, contents)
+    for name, content in contents.items():
         path = folder / name
-        if name == "Dockerfile" and isinstance(content, str) and path.is_file():
-            content = with_own_lines(content, read_text(path))
+        if name == "Dockerfile" and path.is_file():
+            content = with_own_lines(content.decode(), read_text(path)).encode()
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.unlink(missing_ok=True)
-        path.touch(0o600 if path.suffix in (".key", ".token") else 0o644)
-        path.write_bytes(content.encode() if isinstance(content, str) else content)
+        if path.is_symlink():
+            path.unlink()
+        replace_file(path, content, 0o600 if path.suffix in (".key", ".token") else 0o644)
         click.echo(path)
     if engine == "systemd":
         return
@@ -129,6 +136,21 @@ def export(
     click.echo(f"next: build the image, and run `{APPLY} {shlex.quote(str(folder))}`", err=True)
     if not before:
         click.echo("a new cluster with a log then needs `bloomish found`, in any pod", err=True)
+
+
+def _require_exported(folder: Path, contents: Mapping[str, bytes]) -> None:
+    """Raise BloomishError if the export would change a file that no earlier export has written."""
+    has_head, listing = begins_with(b"# Made by `bloomish export "), folder / "kustomization.yaml"
+    listed = read_text(listing) if listing.is_file() and has_head(listing) else ""
+
+    def is_exported(path: Path) -> bool:
+        name = path.relative_to(folder).as_posix()
+        if listed and (json.dumps(name) in listed or name == "Dockerfile" or path.suffix == ".whl"):
+            return True
+        return has_head(path) or path.read_bytes() == contents[name]
+
+    for name in contents:
+        require_replaceable(folder / name, "file of an earlier export", is_exported)
 
 
 def _exported_nodes(folder: Path) -> set[str]:
@@ -158,6 +180,6 @@ def _units(cluster: Path, file: ClusterFile, machines: str | None) -> dict[str, 
     if machines is not None:
         lines = [f'{name} = "{host_port_text(place)}"' for name, place in file.nodes.items()]
         rest = re.sub(r"(?m)^\s*(\[\s*nodes\s*\]|nodes\s*=\s*\{\s*\}).*", "", read_text(cluster))
-        cluster.write_text("\n".join([rest.rstrip(), "", "[nodes]", *lines, ""]), "utf-8")
+        replace_file(cluster, "\n".join([rest.rstrip(), "", "[nodes]", *lines, ""]).encode())
         click.echo(cluster)
     return units

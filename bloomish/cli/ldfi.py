@@ -13,7 +13,7 @@ import click
 
 from bloomish import ir
 from bloomish.cli.options import FEEDS, FORMAT, NODES, TARGET, Number, coordinated, replay, rows
-from bloomish.cli.printing import print_json, print_lines, print_warning, write_file
+from bloomish.cli.printing import print_json, print_lines, print_warning, write_file, write_trace
 from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError
 from bloomish.readers.dedalus import read_dedalus
@@ -240,7 +240,7 @@ def _write(verdict: AttackResult, trace: Path | None, lineage: Path | None, titl
     found = verdict.counterexample
     run, missed = (found.run, found.missed) if found else (verdict.good, ())
     if trace is not None:
-        lines = map(to_line, records(run, verdict.bounds, title, missed))
-        write_file(trace, "\n".join(lines) + "\n")
+        write_trace(trace, map(to_line, records(run, verdict.bounds, title, missed)))
     if lineage is not None:
-        write_file(lineage, "\n".join(lineage_dot(verdict)) + "\n")
+        graph = "\n".join(lineage_dot(verdict)) + "\n"
+        write_file(lineage, graph, "graph of a lineage", b"digraph lineage")

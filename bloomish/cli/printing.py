@@ -9,6 +9,13 @@ from pathlib import Path
 import click
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.operate.replacing import (
+    PAGE,
+    TRACE,
+    begins_with,
+    replace_file,
+    require_replaceable,
+)
 
 
 def print_json(data: object) -> None:
@@ -27,12 +34,26 @@ def print_warning(text: str) -> None:
     click.echo(f"warning: {text}", err=True)
 
 
-def write_file(path: Path, text: str) -> None:
-    """Write a file that an option names, or raise BloomishError."""
+def write_file(path: Path, text: str, kind: str, *beginnings: bytes) -> None:
+    """Write a file that an option names, or raise BloomishError.
+
+    An old file is replaced only if it is of the same `kind`, which has one of these `beginnings`.
+    """
     try:
-        path.write_text(text, encoding="utf-8")
+        require_replaceable(path, kind, begins_with(*beginnings))
+        replace_file(path, text.encode())
     except OSError as failure:
         raise BloomishError(f"cannot write {path}: {failure.strerror}") from None
+
+
+def write_trace(path: Path, lines: Iterable[str]) -> None:
+    """Write the lines of a trace to a file that an option names."""
+    write_file(path, "".join(f"{line}\n" for line in lines), "trace", TRACE)
+
+
+def write_page(path: Path, html: str) -> None:
+    """Write a page to a file that an option names."""
+    write_file(path, html, "page of bloomish", PAGE)
 
 
 def worst_status(statuses: Collection[int]) -> int:

@@ -23,6 +23,7 @@ import click
 
 from bloomish.analysis.remembered import PACKAGE
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.operate.cluster.cluster import require_of_a_run
 from bloomish.targets.spec import TargetSpec
 
 LOOK = 0.1
@@ -42,6 +43,7 @@ def run_reloading(
     with TemporaryDirectory(prefix="bloomish-reload-") as folder:
         afresh = f"stop this command, and delete {data}" if data else "start this command again"
         data, cluster_file = data or f"{folder}/data", cluster_file or f"{folder}/cluster.toml"
+        require_of_a_run(Path(cluster_file))
         command = ["run", "--data", data, "--cluster", cluster_file, *arguments]
         deadline = time.monotonic() + seconds if seconds is not None else float("inf")
         return _Reloader(target, command, data, cluster_file, afresh, deadline).run()
@@ -104,6 +106,7 @@ class _Reloader:
         if not problem:
             self._stop()
             # This file signals that a version is ready.
+            require_of_a_run(Path(self.cluster_file))
             Path(self.cluster_file).unlink(missing_ok=True)
             self.child, self.status = _python("bloomish", *self.command), 0
             return

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from datetime import datetime
+from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
@@ -14,15 +15,17 @@ import click
 from rich.filesize import decimal
 
 from bloomish.cli.options import Number
+from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.backup import Replicas
 from bloomish.runtime.operate.backup_restore import restore_backup
-from bloomish.runtime.operate.beginning import require_waiting, send_stores
+from bloomish.runtime.operate.beginning import require_waiting, running_replicas, send_stores
 from bloomish.runtime.operate.continuous.folder import INDEX, Folder
 from bloomish.runtime.operate.continuous.moments import Moment, listed_events, spans, time_text
+from bloomish.runtime.operate.continuous.salvage import restorable, whole_part
 from bloomish.runtime.store.errors import StoreError
 
 PATIENCE = 600.0
@@ -111,6 +114,7 @@ def restore(
 
     BACKUP may also be the store of a stopped replica, the output of `bloomish data export`, or a
     folder of `bloomish backup --follow`. A folder gives its newest moment, unless you choose one.
+    A copy of a folder that was taken while the backup ran gives its last whole change.
 
     The groups of a partitioned service are only restored together, from a backup. If the program
     has another number of groups than the backup, each row goes to the group of its key.
@@ -135,6 +139,11 @@ def restore(
     if not isinstance(source, Path):
         click.echo(f"the stores have {source.text}")
     click.echo(f"restored as the new cluster {identity}")
+    if not send and (old := asyncio.run(running_replicas(file, replicas.names))):
+        print_warning(
+            f"old replicas still answer: {', '.join(old)}. The new cluster lacks all calls that "
+            "they take\n  help: stop them before you start the new cluster"
+        )
     return 0
 
 
@@ -171,12 +180,12 @@ def _chosen_source(backup: Path, until: float | None, before: int | None) -> Pat
     If `backup` is a full copy inside such a folder, the moment is replayed from that copy.
     """
     if backup.is_dir():
-        return Moment.chosen(_folder(backup), until, before)
+        return restorable(_folder(backup), until, before, "", print_warning)
     if until is None and before is None:
         return backup
     if not backup.with_name(INDEX).exists():
         raise _one_moment(backup)
-    return Moment.chosen(Folder.read(backup.parent), until, before, backup.name)
+    return restorable(Folder.read(backup.parent), until, before, backup.name, print_warning)
 
 
 def _folder(path: Path) -> Folder:
@@ -199,10 +208,15 @@ def _one_moment(backup: Path) -> BloomishError:
 def _list_moments(path: Path) -> int:
     """Print the copies and events of a continuous backup.  Return 1 if a file is damaged."""
     folder = _folder(path)
-    index = folder.index
+    with ProgressLine() as line:
+        index, problems = whole_part(folder, line)
     lines = [
         (one.time, True, "", f"full copy {one.file}, {decimal(one.size)}") for one in index.copies
     ]
+    for old, new in pairwise(index.copies):
+        if old.cluster != new.cluster:
+            text = f"a restore begins a new history, as the cluster {new.cluster}"
+            lines.append((new.time, True, "", visible(text)))
     for event in listed_events(index):
         text = " ".join(event.text.split())
         text = text if len(text) <= LONGEST else f"{text[:LONGEST]}..."
@@ -211,13 +225,11 @@ def _list_moments(path: Path) -> int:
     for time, up, number, text in sorted(lines):
         click.echo(f"{time_text(time, up)}  {number:>5}  {text}")
     for first, last in spans(index):
-        if first < last:
+        if time_text(first, up=True) < time_text(last):
             click.echo(f"any moment from {time_text(first, up=True)} to {time_text(last)}")
-    with ProgressLine() as line:
-        problems = [*folder.problems(line)]
-    for problem in problems:
-        click.echo(f"problem: {problem}")
-    if not index.copies:
+    for damage in problems:
+        click.echo(f"problem: {damage.problem}")
+    if not folder.index.copies:
         click.echo("problem: there is no full copy yet")
     elif not problems:
         click.echo(f"checked: {counted(len(index.listed()), 'file')}")

@@ -23,7 +23,7 @@ from bloomish.cli.options import (
     replay,
     rows,
 )
-from bloomish.cli.printing import print_json, print_lines, write_file
+from bloomish.cli.printing import print_json, print_lines, write_trace
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.runtime.simulation.coordinated.load import load_judged
@@ -170,7 +170,7 @@ def sim(
         _print(report, tried)
     if trace is not None:
         records = recording(settings, last.seed, summary.faults)
-        write_file(trace, "".join(to_line(record) + "\n" for record in records))
+        write_trace(trace, map(to_line, records))
     return status
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from bloomish.cli.printing import write_page
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.runtime.inspect.why.clicks import add_derivations
 from bloomish.runtime.simulation.recorded import is_of_library, read_trace, recorded_run
@@ -54,7 +55,7 @@ def trace(file: Path, output: Path | None, program: str | None) -> None:
             if program is not None:
                 raise
             picture.unexplained = str(error)
-        target.write_text(page(picture), encoding="utf-8")
+        write_page(target, page(picture))
     except OSError as failure:
         raise BloomishError(f"{failure.filename or file}: {failure.strerror}") from None
     except ValueError as failure:

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from bloomish.analysis.report.text import render
-from bloomish.cli.printing import print_json, print_lines, write_file
+from bloomish.cli.printing import print_json, print_lines, write_page
 from bloomish.ir.text import row_text
 from bloomish.runtime.simulation.explore.backing import FLAGGED, Backed, backed
 from bloomish.runtime.simulation.explore.checking import check_with_races
@@ -31,7 +31,7 @@ def check_with_witness(
             _print(one)
     if page is not None:
         points = [(f"{one.point}  {one.text}", one.searched) for one in found if one.point]
-        write_file(page, witness_page(report.name, points))
+        write_page(page, witness_page(report.name, points))
     return 1 if any(one.contradicts for one in found) else report.status
 
 
@@ -42,7 +42,7 @@ def check_with_page(target: str, replicas: int, explain: bool, page: Path) -> in
     drawn = {race.title: race.witness for race in races}
     flagged = (one for one in report.verdicts if one.word == FLAGGED)
     unproved = {one.collection: one.proof for one in flagged if not one.counterexample}
-    write_file(page, race_page(report.name, drawn, unproved))
+    write_page(page, race_page(report.name, drawn, unproved))
     return report.status
 
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import logging
 import shutil
+import sqlite3
 from collections.abc import Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 from zipfile import BadZipFile, ZipFile
@@ -16,10 +17,11 @@ from bloomish.readers.text import file_lines
 from bloomish.runtime.node.replica.versions import Version
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.copies import ENDINGS
-from bloomish.runtime.store.database import PROGRAM, RELEASE
+from bloomish.runtime.store.database import META, PROGRAM, RELEASE
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.tables import quoted
 from bloomish.runtime.store.transfer import import_rows
 from bloomish.runtime.store.upgrade import open_store, saved_note, saved_program
 
@@ -41,6 +43,22 @@ class OpenedBackup(NamedTuple):
 def member(group: int) -> str:
     """Return the name of a group's store in a backup."""
     return f"group-{group}.sqlite"
+
+
+def is_backup(path: Path) -> bool:
+    """Return whether a file is a backup.  The store of a node is none: it has a commit marker."""
+    if path.suffix == ".sqlite" and path.with_suffix(".mark").exists():
+        return False
+    with path.open("rb") as content:
+        start = content.read(len(SQLITE))
+    with suppress(BadZipFile, sqlite3.Error):
+        if start.startswith(ZIP):
+            with ZipFile(path) as archive:
+                return member(0) in archive.namelist()
+        with closing(sqlite3.connect(f"{path.absolute().as_uri()}?immutable=1", uri=True)) as db:
+            db.execute(f"SELECT 1 FROM {quoted(META)}")
+            return True
+    return False
 
 
 def archived(stores: Sequence[Path], path: Path) -> Path:

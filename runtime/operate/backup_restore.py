@@ -42,7 +42,7 @@ def restore_backup(
                 f"{there[0]} exists, and a restore overwrites nothing\n"
                 "  help: stop the old nodes and move their data away, or name another folder"
             )
-    backup = source if isinstance(source, Path) else source.folder.checked(source.copy)
+    backup = source if isinstance(source, Path) else source.folder.require_there(source.copy)
     identity, salt = token_hex(8), token_hex(8) if new_salt else None
     # Work on the disk of the new stores, because the usual temporary folder may be in memory.
     beside = next(one for one in stores[replicas.names[0]].absolute().parents if one.exists())

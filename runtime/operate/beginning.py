@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
+from itertools import compress
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +19,8 @@ from bloomish.runtime.node.replica.waiting import SENT
 from bloomish.runtime.store.copies import PIECE
 
 POLL = 0.5
+GLANCE = 3.0
+"""Seconds that a replica of a lost cluster gets to show that it still runs."""
 
 Progress = Callable[[str], None]
 
@@ -61,6 +64,18 @@ async def require_waiting(
             "  help: stop all replicas, move their data away, and start them with "
             "`--wait-for-founding`"
         )
+
+
+async def running_replicas(file: ClusterFile, names: Collection[str]) -> list[str]:
+    """Return the replicas that answer, and belong to a cluster that has begun."""
+
+    async def runs(name: str) -> bool:
+        with suppress(BloomishError, RequestFailed, TimeoutError, OSError):
+            async with asyncio.timeout(GLANCE), _connect(file, name) as node:
+                return node.identity is not None
+        return False
+
+    return [*compress(names, await asyncio.gather(*map(runs, names)))]
 
 
 async def send_stores(

@@ -67,6 +67,8 @@ OFFERED = "offered"
 """The name of the note that lists the program versions which a replica has offered to its log."""
 TIME, BATCHES = f"{SERVING}.agreed", f"{SERVING}.batches"
 """Two tables of a service: the agreed time of its log, and the batches of its call ids."""
+_LOGS = (".sqlite-wal", ".sqlite-shm", ".sqlite-journal", ".1.journal", ".2.journal")
+"""The endings of the files with a store's latest commits."""
 Migrate = Callable[[ir.Program, Tables], tuple[ir.Program, Tables]]
 """Takes the program and the rows of a store, and returns them after the new migrations."""
 
@@ -246,8 +248,8 @@ def replace_store(
     If `rows` is None, the store stays new, so the first tick of its node inserts the facts.
     """
     fresh = path.with_name(f"{path.stem}.new.sqlite")
-    for leftover in path.parent.glob(f"{path.stem}.new.*"):
-        leftover.unlink()
+    for ending in (".sqlite", ".mark", ".mark.new", *_LOGS):
+        fresh.with_suffix(ending).unlink(missing_ok=True)
     new = Store(fresh, address, program, values, own, number)
     if rows is not None:
         new.apply(pack_changes({name: ([], list(added)) for name, added in rows.items()}))
@@ -259,9 +261,8 @@ def replace_store(
     if not number:
         # A lost or damaged SQLite file leaves its log and journals behind.  Delete them, because a
         # start might replay them.
-        for pattern in (f"{path.name}-*", f"{path.stem}.[12].journal"):
-            for leftover in path.parent.glob(pattern):
-                leftover.unlink()
+        for ending in _LOGS:
+            path.with_suffix(ending).unlink(missing_ok=True)
     put_in_place(fresh, path)
 
 

@@ -12,7 +12,7 @@ import click
 
 from bloomish.cli.book.systems import CHAPTERS, System, cluster_of, find_system, systems
 from bloomish.cli.options import EVALUATOR
-from bloomish.cli.printing import print_lines
+from bloomish.cli.printing import print_lines, write_page
 from bloomish.runtime.simulation.story.measured import Measured
 from bloomish.runtime.simulation.story.on_processes import play_on_processes
 from bloomish.runtime.simulation.story.play import Played, play
@@ -172,7 +172,7 @@ def _draw(page: Path | None, runs: Sequence[Played]) -> None:
     """Draw the first run that failed; if none did, the first one."""
     if page is not None and runs:
         run = next((run for run in runs if run.failures), runs[0])
-        page.write_text(trace_page(layout(run.records)), encoding="utf-8")
+        write_page(page, trace_page(layout(run.records)))
         click.echo(f"{page}: the run as a picture")
 
 

@@ -34,13 +34,14 @@ def keep_code(store: Path, version: str, program: ir.Program, needed: Collection
 
     Delete the code of versions that are not `needed`.
     """
-    for file in store.parent.glob(_archive(store, "*").name):
+    draft = _archive(store, "new")
+    draft.unlink(missing_ok=True)
+    for file in store.parent.glob(_archive(store, "[0-9a-f]" * len(version)).name):
         if file not in (_archive(store, name) for name in needed):
             file.unlink()
     path = _archive(store, version)
     if program.service is None or path.exists() or not (sources := dict(_sources(program))):
         return
-    draft = _archive(store, "new")
     make_private(draft)
     with ZipFile(draft, "w", ZIP_DEFLATED) as archive:
         for name, text in sources.items():

@@ -13,6 +13,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
+import re
 import secrets
 import signal
 import time
@@ -43,6 +44,7 @@ from bloomish.runtime.operate.cluster.launcher import (
     Place,
     StartFailed,
 )
+from bloomish.runtime.operate.replacing import TRACE, begins_with, require_replaceable
 from bloomish.runtime.trace.tables import columns, inputs, replicas
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
 from bloomish.targets.load import load
@@ -120,11 +122,15 @@ class RunningCluster:
         self._closing = asyncio.Event()
         self._tasks: set[asyncio.Task[None]] = set()
         self._changed = asyncio.Condition()
+        self._told = b""
+        """What this run has written into the cluster file for clients."""
 
     # -- starting
 
     async def start(self) -> None:
         """Start every node and wait until all answer."""
+        if isinstance(self._settings.cluster_file, Path):
+            require_of_a_run(self._settings.cluster_file)
         self._start_trace()
         data = self._settings.data
         try:
@@ -195,6 +201,7 @@ class RunningCluster:
         if file is None:
             return
         try:
+            require_replaceable(Path(file), "trace", begins_with(TRACE))
             with open(file, "w"):
                 pass
             trace = TraceFile(str(file), self._settings.report)
@@ -246,6 +253,7 @@ class RunningCluster:
             path.write(self.directory)
         elif path is not None:
             self._file(self.directory).write(path)
+        self._told = Path(path).read_bytes() if path else b""
 
     async def _open(self, member: Member) -> None:
         """Start a process, and wait until its node answers.
@@ -470,8 +478,21 @@ class RunningCluster:
             member.place.close()
         if self._tasks:
             await asyncio.wait(self._tasks)
-        if self._settings.cluster_file is not None:
-            Path(self._settings.cluster_file).unlink(missing_ok=True)
+        with suppress(FileNotFoundError):
+            # Another run, or the user, may have written the file since.
+            path = self._settings.cluster_file
+            if path and self._told and Path(path).read_bytes() == self._told:
+                Path(path).unlink()
+
+
+def require_of_a_run(cluster_file: Path) -> None:
+    """Raise BloomishError if a run would replace a cluster file that no run has written."""
+
+    def is_of_a_run(path: Path) -> bool:
+        with path.open("rb") as file:  # a run adds a random token to the name of its cluster
+            return bool(re.fullmatch(rb'name = ".* [0-9a-f]{16}"\n', file.readline(4096)))
+
+    require_replaceable(cluster_file, "cluster file of an earlier run", is_of_a_run)
 
 
 def _exit_text(status: int) -> str:

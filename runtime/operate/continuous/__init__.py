@@ -7,5 +7,6 @@
 | `follower.py` | decides, without I/O, what to ask the replicas and when to take a full copy |
 | `following.py` | connects the follower to a running cluster |
 | `moments.py` | chooses the full copy and the entries that lead to a moment |
+| `salvage.py` | finds what a folder with missing, short or damaged files can restore |
 | `replay.py` | applies these entries to the copy, with the rules of the replicas |
 """

@@ -3,19 +3,23 @@
 - `000001.backup` is a *full copy*: a file as `bloomish backup` writes it.
 - `000002.changes` is a *segment*: consecutive entries of the log, in pieces with a checksum each.
 - `index.json` lists these files with their sizes.  It is replaced only after they are synced.  So
-  a crash leaves bytes that the index does not list, and a shorter or missing file is damage.
+  a crash leaves bytes that the index does not list.
+
+The index names each file before it is written, and until it is deleted.  No other file is ever
+deleted, whatever its name.
 
 The segments that continue a copy without a gap are its *chain*.
 """
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import json
 import os
 import re
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
@@ -33,8 +37,8 @@ from bloomish.runtime.store.disk import make_private, sync_folder
 
 INDEX, FORMAT = "index.json", 1
 COPY, SEGMENT = "backup", "changes"
-_OURS = re.compile(rf"\d{{6,}}\.({COPY}|{SEGMENT})")
-_DRAFT = re.compile(rf"\.{_OURS.pattern}\..*")
+_NUMBERED = re.compile(rf"0\d{{5}}\.({COPY}|{SEGMENT})")
+FULL_DISK = (errno.ENOSPC, errno.EDQUOT)
 _HEADER = Struct("<II")
 """Each piece begins with its size and its checksum."""
 
@@ -42,8 +46,10 @@ _HEADER = Struct("<II")
 class Damaged(BloomishError):
     """A file of the folder is missing, or does not match the index."""
 
-    def __init__(self, path: Path, what: str, cure: str = "") -> None:
+    def __init__(self, path: Path, what: str, cure: str = "", size: int = 0) -> None:
         self.problem = f"{path} {what}"
+        self.is_incomplete = not path.is_file() or path.stat().st_size < size
+        """Whether the file is missing, or is shorter than the `size` that the index lists."""
         super().__init__(
             f"{self.problem}\n  help: put back that file from another copy of the folder{cure}"
         )
@@ -144,15 +150,17 @@ class Index:
         return (
             copy.cluster == event.cluster
             and (copy.slot, copy.rank) <= (event.slot, event.rank)
-            and any(one.end >= event.slot for one in self.chain(copy))
+            and any((one.end, 0) >= (event.slot, event.rank) for one in self.chain(copy))
         )
 
 
 class Folder:
     """The files of a continuous backup.  The methods raise BloomishError or OSError."""
 
-    def __init__(self, path: Path, index: Index) -> None:
+    def __init__(self, path: Path, index: Index, disposable: Iterable[str] = ()) -> None:
         self.path, self.index = path, index
+        self._disposable = set(disposable)
+        """The follower's files that no restore needs, because they are unfinished or pruned."""
         self._saved = ""
         self._unsynced: set[str] = set()
 
@@ -165,7 +173,11 @@ class Folder:
         try:
             whole = json.loads((path / INDEX).read_bytes())
             format_, content = whole["format"], whole["content"]
-            is_whole = whole["checksum"] == crc32(json.dumps(content).encode())
+            disposable = whole.get("disposable", _with_checksum([]))
+            is_whole = all(
+                one["checksum"] == _with_checksum(one["content"])["checksum"]
+                for one in (whole, disposable)
+            )
         except FileNotFoundError:
             raise Damaged(path / INDEX, "is missing", alone) from None
         except (ValueError, KeyError, TypeError):
@@ -178,7 +190,7 @@ class Folder:
             )
         for name, kind in (("copies", Copy), ("segments", Segment), ("events", Event)):
             content[name] = [kind(**one) for one in content[name]]
-        return Folder(path, Index(**content))
+        return Folder(path, Index(**content), disposable["content"])
 
     def require_there(self, one: Copy | Segment, cure: str = "") -> Path:
         """Return the path of a file that is not missing, and is long enough."""
@@ -186,7 +198,9 @@ class Folder:
         if not path.is_file():
             raise Damaged(path, "is missing", cure)
         if (size := path.stat().st_size) < one.size:
-            raise Damaged(path, f"is damaged: it has {size:,} of {one.size:,} bytes", cure)
+            raise Damaged(
+                path, f"is damaged: it has {size:,} of {one.size:,} bytes", cure, one.size
+            )
         return path
 
     def checked(self, copy: Copy) -> Path:
@@ -200,7 +214,13 @@ class Folder:
 
     def pieces(self, segment: Segment) -> Iterator[Piece]:
         """Yield the pieces of a segment, up to the first one that is damaged."""
+        return (piece for piece, _ in self.pieces_with_ends(segment))
+
+    def pieces_with_ends(self, segment: Segment) -> Iterator[tuple[Piece, int]]:
+        """Yield each piece with the position in the file at which the piece ends."""
         path, slot, cure = self.path / segment.file, segment.first, ", or choose an earlier moment"
+        if not segment.size:
+            return
         if not path.is_file():
             raise Damaged(path, "is missing", cure)
         with path.open("rb") as file:
@@ -210,31 +230,24 @@ class Folder:
                 is_whole = 0 < size == len(data) and crc32(data) == checksum
                 piece = Piece(*msgpack.unpackb(data, use_list=False)) if is_whole else None
                 if piece is None or piece.first != slot:
-                    raise Damaged(path, f"is damaged after byte {start:,}", cure)
+                    raise Damaged(path, f"is damaged after byte {start:,}", cure, segment.size)
                 slot = piece.end
-                yield piece
+                yield piece, file.tell()
         if slot != segment.end:
             raise Damaged(path, "is damaged: it has other entries than were written", cure)
 
-    def problems(self, progress: Callable[[str], None]) -> Iterator[str]:
-        """Read all files, and yield what is wrong with each."""
-        for one in self.index.listed():
-            progress(f"checking {one.file}")
-            try:
-                if isinstance(one, Copy):
-                    self.checked(one)
-                else:
-                    for _ in self.pieces(one):
-                        pass
-            except Damaged as damage:
-                yield damage.problem
+    def strangers(self) -> list[str]:
+        """Return the files that are named like the follower's, and that the index does not know."""
+        known = self._disposable.union(one.file for one in self.index.listed())
+        names = (one.name for one in self.path.iterdir() if one.name not in known)
+        return sorted(filter(_NUMBERED.fullmatch, names))
 
     # -- writing
 
     @staticmethod
     @contextmanager
     def writing(path: Path) -> Iterator[Folder]:
-        """Lock a folder for this process, and remove the leftovers of a crash from it."""
+        """Lock a folder for this process.  A folder that has an index is not changed yet."""
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
         lock = os.open(path, os.O_RDONLY)
         try:
@@ -245,30 +258,38 @@ class Folder:
                     f"another `bloomish backup --follow` writes to {path}\n"
                     "  help: stop it, or name another folder"
                 ) from None
-            names = {one.name for one in path.iterdir()}
-            is_new = INDEX not in names and not any(map(_OURS.fullmatch, names))
-            folder = Folder(path, Index()) if is_new else Folder.read(path)
-            folder.save()
-            sync_folder(path.absolute().parent)
-            listed = {one.file for one in folder.index.listed()}
-            for name in names - listed:
-                if _OURS.fullmatch(name):
-                    (path / name).unlink()
-                elif _DRAFT.fullmatch(name):
-                    shutil.rmtree(path / name)
+            folder = Folder(path, Index())
+            if (path / INDEX).exists() or folder.strangers():
+                folder = Folder.read(path)
+            else:
+                folder.save()
+                sync_folder(path.absolute().parent)
             yield folder
         finally:
             os.close(lock)
 
     def new_file(self, kind: str) -> Path:
-        """Return a name that no file has had."""
-        self.index.files += 1
-        return self.path / f"{self.index.files:06}.{kind}"
+        """Return a name that no file has had, once the index on the disk has that name."""
+        while True:
+            self.index.files += 1
+            if not os.path.lexists(path := self.path / f"{self.index.files:06}.{kind}"):
+                break
+        self._disposable.add(path.name)
+        self.save()
+        return path
+
+    def add(self, one: Copy | Segment) -> None:
+        """Make a file from `new_file` a part of the backup."""
+        self._disposable.discard(one.file)
+        if isinstance(one, Copy):
+            self.index.copies.append(one)
+        else:
+            self.index.segments.append(one)
 
     def begin_segment(self, cluster: str, slot: int, version: str, until: float) -> Segment:
         """Add an empty segment."""
         make_private(path := self.new_file(SEGMENT))
-        self.index.segments.append(Segment(path.name, cluster, slot, slot, version, until))
+        self.add(Segment(path.name, cluster, slot, slot, version, until))
         self._unsynced.add(path.name)
         return self.index.segments[-1]
 
@@ -284,14 +305,16 @@ class Folder:
 
     def save(self) -> None:
         """Sync the new entries, and then the index."""
-        content = json.dumps(asdict(self.index))
+        whole = {"format": FORMAT, **_with_checksum(asdict(self.index))}
+        if self._disposable:  # beside the content, where release 0.7.0 ignores the list
+            whole["disposable"] = _with_checksum(sorted(self._disposable))
+        content = json.dumps(whole)
         if content == self._saved:
             return
         while self._unsynced:
             sync_file(self.path / self._unsynced.pop())
         make_private(draft := self.path / f".{INDEX}")
-        checksum = crc32(content.encode())
-        draft.write_text(f'{{"format": {FORMAT}, "checksum": {checksum}, "content": {content}}}\n')
+        draft.write_text(f"{content}\n")
         sync_file(draft)
         draft.replace(self.path / INDEX)
         sync_folder(self.path)
@@ -315,9 +338,42 @@ class Folder:
             if one.cluster in clusters and (one.cluster != begin.cluster or one.slot >= begin.slot)
         ]
         self._unsynced.difference_update(one.file for one in gone)
+        self.discard([one.file for one in gone])
+
+    def discard(self, names: Sequence[str]) -> None:
+        """Delete files of the follower that are no part of the backup."""
+        self._disposable.update(names)
+        try:
+            self.save()
+        except OSError as fault:
+            # On a full disk, the new index fits only after the files are gone.
+            if fault.errno not in FULL_DISK:
+                raise
+        for name in names:
+            (self.path / name).unlink(missing_ok=True)
+            for draft in self.path.glob(f".{name}.*/"):  # `take_backup` works in such a folder
+                shutil.rmtree(draft)
+        sync_folder(self.path)
+        self._disposable.difference_update(names)
         self.save()
-        for one in gone:
-            (self.path / one.file).unlink(missing_ok=True)
+
+    def discard_leftovers(self) -> None:
+        """Delete the files that a crash has left unfinished or half pruned."""
+        if self._disposable:
+            self.discard([*self._disposable])
+
+
+def require_unlisted(path: Path) -> None:
+    """Raise BloomishError if a follower may write or delete the file of this name."""
+    if _NUMBERED.fullmatch(path.name) and path.with_name(INDEX).exists():
+        raise BloomishError(
+            f"{path} is a name that `bloomish backup --follow` uses in this folder\n"
+            "  help: choose another name"
+        )
+
+
+def _with_checksum(content: object) -> dict[str, object]:
+    return {"checksum": crc32(json.dumps(content).encode()), "content": content}
 
 
 def checksum_of(path: Path) -> int:

@@ -6,10 +6,14 @@ the folder has that slot, it has every call that was acknowledged before that ti
 
 If no replica has the next entry any more, the follower begins a segment at a later slot, and takes
 a full copy.  The moments in between cannot be restored.
+
+The follower changes nothing in the folder until a leader has shown the folder's salt.  A cluster
+gets a random salt when it is founded, and keeps that salt through a restore.
 """
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from dataclasses import replace
 
@@ -39,8 +43,8 @@ class Follower:
         self.folder, self._index = folder, folder.index
         self._every, self._keep, self._warn = every, keep, warn
         self.leader: Report | None = None
-        """The last report of a leader."""
-        self.segment: Segment | None = None
+        """The last report of a leader.  None until the cluster has proved to be the folder's."""
+        self.segment = self._index.segments[-1] if self._index.segments else None
         """Where the next entries go."""
         self._goals: list[tuple[int, float]] = []
         """Pairs of a slot and a time: once the folder has that slot, it is complete up to that
@@ -51,11 +55,10 @@ class Follower:
         self._unsaved = 0
         """The first slot that the disk lacks."""
         self._is_damaged = False
-        self._resume()
-        self.save()
+        self._note_saved()
 
     def _resume(self) -> None:
-        """Go on after the last segment, in a new file."""
+        """Clean up, and go on after the last segment, in a new file."""
         index = self._index
         try:
             for copy in index.copies[-1:]:
@@ -65,8 +68,13 @@ class Follower:
         except Damaged as damage:
             self._warn(f"{damage.problem}, so a new full copy is taken now")
             self._is_damaged = True
-        for old in index.segments[-1:]:
-            self._go_on_after(old)
+        for name in self.folder.strangers():
+            self._warn(f"the index does not list {self.folder.path / name}, so it is never pruned")
+        # Deleting comes before writing, so that a shorter `keep` cures a full disk.
+        self.folder.discard_leftovers()
+        self.prune(time.time())
+        if self.segment:
+            self._go_on_after(self.segment)
 
     def roll(self) -> None:
         """Begin a new file for the next entries, so that older ones can be pruned separately."""
@@ -96,7 +104,9 @@ class Follower:
         if report.leads:
             self._take_from_leader(report, now)
         segment, events = self.segment, []
-        if segment is None or report.piece is None or report.cluster != segment.cluster:
+        if self.leader is None or segment is None:
+            return []
+        if report.piece is None or report.cluster != segment.cluster:
             return []
         first, entries, given_up = report.piece
         if first <= segment.end < report.piece.end:
@@ -105,19 +115,21 @@ class Follower:
             events = self._note_events(piece, segment, report)
             self.folder.append(segment, piece)
             self._lacking_since = None
-        reached = [time for slot, time in self._goals if slot <= segment.end]
+        reached = [clock for slot, clock in self._goals if slot <= segment.end]
         segment.until = max([segment.until, *reached])
         self._goals = [goal for goal in self._goals if goal[0] > segment.end]
         return events
 
     def _take_from_leader(self, report: Report, now: float) -> None:
-        index, segment = self._index, self.segment
-        if index.salt not in (None, report.salt):
+        if self._index.salt not in (None, report.salt):
             raise BloomishError(
                 f"{self.folder.path} has the backup of another cluster, and {report.cluster} was "
-                "not restored from it\n  help: name another folder"
+                "not restored from it, or only with --new-salt\n  help: name another folder"
             )
-        index.salt, self.leader = report.salt, report
+        is_first, self._index.salt, self.leader = self.leader is None, report.salt, report
+        if is_first:
+            self._resume()
+        segment = self.segment
         if report.piece is None:
             self.segment, self._goals = None, []
             return
@@ -185,17 +197,25 @@ class Follower:
 
     def add(self, copy: Copy) -> None:
         """Record a new full copy, whose file is already synced."""
-        self._index.copies.append(copy)
+        self.folder.add(copy)
         self._is_damaged = False
         self.save()
 
     def save(self) -> None:
         """Sync all received entries and copies to disk."""
-        self.folder.save()
+        if self.leader is not None:
+            self.folder.save()
+            self._note_saved()
+
+    def _note_saved(self) -> None:
         self._unsaved = self.segment.end if self.segment else 0
         if self._index.copies:
             self._moment = self._index.reach(self._index.copies[-1])
 
     def prune(self, now: float) -> None:
-        """Remove the files that are needed only for moments more than `keep` seconds ago."""
-        self.folder.prune(now - self._keep)
+        """Remove the files that are needed only for moments more than `keep` seconds ago.
+
+        While the newest copy is damaged, the older copies stay.
+        """
+        if self.leader is not None and not self._is_damaged:
+            self.folder.prune(now - self._keep)

@@ -21,7 +21,14 @@ from bloomish.runtime.node.clients.followers import Report
 from bloomish.runtime.node.replica.log_tail import Piece
 from bloomish.runtime.node.status.health import HELP
 from bloomish.runtime.operate.backup import Replicas, take_backup
-from bloomish.runtime.operate.continuous.folder import COPY, Copy, Event, Folder, checksum_of
+from bloomish.runtime.operate.continuous.folder import (
+    COPY,
+    FULL_DISK,
+    Copy,
+    Event,
+    Folder,
+    checksum_of,
+)
 from bloomish.runtime.operate.continuous.follower import Follower
 from bloomish.runtime.operate.continuous.moments import time_text
 from bloomish.runtime.store.errors import StoreError
@@ -52,9 +59,21 @@ async def follow(
     replicas = Replicas.of(file)
     if replicas.left_out:
         warn(f"not included: the own tables of {', '.join(replicas.left_out)}")
-    with Folder.writing(path) as folder:
-        follower = Follower(folder, every, keep, warn)
-        await _Following(cluster_file, file, replicas, follower, say, warn).run(stop)
+    try:
+        with Folder.writing(path) as folder:
+            follower = Follower(folder, every, keep, warn)
+            await _Following(cluster_file, file, replicas, follower, say, warn).run(stop)
+    except OSError as fault:
+        if fault.errno in FULL_DISK:
+            raise BloomishError(_full_disk(path)) from fault
+        raise
+
+
+def _full_disk(folder: Path) -> str:
+    return (
+        f"the disk of {folder} is full\n"
+        "  help: free some space, or start the backup again with a shorter --keep"
+    )
 
 
 class _Following:
@@ -214,9 +233,15 @@ class _Following:
         path = follower.folder.new_file(COPY)
         try:
             taken = await take_backup(self._file, self._replicas, path, self._warn)
+            if follower.leader is None or taken.cluster != follower.leader.cluster:
+                # The cluster file has changed.  The new cluster must first show its salt.
+                await asyncio.gather(*(self._nodes.pop(name).close() for name in [*self._nodes]))
+                raise BloomishError(f"the cluster file now leads to the cluster {taken.cluster}")
             size, checksum = path.stat().st_size, await asyncio.to_thread(checksum_of, path)
         except (BloomishError, StoreError, RequestFailed, TimeoutError, OSError) as fault:
-            await self._pause(f"a full copy has failed, and is tried again: {fault}")
+            follower.folder.discard([path.name])
+            why = _full_disk(path.parent) if getattr(fault, "errno", 0) in FULL_DISK else fault
+            await self._pause(f"a full copy has failed, and is tried again: {why}")
             await self._reload()
             return
         follower.add(Copy(path.name, size, checksum, taken.cluster, taken.time, *taken.position))

@@ -18,7 +18,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.programs.serving.records import SET_BACK, Setback
 from bloomish.runtime.node.replica.log_tail import batch_in
 from bloomish.runtime.operate.continuous.events import rounds_in
-from bloomish.runtime.operate.continuous.folder import Copy, Event, Folder, Index
+from bloomish.runtime.operate.continuous.folder import Copy, Damaged, Event, Folder, Index
 
 
 class Entry(NamedTuple):
@@ -39,11 +39,14 @@ def time_text(time: float, up: bool = False) -> str:
 def spans(index: Index) -> list[tuple[float, float]]:
     """Return the first and last moment of each stretch of time that can be restored."""
     found: list[tuple[float, float]] = []
+    cluster = None
     for copy in index.copies:
-        if found and copy.time <= found[-1][1]:
+        first = max(copy.time, copy.agreed)
+        if copy.cluster == cluster and first <= found[-1][1]:
             found[-1] = found[-1][0], max(found[-1][1], index.reach(copy))
         else:
-            found.append((copy.time, index.reach(copy)))
+            found.append((first, index.reach(copy)))
+        cluster = copy.cluster
     return found
 
 
@@ -138,17 +141,22 @@ class Moment:
 
     def _chain(self, end: tuple[float, int]) -> Iterator[Entry]:
         """Yield the entries that have rounds before `end`.  Read no file beyond them."""
-        slot = self.copy.slot
-        for segment in self.folder.index.chain(self.copy):
-            if (slot, 0) >= end:
-                return
-            for piece in self.folder.pieces(segment) if segment.end > slot else ():
-                for entry in piece.entries[max(0, slot - piece.first) :]:
-                    given_up = [(at, rank) for at, rank, of in piece.given_up if of == slot]
-                    yield Entry(slot, batch_in(entry), given_up)
-                    slot += 1
-                    if (slot, 0) >= end:
-                        return
+        slot, reached = self.copy.slot, self.copy.time
+        try:
+            for segment in self.folder.index.chain(self.copy):
+                if (slot, 0) >= end:
+                    return
+                for piece in self.folder.pieces(segment) if segment.end > slot else ():
+                    for entry in piece.entries[max(0, slot - piece.first) :]:
+                        given_up = [(at, rank) for at, rank, of in piece.given_up if of == slot]
+                        yield Entry(slot, batch_in(entry), given_up)
+                        slot += 1
+                        if (slot, 0) >= end:
+                            return
+                reached = max(reached, segment.until)
+        except Damaged:
+            if reached < self.until:  # otherwise the earlier files have all acknowledged calls
+                raise
 
     def _gap(self) -> BloomishError:
         index = self.folder.index

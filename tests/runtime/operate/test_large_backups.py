@@ -77,11 +77,12 @@ def test_a_restore_neither_reads_nor_writes_the_rows_of_a_large_table(site, monk
 
 
 def test_a_damaged_piece_leaves_the_last_backup_in_place(site, monkeypatch):
-    (site.folder / "backup").write_text("the last one")
+    assert site.run("backup", site.folder / "backup")[0] == 0
+    last = (site.folder / "backup").stat()
     monkeypatch.setattr(giving, "crc32", lambda piece: 0)
     status, text = site.run("backup", site.folder / "backup")
     assert status != 0 and "damaged on its way" in text
-    assert (site.folder / "backup").read_text() == "the last one"
+    assert (site.folder / "backup").stat().st_mtime_ns == last.st_mtime_ns
     assert not [*site.folder.glob(".backup*")]
 
 

@@ -15,9 +15,11 @@ from bloomish import ir
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import pack_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Tick
+from bloomish.runtime.node.replica.kept_code import keep_code
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
+from bloomish.runtime.store.upgrade import replace_store
 from tests.runtime.node.support import commit
 from tests.runtime.node.test_parts import ANY, INT, STORED, STR, durable, opened
 
@@ -37,6 +39,15 @@ def test_a_new_release_expects_the_same_tables_in_a_file(tmp_path: Path) -> None
         'CREATE TABLE "rows" ("a" INTEGER, "b" TEXT, PRIMARY KEY ("a", "b")) WITHOUT ROWID',
         'CREATE TABLE "most" ("a" INTEGER)',
     ]
+
+
+def test_a_new_store_leaves_the_files_with_similar_names(tmp_path: Path) -> None:
+    kept = [tmp_path / f"x.{end}" for end in ("sqlite-monday", "new.backup", "code-of-mine.zip")]
+    for path in (*kept, stale := tmp_path / "x.sqlite-wal"):
+        path.write_text("old")
+    replace_store(tmp_path / "x.sqlite", "x", STORED, Values(), (), None, 0, {})
+    keep_code(tmp_path / "x.sqlite", "0123456789ab", STORED, ())
+    assert all(path.read_text() == "old" for path in kept) and not stale.exists()
 
 
 @pytest.mark.parametrize(

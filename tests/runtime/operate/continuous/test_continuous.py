@@ -129,15 +129,10 @@ def test_every_damaged_or_missing_byte_is_named(made):
     assert rounds(made, until=12.5) == [(5, 2)]  # the damage comes after that moment
 
 
-def test_a_folder_has_one_writer_who_removes_only_what_a_crash_has_left(made, tmp_path):
+def test_a_folder_has_one_writer_and_needs_its_index(made, tmp_path):
     with pytest.raises(BloomishError, match="another `bloomish backup --follow` writes"):
         Folder.writing(made.path).__enter__()
     other = shutil.copytree(made.path, tmp_path / "other")
-    (other / ".000007.backup.x1").mkdir()
-    for name in ("000008.changes", "notes.txt"):
-        (other / name).touch()
-    with Folder.writing(other):
-        assert sorted(one.name for one in other.iterdir()) == ["000001.changes", INDEX, "notes.txt"]
     (other / INDEX).unlink()
     with pytest.raises(BloomishError, match="index.json is missing"):
         Folder.writing(other).__enter__()
@@ -269,12 +264,12 @@ def test_a_moment_may_lie_on_either_side_of_a_migration(tmp_path, capsys):
     with restored(tmp_path, backups, "--before", number, **cents) as new:
         assert new.rows("payments") == [(1, "euros", 500)]
     assert "ran before the migration" in refusal(tmp_path, backups)
-    first, *_, last = copies = [backups / one.file for one in backup.index.copies]
+    first, *_, last = [backups / one.file for one in backup.index.copies]
     with restored(tmp_path, first, "--until", moment, **cents) as new:
         assert sorted(new.rows("payments")) == [(1, "cents", 500), (1, "euros", 500)]
     with last.open("r+b") as file:
         file.write(b"x")
-    assert re.search(f"{last.name} is damaged.*\n.*{copies[-2].name}", refusal(tmp_path, backups))
+    assert re.search(f"{last.name} is damaged.*\n.*has no full copy", refusal(tmp_path, backups))
     status, said = listing(backups, capsys)
     assert status == 1 and f"{last.name} is damaged" in said
 

@@ -1,0 +1,118 @@
+"""Finds what a folder can restore, although some of its files are missing, short or damaged.
+
+A tool such as rsync copies a folder file by file, while the follower goes on.  The index of such a
+copy may be newer than the other files: then files are short or missing.  Or the index is older:
+then pruned files are missing, and the last segment has more entries than the index says.
+
+A file with wrong bytes is another matter.  A restore that needs those bytes is refused.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.node.replica.log_tail import Piece, batch_in
+from bloomish.runtime.operate.continuous.events import INSTANT, rounds_in
+from bloomish.runtime.operate.continuous.folder import COPY, Damaged, Folder, Index, Segment
+from bloomish.runtime.operate.continuous.moments import Moment, time_text
+
+Tell = Callable[[str], None]
+
+
+def whole_part(folder: Folder, progress: Tell) -> tuple[Index, list[Damaged]]:
+    """Read all files.  Return an index of the parts that are whole, and the damage."""
+    copies, damages = [], []
+    for copy in folder.index.copies:
+        progress(f"checking {copy.file}")
+        try:
+            folder.checked(copy)
+            copies.append(copy)
+        except Damaged as damage:
+            damages.append(damage)
+    segments, more = _whole_segments(folder, folder.index.segments, progress)
+    return replace(folder.index, copies=copies, segments=segments), damages + more
+
+
+def restorable(
+    folder: Folder, until: float | None, before: int | None, file: str, warn: Tell
+) -> Moment:
+    """Return a moment as `Moment.chosen` does, from a full copy that is whole.
+
+    The newest moment is that of the last whole change.  `warn` is told what is left out.
+    """
+    moment, damages = _from_whole_copy(folder, until, before, file)
+    if until is None and before is None:
+        index = moment.folder.index
+        segments, more = _whole_segments(folder, index.chain(moment.copy), lambda text: None)
+        index = replace(index, segments=segments)
+        moment, damages = Moment(Folder(folder.path, index), moment.copy), damages + more
+        if (last := index.reach(moment.copy)) < folder.index.reach(folder.index.copies[-1]):
+            for damage in (one for one in damages if not one.is_incomplete):
+                raise BloomishError(
+                    f"{damage.problem}\n  help: put back that file from another copy of the "
+                    f"folder, or add `--until {time_text(last, up=last == moment.copy.time)}`"
+                )
+    for damage in damages:
+        warn(f"{damage.problem}, so the restore does without it")
+    return moment
+
+
+def _from_whole_copy(
+    folder: Folder, until: float | None, before: int | None, file: str
+) -> tuple[Moment, list[Damaged]]:
+    """Return the moment from the latest whole copy that fits, and the damage of later copies."""
+    damages: list[Damaged] = []
+    while True:
+        try:
+            moment = Moment.chosen(folder, until, before, file)
+        except BloomishError:
+            if not damages:
+                raise
+            if unlisted := [name for name in folder.strangers() if name.endswith(COPY)]:
+                cure = f", or name {folder.path / unlisted[-1]} as BACKUP: the index lacks it"
+                raise BloomishError(f"{damages[0]}{cure}") from None
+            raise damages[0] from None
+        try:
+            folder.checked(moment.copy)
+            return moment, damages
+        except Damaged as damage:
+            damages.append(damage)
+        copies = [one for one in folder.index.copies if one is not moment.copy]
+        folder = Folder(folder.path, replace(folder.index, copies=copies))
+
+
+def _whole_segments(
+    folder: Folder, segments: list[Segment], progress: Tell
+) -> tuple[list[Segment], list[Damaged]]:
+    """Return each segment up to its last whole piece, and the damage."""
+    found, damages = [], []
+    for segment in segments:
+        progress(f"checking {segment.file}")
+        whole, damage = _whole_segment(folder, segment)
+        if damage:
+            damages.append(damage)
+        elif segment is folder.index.segments[-1] and (path := folder.path / segment.file).exists():
+            longer, _ = _whole_segment(folder, replace(segment, size=path.stat().st_size))
+            whole = replace(longer, until=segment.until)
+        found.append(whole)
+    return found, damages
+
+
+def _whole_segment(folder: Folder, segment: Segment) -> tuple[Segment, Damaged | None]:
+    whole, last = replace(segment, end=segment.first, size=0, until=0.0), None
+    try:
+        for last, size in folder.pieces_with_ends(segment):
+            whole.end, whole.size = last.end, size
+    except Damaged as damage:
+        # A call is stamped before it enters the log, so all calls that were acknowledged before
+        # that stamp are in earlier slots.
+        whole.until = min(_last_stamp(last) - INSTANT, segment.until) if last else 0.0
+        return whole, damage
+    return segment, None
+
+
+def _last_stamp(piece: Piece) -> float:
+    rounds = (commands for entry in piece.entries for _, commands in rounds_in(batch_in(entry)))
+    return max((command.clock for commands in rounds for command in commands), default=0.0)
