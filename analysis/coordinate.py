@@ -80,6 +80,8 @@ def coordinate(
     log: LogKind = "paxos",
     nodes: int = 1,
     shards: int = 1,
+    *,
+    earlier_windows: bool = False,
 ) -> Coordinated:
     """Insert the coordination that the points of order of a target need.
 
@@ -87,6 +89,7 @@ def coordinate(
     - `log` says how several nodes keep a log: see `LogKind`.
     - `nodes` is the number of nodes of a program that belongs to no cluster.
     - `shards` is the number of logs that share the work, if every rule keeps to one key.
+    - `earlier_windows` gives a stream the windows and the order that release 0.7 gave it.
 
     A service is compiled instead.  Raise BloomishError for an unknown mechanism or a .ded program.
     """
@@ -102,7 +105,7 @@ def coordinate(
             f"{start.report.name}: coordination cannot be planned without the solver\n"
             "  help: pip install z3-solver"
         )
-    best = with_streams(start, request, _best)
+    best = with_streams(start, request, _best, earlier_windows)
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
     gaps = (one for one in after.verdicts if one.collection in after.only_unproved)

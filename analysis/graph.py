@@ -23,6 +23,7 @@ from bloomish.analysis.wiring import Graph, Node, Target, Unit, Use, reach
 from bloomish.checks.ephemeral import output_views
 from bloomish.checks.growth import tolerated
 from bloomish.ir.binding import is_positive
+from bloomish.ir.waits import is_inserted
 
 __all__ = ["Node", "System", "Unit", "Use", "reach"]
 
@@ -46,6 +47,12 @@ class System(Graph):
         """The results of `properties.cells.implicit_cells`, by collection."""
         self._has_frames = False
         super().__init__(without_ghosts(as_batch(target)), given)
+
+    def is_of_a_wait(self, id: str) -> bool:
+        """Return whether a collection was inserted to make rules wait for windows or rounds."""
+        node = self.nodes[id]
+        roles = [self.roles[node.role]] if node.role else self.roles.values()
+        return any(is_inserted(role.program, node.collection.name) for role in roles)
 
     def _state(self, role: ir.Role) -> None:
         framed = frames(role.program)

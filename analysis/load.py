@@ -46,6 +46,14 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
     return replace(target_of(spec, cluster), warnings=warnings)
 
 
+def with_earlier_windows(spec: TargetSpec) -> Target | None:
+    """Load a target with the windows that release 0.7 gave it.  Return None if it gave none."""
+    from bloomish.analysis.coordinate import coordinate
+
+    found = coordinate(load(spec.text), spec.mechanism, shards=spec.shards, earlier_windows=True)
+    return target_of(spec, found.deployed) if found.runs else None
+
+
 def load_coordinated(
     program: Checkable, spec: TargetSpec, log: LogKind = "paxos", nodes: int = 1
 ) -> Target:

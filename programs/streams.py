@@ -84,8 +84,35 @@ class Frontier(Marks):
     holders(node) <= marks(node, time) & frontier(time)
 
 
+class Spans(Program):
+    """Derives the `span` of the windows that close, in each tick in which `given` rises.
+
+    The span reaches from the `old` bound up to the `new` one. The first span has no lower end.
+    """
+
+    given = scratch(time=Any)
+    greatest = scratch(time=Any)
+    passed = table(one=Key(int), time=Any, durable=True)
+    span = scratch(is_first=bool, old=Any, new=Any)
+    # The tables that the rule reads, and the windows of their rows. A store compares these.
+    reads = const(table=str, window=str, is_endless=bool)
+
+    # `failing` has no rows, but it depends on the rule's results. So while the rule is suspended,
+    # `passed` stands still, and no window is skipped.
+    never = const(yes=bool)
+    failing = scratch(yes=bool)
+
+    greatest(max_(time)) <= given(time)
+    span(True, time, time) <= greatest(time) & notin(passed(_, _))
+    span(False, old, time) <= greatest(time) & passed(_, old) & (time > old)
+    passed(0, time) <+- span(_, _, time) & notin(failing(_))
+
+
 class Closing(Rising):
-    """Derives each of the `windows` in `due`, in the first tick in which it is below `given`."""
+    """Derives each of the `windows` in `due`, in the first tick in which it is below `given`.
+
+    The files that `coordinate -o` wrote up to release 0.7 embed this module in place of `Spans`.
+    """
 
     windows = scratch(window=Any)
     due = scratch(window=Any)
@@ -116,6 +143,7 @@ class Rounds(Program):
     pending = scratch(stamp=int)  # a stamp for which this node has work, or has caused some
     always = const(stamp=int)               # a stamp that is closed even if nobody has work for it
     closing = scratch(stamp=int)
+    failing = scratch(yes=bool)     # has no rows; while it is suspended, the stamp stays open
 
     report = channel(to=Address, peer=Address, step=int, stamp=int, fifo=True)
     reports = table(step=Key(int), peer=Key(Address), stamp=int, durable=True)
@@ -133,7 +161,7 @@ class Rounds(Program):
     closing(FIRST) <= may_begin(_) & notin(current(_, _, _))
     closing(stamp) <= agreed(stamp) & (stamp != NEVER)
 
-    following(0) <= notin(current(_, _, _))
+    following(0) <= notin(current(_, _, _)) & notin(failing(_))
     following(step + 1) <= current(_, step, _)
     pending(stamp) <= always(stamp)
     later(stamp) <= pending(stamp) & closing(old) & (stamp > old)
@@ -141,4 +169,6 @@ class Rounds(Program):
     earliest(min_(stamp)) <= later(stamp)
     report(node, here, step, stamp) <~ earliest(stamp) & following(step) & peers(node)
     current(0, step, stamp) <+- closing(stamp) & following(step)
-    reports(step, node, stamp) <- closing(_) & current(_, step, _) & reports(step, node, stamp)
+    reports(step, node, stamp) <- (
+        closing(_) & following(_) & current(_, step, _) & reports(step, node, stamp)
+    )

@@ -12,7 +12,6 @@ from collections.abc import Iterator, Mapping
 from bloomish import ir
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.properties.contracts import within
-from bloomish.analysis.streams.splice import is_inserted
 
 
 def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
@@ -24,7 +23,7 @@ def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
             node.collection.name: tables
             for node in system.nodes.values()
             if node.role == role and node.kind == "input" and not _in_protocol(system, node.id)
-            if not is_inserted(node.collection.name)
+            if not system.is_of_a_wait(node.id)
             if (tables := _changed_here_alone(system, node.id))
         }
         if changed:

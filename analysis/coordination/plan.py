@@ -89,6 +89,8 @@ class Insertion:
     checked_keys: tuple[str, ...] = ()
     """The collections whose `Key` has become an invariant."""
     warning: str = ""
+    windows: tuple[str, ...] = ()
+    """Each rule that waits for a watermark, with the value that is its window."""
 
 
 @dataclass(frozen=True, slots=True)

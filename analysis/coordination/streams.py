@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
+from functools import partial
 
 from bloomish.analysis.coordination.plan import Insertion, Price, Proposal
 from bloomish.analysis.coordination.search import Analysed, Attempt, Request, analysed
@@ -17,12 +18,13 @@ from bloomish.analysis.coordination.splice import new_rules
 from bloomish.analysis.graph import System
 from bloomish.analysis.streams.checked_keys import with_checked_keys
 from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.rounds import with_rounds
-from bloomish.analysis.streams.splice import Waiting, is_inserted
-from bloomish.analysis.streams.survey import Column, Survey
+from bloomish.analysis.streams.rounds import END, with_rounds
+from bloomish.analysis.streams.splice import Waiting
+from bloomish.analysis.streams.survey import Column, Survey, Wait
 from bloomish.analysis.streams.watermarks import survey_of, with_watermarks
 from bloomish.checks.watermarks import is_time
-from bloomish.ir.text import type_text
+from bloomish.ir.text import expr_text, type_text
+from bloomish.ir.waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
 
 Search = Callable[[Analysed, Request], Attempt]
@@ -35,15 +37,24 @@ LIVE = (
     "a live view shows each window while it fills, so the rows that it reads are never deleted. "
     "With `final=True`, it gets each window once, and these rows can go"
 )
+ENDLESS = (
+    "it reads all earlier rows, so these are never deleted. Give the condition a second bound, as "
+    "in `time - 86400 <= since`"
+)
 
 
-def with_streams(start: Analysed, request: Request, search: Search) -> Attempt:
-    """Return the best attempt.  `search` inserts all mechanisms except windows and rounds."""
+def with_streams(
+    start: Analysed, request: Request, search: Search, is_narrow: bool = False
+) -> Attempt:
+    """Return the best attempt.  `search` inserts all mechanisms except windows and rounds.
+
+    With `is_narrow`, the program gets only the waits that release 0.7 gave it.
+    """
     roles = start.deployed.deployment.roles
-    if any(is_inserted(one.name) for role in roles for one in role.program.collections):
+    if any(inserted_paths(role.program) for role in roles):
         return search(start, request)  # the program already has its waits
     best: Attempt | None = None
-    for waiting, keys in _forms(start, with_watermarks):
+    for waiting, keys in _forms(start, partial(with_watermarks, is_narrow=is_narrow)):
         attempt = _after(start, waiting, request, search, keys)
         best = attempt if best is None or _left(attempt) < _left(best) else best
         if not best.result.whole.status:
@@ -51,15 +62,17 @@ def with_streams(start: Analysed, request: Request, search: Search) -> Attempt:
     if best is None:
         best = search(start, request)
         if request.mechanism is None and (best.result.whole.status or _orders(best)):
-            best = _or_rounds(best, start, request, search)
+            best = _or_rounds(best, start, request, search, is_narrow)
         best.insertions = [_with_warning(one, start) for one in best.insertions]
     return best
 
 
-def _or_rounds(best: Attempt, start: Analysed, request: Request, search: Search) -> Attempt:
+def _or_rounds(
+    best: Attempt, start: Analysed, request: Request, search: Search, is_narrow: bool
+) -> Attempt:
     """Return an attempt with rounds if it is better than `best`; otherwise return `best`."""
-    for waiting, keys in _forms(start, with_rounds):
-        if not best.result.whole.status and any(is_inserted(one.name) for one in waiting.ends):
+    for waiting, keys in _forms(start, partial(with_rounds, is_narrow=is_narrow)):
+        if not best.result.whole.status and any(one.name == END for one in waiting.ends):
             rules = {wait.stated.rule.name for wait in waiting.waits}
             for place, one in enumerate(best.insertions):
                 if one.mechanism in ORDERS and not rules.isdisjoint(one.rules):
@@ -115,6 +128,8 @@ def _after(
     flow = Flow(start.deployed.deployment)
     views = () if waiting.is_rounds else waiting.live_views
     best.proposals += (Proposal("", one.rule.name, LIVE) for x in views for one in flow.makers[x])
+    endless = () if waiting.is_rounds else (one for one in waiting.waits if one.is_endless)
+    best.proposals += (Proposal("", one.stated.rule.name, ENDLESS) for one in endless)
     return best
 
 
@@ -155,7 +170,12 @@ def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion
         reclaimed=named(waiting.reclaimed),
         growing=named(waiting.growing),
         checked_keys=named(keys),
+        windows=() if waiting.is_rounds else tuple(dict.fromkeys(map(_window, waiting.waits))),
     )
+
+
+def _window(wait: Wait) -> str:
+    return f"{wait.stated.rule.name} by `{expr_text(wait.window)}`"
 
 
 def _pairs(system: System, flow: Flow, channel: Name) -> int:

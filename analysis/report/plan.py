@@ -155,6 +155,7 @@ def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
             f"{names}: rows for some of the nodes change only these; send them to all nodes if "
             "all have to hold the same",
         )
+    yield from _field("windows", "; ".join(insertion.windows)) if insertion.windows else ()
     for name, tables in (("reclaims", insertion.reclaimed), ("grows", insertion.growing)):
         yield from _field(name, ", ".join(tables)) if tables else ()
     if insertion.checked_keys:

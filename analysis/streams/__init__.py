@@ -8,8 +8,11 @@ emits the rows of each window once, when no row can change that window any more.
 | `flow.py` | which rule derives and reads which collection, in all roles? |
 | `expressions.py` | is a value a non-decreasing function of a time? |
 | `intervals.py` | which times do the conditions of a rule keep near each other? |
+| `delays.py` | which of several windows closes first? |
 | `survey.py` | which columns follow the time, which rules wait, and which rows can go? |
 | `splice.py` | inserts the wait of one rule, and the deletions |
+| `guards.py` | lets that rule and its views compute only the windows that close |
+| `unguarded.py` | the waits in files that earlier releases have printed |
 | `watermarks.py` | inserts marks and frontiers for `assume("ends", ..., below=...)` |
 | `rounds.py` | inserts a barrier for a cycle of messages that counts its rounds |
 | `checked_keys.py` | turns a key that cannot be proved into an invariant |

@@ -7,9 +7,9 @@ from functools import lru_cache
 
 from bloomish import ir
 from bloomish.analysis.streams.flow import Flow
-from bloomish.analysis.streams.splice import is_inserted
 from bloomish.analysis.streams.watermarks import marked_columns, survey_of
 from bloomish.checks.watermarks import watermarks
+from bloomish.ir.waits import inserted_paths
 
 WAITS = (
     "run it with `--coordinate`: the rule then emits each window once, when the watermarks of all "
@@ -25,7 +25,7 @@ def advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
 
 @lru_cache(4)
 def _advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
-    if any(is_inserted(one.name) for role in roles for one in role.program.collections):
+    if any(inserted_paths(role.program) for role in roles):
         return {}
     flow = Flow(ir.Deployment("", roles))
     survey = survey_of(flow, marked_columns(flow))

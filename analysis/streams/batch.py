@@ -21,22 +21,17 @@ from dataclasses import replace
 from functools import lru_cache
 
 from bloomish import ir
-from bloomish.analysis.coordination.splice import reading
 from bloomish.analysis.streams.flow import Flow
+from bloomish.analysis.streams.guards import Guarded, as_stated, originals
 from bloomish.analysis.streams.rounds import PATH, with_rounds
-from bloomish.analysis.streams.splice import (
-    MODULES,
-    TIMELY,
-    Waiting,
-    atom,
-    cells,
-    is_inserted,
-    path_of,
-)
+from bloomish.analysis.streams.splice import TIMELY, Splice, Waiting, atom, cells, path_of
 from bloomish.analysis.streams.survey import Wait
+from bloomish.analysis.streams.unguarded import Unguarded
 from bloomish.analysis.streams.watermarks import with_watermarks
+from bloomish.ir.binding import UnboundVariables
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
+from bloomish.ir.waits import MODULES, ORIGIN, inserted_paths, path_in
 from bloomish.ir.walk import atoms_of, group_of, mentions
 from bloomish.notation.cluster import CompiledCluster
 
@@ -50,21 +45,24 @@ def as_batch(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
     inserts.
     """
     if isinstance(target, ir.Deployment):
-        modules = (one for role in target.roles for one in role.program.modules)
-        if any(one.source == f"{MODULES}:Closing" for one in modules):
-            return _verified(target) or target
+        sources = {one.source for role in target.roles for one in role.program.modules}
+        if f"{MODULES}:Spans" in sources:
+            return _verified(target, False, Guarded) or _verified(target, True, Guarded) or target
+        if f"{MODULES}:Closing" in sources:
+            return _verified(target, True, Unguarded) or target
     return target
 
 
 @lru_cache(8)
-def _verified(target: ir.Deployment) -> ir.Deployment | None:
+def _verified(target: ir.Deployment, is_narrow: bool, splice: type[Splice]) -> ir.Deployment | None:
     roles = tuple(replace(role, program=without_waits(role.program)) for role in target.roles)
     bare = replace(target, roles=roles)
-    has_rounds = any(one.path == PATH for role in target.roles for one in role.program.modules)
+    has_rounds = any(PATH in inserted_paths(role.program) for role in target.roles)
     insert = with_rounds if has_rounds else with_watermarks
     try:
-        again = insert(CompiledCluster(bare, {role.name: Externals() for role in roles}))
-    except (BloomishError, KeyError):  # an edit has left a rule that reads an inserted collection
+        deployed = CompiledCluster(bare, {role.name: Externals() for role in roles})
+        again = insert(deployed, is_narrow, splice)
+    except (BloomishError, KeyError, UnboundVariables):  # an edited rule needs an inserted one
         return None
     if again is None or _content(again.deployed.deployment) != _content(target):
         return None
@@ -85,31 +83,35 @@ def _content(deployment: ir.Deployment) -> list[object]:
 
 def without_waits(program: ir.Program) -> ir.Program:
     """Return the rules that the user wrote."""
-    inserted = {rule.head: rule for rule in program.rules if is_inserted(rule.head)}
-    inputs = {
+    paths = inserted_paths(program)
+
+    def is_own(name: str) -> bool:
+        return path_in(name) not in paths
+
+    inserted = {rule.head: rule for rule in program.rules if not is_own(rule.head)}
+    renamed = originals(program) | {
         name: atoms[0].collection
         for name, rule in inserted.items()
         if name.startswith(TIMELY) and (atoms := atoms_of(rule))
     }
     rules = []
-    for rule in (rule for rule in program.rules if not is_inserted(rule.head)):
-        paths = [
-            a.collection.partition(".")[0] for a in atoms_of(rule) if is_inserted(a.collection)
-        ]
-        if paths and (opened := inserted.get(f"{paths[0]}.{OPEN}")):
+    for rule in (rule for rule in program.rules if is_own(rule.head)):
+        read = [one.collection for one in atoms_of(rule) if not is_own(one.collection)]
+        path, _, name = read[0].partition(".") if read else ("", "", "")
+        if name in ("result", "kept") and (opened := inserted.get(f"{path}.{OPEN}")):
             rule = replace(rule, args=opened.args[1:], body=opened.body)
-        elif paths and (result := inserted.get(f"{paths[0]}.result")):
-            rule = replace(rule, args=result.args, body=result.body[1:])
-        elif paths and rule.op == "<-":
+        elif name in ("result", "kept") and (result := inserted.get(f"{path}.result")):
+            rule = replace(rule, args=result.args, body=result.body)
+        elif name == "over" and rule.op == "<-":
             continue
-        rules.append(reading(rule, inputs))
+        rules.append(as_stated(program, rule, renamed))
     return replace(
         program,
-        collections=tuple(one for one in program.collections if not is_inserted(one.name)),
+        collections=tuple(one for one in program.collections if is_own(one.name)),
         rules=tuple(rules),
-        facts=tuple(one for one in program.facts if not is_inserted(one.collection)),
-        assumptions=tuple(one for one in program.assumptions if not is_inserted(one.collection)),
-        modules=tuple(one for one in program.modules if not is_inserted(f"{one.path}.")),
+        facts=tuple(one for one in program.facts if is_own(one.collection)),
+        assumptions=tuple(one for one in program.assumptions if is_own(one.collection)),
+        modules=tuple(one for one in program.modules if one.path not in paths),
     )
 
 
@@ -140,6 +142,7 @@ def _with_results(program: ir.Program, wait: Wait, flow: Flow) -> ir.Program:
     )
     opened, final, kept = (f"{path}.{name}" for name in (OPEN, FINAL, "kept"))
     row = cells(head)
+    taken = (atom(final, *row),)
     added = (
         ir.Collection(opened, "scratch", columns, span=head.span),
         ir.Collection(final, "input", columns, span=head.span),
@@ -147,7 +150,7 @@ def _with_results(program: ir.Program, wait: Wait, flow: Flow) -> ir.Program:
     )
     rules = (
         replace(rule, name=f"{opened}_1", head=opened, op="<="),
-        replace(rule, name=f"{kept}_1", head=kept, op="<=", args=row, body=(atom(final, *row),)),
+        replace(rule, name=f"{kept}_1", head=kept, op="<=", args=row, body=taken, origin=ORIGIN),
         replace(rule, args=row, body=(atom(kept, *row),)),
     )
     others = (one for one in program.rules if one.name != rule.name)

@@ -13,17 +13,18 @@ from dataclasses import replace
 from bloomish import ir
 from bloomish.analysis.coordination.splice import with_role
 from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.splice import (
     INT,
     Splice,
     Waiting,
     atom,
     cells,
-    flat,
     merges,
     test,
     unkeyed,
 )
+from bloomish.ir.waits import flat
 from bloomish.notation.cluster import CompiledCluster
 
 
@@ -47,7 +48,7 @@ def with_checked_keys(
         )
         program = replace(program, collections=collections)
         deployed = with_role(deployed, role, program, deployed.externals[role])
-    splice = Splice(deployed, flow)
+    splice = Guarded(deployed, flow)
     for name in (name for name in keyed if name.role):  # the rows of a channel go on into a table
         _check(splice, name)
     return splice.deployed, keyed

@@ -8,14 +8,14 @@ time is at least `t` changes a window below `t // 60 - 2`.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
 from decimal import Decimal
 from itertools import count
 
 from bloomish import ir
-from bloomish.analysis.streams.intervals import intervals
+from bloomish.analysis.streams.intervals import Interval, Pair, intervals
 from bloomish.ir import transform
 from bloomish.ir.binding import is_positive
 from bloomish.ir.walk import conjuncts, mentions, variables_of, walk
@@ -33,6 +33,13 @@ class Rise:
 
     value: ir.Expr = TIME
     choices: tuple[ir.Literal, ...] = ()
+    is_endless: bool = False
+    """Whether the function is only a lower bound, so that a row may matter to all later windows."""
+
+    @property
+    def bounded(self) -> Rise:
+        """The function that gives only the first windows."""
+        return Rise(self.value, self.choices)
 
     def at(self, time: ir.Expr, names: Iterator[str]) -> Rise:
         """Return this function applied to `time`.
@@ -43,14 +50,15 @@ class Rise:
         new: dict[ir.Expr, ir.Expr] = {ir.Var(name): ir.Var(next(names)) for name in sorted(own)}
         new[TIME] = time
         choices = tuple(transform.literal(one, new.get) for one in self.choices)
-        return Rise(transform.expr(self.value, new.get), choices)
+        return Rise(transform.expr(self.value, new.get), choices, self.is_endless)
 
     def after(self, inner: Rise) -> Rise:
         """Return the composition of two functions: first `inner`, then this one."""
         names = choice_names()
         first = inner.at(TIME, names)
         second = self.at(first.value, names)
-        return Rise(second.value, (*first.choices, *second.choices))
+        choices = (*first.choices, *second.choices)
+        return Rise(second.value, choices, self.is_endless or inner.is_endless)
 
     @property
     def shift(self) -> int | None:
@@ -68,19 +76,33 @@ def rise_of(
     time: ir.Expr,
     is_constant: Callable[[ir.Atom], bool],
     type_of: Callable[[ir.Expr], ir.Type],
+    is_narrow: bool = False,
 ) -> Rise | None:
     """Express `value` as a non-decreasing function of `time`, or return None.
 
     `time` is an argument of an atom of the rule.  The function may have several choices, as in
     `time // 60 - back`.  Then `value` lies between the least and the greatest of their results.
+
+    With `is_narrow`, an interval counts only if the rule states both of its ends.
     """
     if mentions(time, ir.Wild):
         return None
     if direct := _direct(rule, value, time, is_constant):
         return direct
-    for between, inner in _near(rule, time, is_constant, type_of):
+    for between, inner in _near(rule, time, is_constant, intervals(rule, type_of, is_narrow)):
         if outer := _direct(rule, value, between, is_constant):
             return outer.after(inner)
+    return None if is_narrow else _coarser(value, time)
+
+
+def _coarser(value: ir.Expr, time: ir.Expr) -> Rise | None:
+    """Return a window as a function of a shorter one that divides it: a day is 24 hours."""
+    match value, time:
+        case (
+            ir.Binary("//", whole, ir.Const(int(long))),
+            ir.Binary("//", same, ir.Const(int(short))),
+        ) if whole == same and 0 < short < long and long % short == 0:
+            return Rise(ir.Binary("//", TIME, ir.Const(long // short)))
     return None
 
 
@@ -88,7 +110,7 @@ def _near(
     rule: ir.Rule,
     time: ir.Expr,
     is_constant: Callable[[ir.Atom], bool],
-    type_of: Callable[[ir.Expr], ir.Type],
+    bounds: Mapping[Pair, Interval],
 ) -> Iterator[tuple[ir.Expr, Rise]]:
     """Yield `(value, function)` for each value of a rule that stays near `time`.
 
@@ -102,8 +124,13 @@ def _near(
                 values = tuple(rise.value for rise in rises if rise and not rise.choices)
                 if values and len(values) == len(items):
                     yield item, Rise(choice, (ir.Each((choice,), ir.TupleExpr(values)),))
-    for (near, other), ends in intervals(rule, type_of).items():
-        if inner := _direct(rule, other, time, is_constant):
+    for (near, other), ends in bounds.items():
+        if not (inner := _direct(rule, other, time, is_constant)):
+            continue
+        if ends.most is None:
+            first = ir.Binary("+", TIME, ir.Const(ends.least)) if ends.least else TIME
+            yield near, Rise(first, is_endless=True).after(inner)
+        else:
             moved = ir.TupleExpr(tuple(ir.Binary("+", TIME, ir.Const(end)) for end in ends))
             yield near, Rise(choice, (ir.Each((choice,), moved),)).after(inner)
 

@@ -3,6 +3,7 @@
     paid(id, t) <= orders(id, t) & payments(id, u) & (u >= t) & (u < t + 600)
 
 Here `t - u` lies between -599 and 0.  So a payment changes only the orders of that interval.
+With `u <= t` alone, it changes all later orders, but no earlier one.
 """
 
 from __future__ import annotations
@@ -10,10 +11,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator
 from datetime import timedelta
-from typing import Any
+from itertools import product
+from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.walk import conjuncts
+from bloomish.ir.walk import conjuncts, variables_of
 
 INT = ir.Plain("int")
 ZERO: dict[ir.Type, Any] = {
@@ -25,14 +27,55 @@ ZERO: dict[ir.Type, Any] = {
 Pair = tuple[ir.Expr, ir.Expr]
 
 
-def intervals(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair, tuple[Any, Any]]:
-    """Map each pair `(a, b)` to the least and greatest `a - b` that a rule's conditions allow.
+class Interval(NamedTuple):
+    """The least and the greatest difference of two times.  `most` is None if there is no limit."""
 
-    A pair is left out unless its difference has both bounds.
+    least: Any
+    most: Any
+
+
+def intervals(
+    rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type], is_narrow: bool = False
+) -> dict[Pair, Interval]:
+    """Map each pair `(a, b)` to the interval of `a - b`, if the conditions give it a lower end.
+
+    The intervals whose ends are both stated come first; with `is_narrow`, there are no others.
+    Then come those that follow from a chain of conditions, and last those without an upper end.
     """
-    most: dict[Pair, Any] = {}
+    most = _stated(rule, type_of)
+    found = _closed(most)
+    if is_narrow:
+        return found
+    for middle in dict.fromkeys(term for pair in most for term in pair):
+        below = [(a, bound) for (a, b), bound in most.items() if b == middle]
+        above = [(b, bound) for (a, b), bound in most.items() if a == middle]
+        for (a, first), (b, second) in product(below, above):
+            if a != b:
+                most[a, b] = min(first + second, most.get((a, b), first + second))
+    found |= {pair: ends for pair, ends in _closed(most).items() if pair not in found}
+    most = _ordered(rule, type_of) | most
+    return found | {(a, b): Interval(-n, None) for (b, a), n in most.items() if (a, b) not in found}
+
+
+def _closed(most: dict[Pair, Any]) -> dict[Pair, Interval]:
+    return {(a, b): Interval(-most[b, a], n) for (a, b), n in most.items() if (b, a) in most}
+
+
+def _all_comparisons(rule: ir.Rule) -> Iterator[tuple[ir.Expr, ir.Expr, bool]]:
     tests = (t for one in rule.body if isinstance(one, ir.Condition) for t in conjuncts(one.test))
-    for low, high, is_strict in (one for test in tests for one in _comparisons(test)):
+    return (one for test in tests for one in _comparisons(test))
+
+
+def _ordered(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair, Any]:
+    """Map each pair that is compared as it is to 0.  That needs no sum, so floats qualify, too."""
+    pairs = ((low, high) for low, high, _ in _all_comparisons(rule) if variables_of(low))
+    return {(low, high): 0 for low, high in pairs if type_of(low) == type_of(high)}
+
+
+def _stated(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair, Any]:
+    """Map each pair `(a, b)` to the greatest `a - b` that a single condition allows."""
+    most: dict[Pair, Any] = {}
+    for low, high, is_strict in _all_comparisons(rule):
         terms, constants = Counter[ir.Expr](), list[Any]()
         _add(low, 1, terms, constants)
         _add(high, -1, terms, constants)
@@ -45,7 +88,7 @@ def intervals(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> dict[Pair
             bound = -sum(constants, zero)
             bound = bound - 1 if is_strict and type_ == INT else bound
             most[pair] = min(bound, most.get(pair, bound))
-    return {(a, b): (-most[b, a], bound) for (a, b), bound in most.items() if (b, a) in most}
+    return most
 
 
 def _comparisons(test: ir.Expr) -> Iterator[tuple[ir.Expr, ir.Expr, bool]]:

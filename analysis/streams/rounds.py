@@ -21,12 +21,14 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.splice import (
     INT,
-    PREFIX,
     WILD,
+    YES,
     Splice,
     Waiting,
+    any_row,
     atom,
     cast,
     finished,
@@ -35,9 +37,12 @@ from bloomish.analysis.streams.splice import (
 from bloomish.analysis.streams.survey import WHOLE, Column, Path, Survey, Untimed, Wait
 from bloomish.analysis.wiring import Unit
 from bloomish.checks.ephemeral import is_volatile
+from bloomish.ir.waits import PREFIX
 from bloomish.notation.cluster import CompiledCluster
 
 PATH = f"{PREFIX}rounds"
+END = f"{PATH}.end"
+"""The input that is added to a role which does not say when its inputs end."""
 FIRST, LAST = -(1 << 60), 1 << 60
 """As in `programs/streams.py`: the stamps of all rounds lie between these two bounds."""
 START = "start"
@@ -55,7 +60,9 @@ class _Stamps:
     """For each rule that feeds other rules: the smallest gap between its own stamp and theirs."""
 
 
-def with_rounds(deployed: CompiledCluster) -> Waiting | None:
+def with_rounds(
+    deployed: CompiledCluster, is_narrow: bool = False, splice: type[Splice] = Guarded
+) -> Waiting | None:
     """Let the rules in and behind a cycle of messages wait for their rounds, if they can."""
     flow = Flow(deployed.deployment)
     if any(program.guards for program in flow.programs.values()):
@@ -63,14 +70,15 @@ def with_rounds(deployed: CompiledCluster) -> Waiting | None:
     cycle = sorted(name for name in flow.declared if not name.role and _is_in_cycle(flow, name))
     stream = flow.downstream(cycle)
     settled = flow.upstream(stream) - stream
-    widest = Survey(flow, stream, settled=settled)
+    widest = Survey(flow, stream, settled=settled, is_narrow=is_narrow)
     for seed in sorted(one for one in widest.timed if one.of in cycle):
-        survey = Survey(flow, stream, settled=settled, allowed=_following(widest, seed))
+        allowed = _following(widest, seed)
+        survey = Survey(flow, stream, settled=settled, allowed=allowed, is_narrow=is_narrow)
         try:
-            return _Rounds(deployed, survey, cycle).insert()
+            return _Rounds(splice(deployed, flow), survey, cycle).insert()
         except Untimed:
             continue
-    return None
+    return None if is_narrow else with_rounds(deployed, True, splice)
 
 
 def _is_in_cycle(flow: Flow, channel: Name) -> bool:
@@ -92,9 +100,8 @@ def _following(survey: Survey, seed: Column) -> set[Column]:
 
 
 class _Rounds:
-    def __init__(self, deployed: CompiledCluster, survey: Survey, cycle: Sequence[Name]) -> None:
-        self._survey, self._flow = survey, survey.flow
-        self._splice = Splice(deployed, survey.flow)
+    def __init__(self, splice: Splice, survey: Survey, cycle: Sequence[Name]) -> None:
+        self._splice, self._survey, self._flow = splice, survey, survey.flow
         self._in_cycle = survey.flow.upstream(cycle) & survey.stream
 
     def insert(self) -> Waiting:
@@ -117,8 +124,8 @@ class _Rounds:
         ]
         stamps = self._stamps(counted)
         early, late = self._depths(before, feeding - survey.stream), self._depths(after, set())
-        whole = {Wait(one, WHOLE, ()): FIRST + early[one] for one in before}
-        whole |= {Wait(one, WHOLE, ()): LAST + late[one] for one in after}
+        whole = {Wait(one, WHOLE): FIRST + early[one] for one in before}
+        whole |= {Wait(one, WHOLE): LAST + late[one] for one in after}
         stamps = replace(stamps, offsets={**stamps.offsets, **whole})
         waits = [*stamps.offsets]
         roles = [*dict.fromkeys(one.role for one in (*rules, *(wait.stated for wait in waits)))]
@@ -213,14 +220,14 @@ class _Rounds:
 
     def _begin(self, role: str, inputs: Sequence[Name]) -> Name | None:
         """Let a node begin when its inputs have ended.  Return the input that says so, if any."""
-        splice, yes = self._splice, ir.Const(True)
+        splice = self._splice
         if not inputs:
-            splice.rule(role, f"{PATH}.may_begin", [yes], atom(f"{PATH}.peers", WILD))
+            splice.rule(role, f"{PATH}.may_begin", [YES], atom(f"{PATH}.peers", WILD))
             return None
         stated = self._flow.programs[role].assumptions
         end = next((one.collection for one in stated if one.kind == "ends" and not one.key), "")
         if not end:
-            end = f"{PATH}.end"
+            end = END
             splice.declare(role, ir.Collection(end, "input", (ir.Column("yes", ir.Plain("bool")),)))
             splice.state(role, assumptions=(ir.Assume("ends", end, ()),))
         declared = self._flow.declared.get(Name(role, end))
@@ -231,7 +238,7 @@ class _Rounds:
         passed = atom(f"{path}.passed", WILD, WILD)
         splice.embed(role, path, "Rising")
         splice.rule(role, f"{path}.given", [WHOLE], ended)
-        splice.rule(role, f"{PATH}.may_begin", [yes], passed)
+        splice.rule(role, f"{PATH}.may_begin", [YES], passed)
         for input in (one for one in inputs if one.name != end):
             splice.refuse_late(input, passed, None)
         return Name(role, end)
@@ -246,11 +253,26 @@ class _Rounds:
             return ir.Binary("+", ir.Binary("*", value, width), ir.Const(offset + later))
 
         splice.wait(wait)
+        splice.list_windows(wait)
         last = ir.Binary("//", ir.Binary("-", stamp, ir.Const(offset)), width)
         bound = ir.Binary("+", last, ir.Const(1))
         splice.rule(role, f"{path}.given", [bound], atom(f"{PATH}.closing", stamp))
         waiting = atom(f"{path}.windows", round_)
         splice.rule(role, f"{PATH}.pending", [stamp_of(cast(round_, INT))], waiting)
-        if wait in stamps.steps:
-            caused = stamp_of(round_, stamps.steps[wait])
+        step = stamps.steps.get(wait)
+        if isinstance(splice, Guarded):
+            self._report_results(wait, step)
+        elif step is not None:
+            caused = stamp_of(round_, step)
             splice.rule(role, f"{PATH}.pending", [caused], atom(f"{path}.closed", round_))
+
+    def _report_results(self, wait: Wait, step: int | None) -> None:
+        """Report the stamp that a rule's results may cause, and report nothing while it fails."""
+        splice, role, path, stamp = self._splice, wait.stated.role, path_of(wait), ir.Var("stamp")
+        result = any_row(f"{path}.result", self._flow.declared[self._flow.head(wait.stated)])
+        if step is not None:
+            caused = ir.Binary("+", stamp, ir.Const(step))
+            splice.rule(role, f"{PATH}.pending", [caused], atom(f"{PATH}.closing", stamp), result)
+        # All rules of the node wait together, so that the report can still count their results.
+        splice.rule(role, f"{PATH}.failing", [YES], atom(f"{path}.never", WILD), result)
+        splice.rule(role, f"{path}.failing", [YES], atom(f"{PATH}.failing", WILD))

@@ -4,19 +4,20 @@
 
 becomes
 
-    stream_total_1.open(window, ad, window, count()) <= views(_, ad, window)
-    stream_total_1.result(ad, w, n) <= stream_total_1.closed(x) & stream_total_1.open(x, ad, w, n)
+    stream_total_1.result(ad, w, count()) <= stream_total_1.due_2(w) & views(_, ad, w)
     total(ad, w, n) <= stream_total_1.result(ad, w, n)
 
-`closed` has each window for one tick.  A final output reads a durable table with the results.
-A rule that only joins needs no copy of its rows in `open`: `result` has that rule's own body.
+`result` has the rows of each window for one tick: see `guards.py`.  A final output reads a durable
+table with the results.
 """
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import count
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
 
 from bloomish import ir
 from bloomish.analysis.coordination.splice import (
@@ -34,17 +35,34 @@ from bloomish.analysis.streams.expressions import Rise, choice_names
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.survey import Path, Survey, Wait
 from bloomish.analysis.wiring import Unit
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.waits import (
+    CHOICES,
+    LATE,
+    MODULES,
+    ORIGIN,
+    PREFIX,
+    flat,
+    is_inserted,
+    path_in,
+    reclaiming,
+)
 from bloomish.notation.cluster import CompiledCluster
 
-PREFIX = "stream_"
-"""The prefix of each path under which collections are inserted."""
-LATE = f"{PREFIX}late"
-"""The path of the outputs with the rows that came too late."""
 TIMELY = f"{LATE}.timely_"
 """The name prefix of the view with an input's rows that are not late."""
-MODULES = "bloomish.programs.streams"
-ORIGIN = "coordination: windows"
-ANY, INT, WILD = ir.Plain("Any"), ir.Plain("int"), ir.Wild()
+ANY, BOOL, INT = ir.Plain("Any"), ir.Plain("bool"), ir.Plain("int")
+WILD, YES = ir.Wild(), ir.Const(True)
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+NEUTRAL: dict[ir.Type, object] = {
+    INT: 0,
+    ir.Plain("float"): 0.0,
+    ir.Plain("Decimal"): Decimal(),
+    ir.Plain("timedelta"): timedelta(),
+    ir.Plain("datetime"): EPOCH,
+    ir.Plain("date"): EPOCH.date(),
+}
+"""For each type: what a bound is computed with at a node that lacks a row of a constant table."""
 
 
 @dataclass
@@ -68,15 +86,6 @@ class Waiting:
     """The outputs that are not final, and so keep the rows of the stream's tables."""
 
 
-def is_inserted(name: str) -> bool:
-    """Return whether a collection was inserted to make rules wait."""
-    return name.startswith(PREFIX) and "." in name
-
-
-def flat(name: str) -> str:
-    return name.replace(".", "_")
-
-
 def path_of(wait: Wait) -> str:
     """Return the path of the collections of a waiting rule."""
     return PREFIX + flat(wait.stated.rule.name)
@@ -95,6 +104,10 @@ def test(left: ir.Expr, op: str, right: ir.Expr) -> ir.Condition:
     return ir.Condition(ir.Binary(op, left, right))  # type: ignore[arg-type]
 
 
+def any_row(name: str, like: ir.Collection) -> ir.Atom:
+    return atom(name, *[WILD] * len(like.columns))
+
+
 def cells(collection: ir.Collection, stem: str = "cell") -> tuple[ir.Var, ...]:
     """Return a variable for each column."""
     return tuple(ir.Var(f"{stem}_{n}") for n in range(1, len(collection.columns) + 1))
@@ -109,23 +122,40 @@ def unkeyed(columns: Sequence[ir.Column]) -> tuple[ir.Column, ...]:
     return tuple(ir.Column(one.name, one.type, one.key and merges(columns)) for one in columns)
 
 
-def _only_joins(rule: ir.Rule, window: ir.Expr) -> bool:
-    """Return whether a rule computes no value, not even its window, and so cannot fail."""
-    atoms = [one for one in rule.body if isinstance(one, ir.Atom)]
-    values = [*rule.args, *(value for one in atoms for value in one.args)]
-    are_plain = all(isinstance(value, ir.Var | ir.Const | ir.Wild) for value in values)
-    return isinstance(window, ir.Var) and are_plain and len(atoms) == len(rule.body)
-
-
-class Splice:
+class Splice(ABC):
     """Changes a deployment step by step.  `flow` describes the user's rules."""
 
     def __init__(self, deployed: CompiledCluster, flow: Flow) -> None:
         self.deployed, self.flow = deployed, flow
+        self.copied: dict[str, dict[str, None]] = {}
+        """For each role: the views that its waiting rules read through copies."""
+        self.kept_views: dict[Name, None] = {}
+        """The views whose complete rows are kept for all later windows."""
+
+    @abstractmethod
+    def results(self, wait: Wait) -> None:
+        """Embed the module of a wait, and derive the `result` of the windows that close."""
+
+    @abstractmethod
+    def list_windows(self, wait: Wait) -> None:
+        """Fill `windows` with each round for which a rule may have rows."""
+
+    @abstractmethod
+    def rest_views(self, waits: Sequence[Wait]) -> None:
+        """Stop computing the views that are read only through their copies."""
+
+    def _claim(self, role: str, path: str) -> None:
+        """Raise BloomishError if the user's program has a module under an inserted path."""
+        if path and any(path_in(one.name) == path for one in self.flow.programs[role].collections):
+            raise BloomishError(
+                f"the role {role} has a module `{path}`, and its stream needs that name\n"
+                "  help: rename the module"
+            )
 
     def embed(self, role: str, path: str, module: str) -> None:
         """Embed a module of `programs/streams.py`, unless the role has it at this path."""
         source = f"{MODULES}:{module}"
+        self._claim(role, path)
         known = role_of(self.deployed, role).program.modules
         if not any((one.path, one.source) == (path, source) for one in known):
             self.deployed = embed(self.deployed, role, path, source, {}, ORIGIN)
@@ -134,6 +164,7 @@ class Splice:
         return any(c.name == collection for c in role_of(self.deployed, role).program.collections)
 
     def declare(self, role: str, collection: ir.Collection) -> None:
+        self._claim(role, path_in(collection.name))
         self.deployed = insert(self.deployed, role, [collection], (), ORIGIN)
 
     def scratch(self, role: str, name: str, *columns: ir.Column) -> None:
@@ -146,8 +177,10 @@ class Splice:
         args: Sequence[ir.HeadArg],
         *body: ir.Literal,
         op: ir.Operator = "<=",
+        span: ir.Span | None = None,
     ) -> None:
-        rule = ir.Rule("", head, tuple(args), op, body)
+        place = replace(span, text="") if span else ir.Span()
+        rule = ir.Rule("", head, tuple(args), op, body, span=place)
         self.deployed = insert(self.deployed, role, (), [rule], ORIGIN)
 
     def state(self, role: str, **more: tuple[object, ...]) -> None:
@@ -181,12 +214,38 @@ class Splice:
                 times[source] = ir.Var(f"time_{len(times) + 1}")
                 body.append(replace(source, args=(*source.args[:-1], times[source])))
             function = rise.at(cast(times[source], type_), names)
-            body += function.choices
+            body += (self.choice(role, path_in(head), one) for one in function.choices)
             values.append(function.value)
         if len(values) > 1:
             body.append(ir.Each((ir.Var("bound"),), ir.TupleExpr(tuple(values))))
         value = ir.Var("bound") if len(values) > 1 else values[0]
         self.rule(role, head, [ir.Aggregate("min", value)], *body)
+
+    def choice(self, role: str, path: str, literal: ir.Literal) -> ir.Literal:
+        """Return a literal over constants, or one that has a match even if these have no rows.
+
+        A rule without a match derives no rows, so any bound is right.  But there must be one.
+        """
+        if not isinstance(literal, ir.Atom):
+            return literal
+        declared = self.flow.declared[self.flow.name(role, literal.collection)]
+        used = [place for place, arg in enumerate(literal.args) if arg != WILD]
+        facts = (one for one in self.flow.programs[role].facts if one.collection == declared.name)
+        types = [declared.columns[place].type for place in used]
+        if any(one.rows for one in facts) or not NEUTRAL.keys() >= {*types}:
+            return literal
+        name = f"{path}.{CHOICES}{flat(declared.name)}_{'_'.join(map(str, used))}"
+        if not self.has(role, name):
+            row = cells(declared)
+            own, nothing = [row[place] for place in used], any_row(declared.name, declared)
+            self.scratch(
+                role, name, *(ir.Column(x.name, t) for x, t in zip(own, types, strict=True))
+            )
+            self.rule(role, name, own, atom(declared.name, *row))
+            self.rule(
+                role, name, [ir.Const(NEUTRAL[t]) for t in types], replace(nothing, negated=True)
+            )
+        return atom(name, *(literal.args[place] for place in used))
 
     # -- inputs
 
@@ -199,8 +258,8 @@ class Splice:
         role, declared = input.role, self.flow.declared[input]
         row, timely = cells(declared), TIMELY + flat(input.name)
         refused, given = f"{LATE}.{flat(input.name)}", atom(input.name, *cells(declared))
-        rules = role_of(self.deployed, role).program.rules
-        own = (rule for rule in rules if not is_inserted(rule.head))
+        program = role_of(self.deployed, role).program
+        own = (rule for rule in program.rules if not is_inserted(program, rule.head))
         changed = {rule.name: [reading(rule, {input.name: timely})] for rule in own}
         self.deployed = replace_rules(self.deployed, role, changed)
         self.embed(role, LATE, "Late")
@@ -218,30 +277,11 @@ class Splice:
 
         The bound is in the scratch `given` under the rule's path.
         """
-        role, path = wait.stated.role, path_of(wait)
-        rules = role_of(self.deployed, role).program.rules
-        rule = next(one for one in rules if one.name == wait.stated.rule.name)
+        role, path, rule = wait.stated.role, path_of(wait), wait.stated.rule
         head = self.flow.declared[self.flow.head(wait.stated)]
-        window, row = ir.Var("window"), cells(head)
-        type_ = self.flow.type_of(wait.stated, wait.window)
-        columns = unkeyed(head.columns)
-        names = (f"window{'_' * length}" for length in count())
-        column = ir.Column(next(n for n in names if all(n != c.name for c in columns)), type_)
-        self.embed(role, path, "Closing")
-        self.scratch(role, f"{path}.closed", column)
+        row, columns = cells(head), unkeyed(head.columns)
         self.scratch(role, f"{path}.result", *columns)
-        self.rule(role, f"{path}.closed", [cast(window, type_)], atom(f"{path}.due", window))
-        if _only_joins(rule, wait.window) and not merges(columns):
-            self.rule(role, f"{path}.windows", [wait.window], *rule.body)
-            closed = atom(f"{path}.closed", wait.window)
-            self.rule(role, f"{path}.result", rule.args, closed, *rule.body)
-        else:
-            opened = atom(f"{path}.open", window, *row)
-            self.scratch(role, opened.collection, replace(column, key=merges(columns)), *columns)
-            self.rule(role, opened.collection, [wait.window, *rule.args], *rule.body)
-            any_row = atom(opened.collection, window, *[WILD] * len(row))
-            self.rule(role, f"{path}.windows", [window], any_row)
-            self.rule(role, f"{path}.result", row, atom(f"{path}.closed", window), opened)
+        self.results(wait)
         read = atom(f"{path}.result", *row)
         if head.final:
             self.declare(role, ir.Collection(f"{path}.kept", "table", columns, durable=True))
@@ -257,7 +297,7 @@ class Splice:
         deleting rules scan the buckets instead of all rows.
         """
         role, declared = table.role, self.flow.declared[table]
-        path, row, names = f"{PREFIX}table_{flat(table.name)}", cells(declared), choice_names()
+        path, row, names = reclaiming(table.name), cells(declared), choice_names()
         times = {path.column.place: row[path.column.place] for _, path in ways}
         timed = atom(table.name, *(times.get(place, WILD) for place in range(len(row))))
         lasts = [ir.Var(f"last_{number}") for number in range(1, len(ways) + 1)]
@@ -297,7 +337,22 @@ class Splice:
                 test(last, "<", cast(done, column.type)),
             )
         self.rule(role, f"{path}.over", lasts, atom(f"{path}.buckets", *lasts), *emitted)
+        finds += self.unless_constant(table, times)
         self.rule(role, table.name, row, *finds, atom(table.name, *row), op="<-")
+
+    def unless_constant(self, table: Name, times: Mapping[int, ir.Var]) -> list[ir.Atom]:
+        """Return a literal that spares the times for which rules fill a table from constants.
+
+        These rules would derive each deleted row again, so the node would never come to rest.
+        `times` maps the timed columns to their variables.
+        """
+        flow, name = self.flow, f"{reclaiming(table.name)}.constant"
+        standing = [one for one in flow.makers[table] if flow.changing.isdisjoint(flow.reads(one))]
+        columns = flow.declared[table].columns
+        for rule in (one.rule for one in standing):
+            self.scratch(table.role, name, *(replace(columns[at], key=False) for at in times))
+            self.rule(table.role, name, [rule.args[at] for at in times], *rule.body)
+        return [atom(name, *times.values(), negated=True)] if standing else []
 
 
 def finished(
@@ -310,6 +365,7 @@ def finished(
     The `channels` become FIFO.  The channels on which results leave become durable.
     """
     flow, reclaimed = splice.flow, survey.reclaimed(waits)
+    splice.rest_views(waits)
     for table, ways in reclaimed.items():
         splice.reclaim(table, ways)
     feeding = flow.upstream(name for wait in waits for name in flow.reads(wait.stated))
@@ -329,7 +385,7 @@ def finished(
         waits,
         channels,
         [*reclaimed],
-        [name for name in (*tables, *finals) if name not in reclaimed],
+        [name for name in (*tables, *splice.kept_views, *finals) if name not in reclaimed],
         {one for name in feeding for one in flow.makers[name]},
         live_views=[*dict.fromkeys(name for name in read if flow.kind(name) == "output")],
     )

@@ -11,11 +11,14 @@ Rows are held in *bases*: inputs, channels and tables.  Scratches only show the 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence, Set
-from dataclasses import dataclass
-from functools import cached_property, partial
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import cache, cached_property, partial
+from operator import attrgetter
 from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.analysis.streams.delays import Scale, delay, scale_of
 from bloomish.analysis.streams.expressions import Rise, rise_of
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.wiring import Unit
@@ -46,14 +49,50 @@ class Path(NamedTuple):
     rise: Rise
 
 
+class Read(NamedTuple):
+    """Says that a value in a rule is `rise(column)` for the rows that one atom reads."""
+
+    position: int
+    """The place of the atom in the body."""
+    atom: ir.Atom
+    column: Column
+    rise: Rise
+    makers: tuple[Trace, ...]
+    """For a view: how its rules compute the column.  Empty if the view reads itself here."""
+
+
+class Trace(NamedTuple):
+    """How a value in a rule follows from the atoms that read the stream, and from the bases."""
+
+    stated: Unit
+    value: ir.Expr
+    reads: tuple[Read, ...]
+    paths: tuple[Path, ...]
+
+
 @dataclass(frozen=True)
 class Wait:
     """A rule that emits its rows window by window."""
 
     stated: Unit
     window: ir.Expr
-    paths: tuple[Path, ...]
-    """How the window follows from the tables that the rule reads; none if it is `WHOLE`."""
+    trace: Trace | None = field(default=None, compare=False)
+    """None if the window is `WHOLE`."""
+
+    @property
+    def paths(self) -> tuple[Path, ...]:
+        """How the window follows from the tables that the rule reads."""
+        return self.trace.paths if self.trace else ()
+
+    @property
+    def is_endless(self) -> bool:
+        """Whether some rows matter to all later windows."""
+        return bool(self.trace and _endless_reads(self.trace))
+
+
+def _endless_reads(trace: Trace) -> int:
+    below = (maker for read in trace.reads for maker in read.makers)
+    return sum(read.rise.is_endless for read in trace.reads) + sum(map(_endless_reads, below))
 
 
 class Feeder(NamedTuple):
@@ -71,6 +110,9 @@ class Survey:
 
     Rules may also read the `settled` collections, which do not change while the stream runs.  Only
     the columns in `allowed` may be timed, if it is given.
+
+    A survey that `is_narrow` finds the waits of release 0.7, which stores and printed files keep.
+    It takes the first window of a rule, and knows only the intervals whose two ends are stated.
     """
 
     def __init__(
@@ -80,9 +122,11 @@ class Survey:
         marked: Set[Column] = frozenset(),
         settled: Set[Name] = frozenset(),
         allowed: Set[Column] | None = None,
+        is_narrow: bool = False,
     ) -> None:
         self.flow, self.stream, self._settled = flow, stream, settled
-        self._has_watermarks = bool(marked)
+        self._has_watermarks, self._is_narrow = bool(marked), is_narrow
+        self._rise = cache(self._find_rise)
         bases = [name for name in stream if flow.kind(name) in ("table", "channel")]
         self.timed = set(marked) | {
             Column(name, place)
@@ -111,8 +155,11 @@ class Survey:
         return lasts and one.rule.op != "<-" and not self.flow.is_prompted(one)
 
     def wait(self, one: Unit) -> Wait:
-        """Return how a sink waits.  Raise Untimed if it has no window."""
-        rule, reasons = one.rule, []
+        """Return how a sink waits.  Raise Untimed if it has no window.
+
+        Every window is right.  The best one lets rows be deleted, and closes first.
+        """
+        rule, reasons, found = one.rule, [], []
         candidates = [arg for arg in rule.args if not isinstance(arg, ir.Aggregate)]
         if not mentions(rule, ir.Aggregate):
             candidates += (arg for atom in atoms_of(rule) if not atom.negated for arg in atom.args)
@@ -120,12 +167,30 @@ class Survey:
         for window in dict.fromkeys(candidates):
             if not mentions(window, ir.Wild) and is_time(self.flow.type_of(one, window)):
                 try:
-                    return Wait(one, window, self._trace(one, window, ()))
+                    found.append(Wait(one, window, self._trace(one, window, ())))
                 except Untimed as why:
                     reasons.append(why)
+        if found:
+            return found[0] if self._is_narrow or len(found) == 1 else min(found, key=self._cost)
         raise _most_telling(reasons) or Untimed(
             f"{rule.name} has no window: none of its values or groups is computed from the time"
         )
+
+    def _cost(self, wait: Wait) -> tuple[int, float]:
+        endless = _endless_reads(wait.trace) if wait.trace else 0
+        return endless, delay([self._scale(path, ()) for path in wait.paths])
+
+    def _scale(self, path: Path, above: tuple[Column, ...]) -> Scale:
+        """Return how a value follows the time of the inputs."""
+        column, sources = path.column, list[Scale]()
+        if self.flow.kind(column.of) != "input" and column not in above:
+            with suppress(Untimed):
+                sources = [
+                    self._scale(Path(one.source, one.rise), (*above, column))
+                    for one in self.feeders(column, by_window=False)
+                    if isinstance(one.source, Column)
+                ]
+        return scale_of(path.rise, max(sources, key=attrgetter("step"), default=Scale()))
 
     def hindrances(self) -> Iterator[tuple[Unit, str]]:
         """Yield each rule that would need to wait and cannot, with the reason."""
@@ -168,7 +233,7 @@ class Survey:
                     raise self._mixing(one, value, "its window")
                 found.append(Feeder(one.role, wait, rise))
             else:
-                found += (Feeder(one.role, *path) for path in self._trace(one, value, ()))
+                found += (Feeder(one.role, *path) for path in self._trace(one, value, ()).paths)
         silent = {one.role for one in flow.makers[column.of]} - {one.role for one in found}
         if silent and self._has_watermarks and declared.kind == "channel":
             raise Untimed(f"{min(silent)} sends on {column.of}, and has no watermark")
@@ -197,7 +262,7 @@ class Survey:
             raise Untimed(f"{NO_TIME}{own.name} of {declared.name}")
         return value
 
-    def _trace(self, one: Unit, value: ir.Expr, above: tuple[Column, ...]) -> tuple[Path, ...]:
+    def _trace(self, one: Unit, value: ir.Expr, above: tuple[Column, ...]) -> Trace:
         """Return how a value in a rule follows from timed columns.
 
         `above` has the columns that the recursion has already visited.
@@ -209,51 +274,79 @@ class Survey:
                 raise Untimed(
                     f"{one.rule.name} ranks the rows of all windows; give `index` a `per`"
                 )
-        paths: list[Path] = []
-        for atom, name in zip(atoms_of(one.rule), self.flow.reads(one), strict=True):
-            if name in self.stream:
-                paths += self._through(one, value, atom, name, above)
-        return tuple(dict.fromkeys(paths))
+        reads, paths, faults = [], list[Path](), list[tuple[ir.Atom, Untimed]]()
+        for position, atom in self._stream_atoms(one):
+            try:
+                column, rise, makers, below = self._through(one, value, atom, above)
+            except Untimed as why:
+                faults.append((atom, why))
+                continue
+            reads.append(Read(position, atom, column, rise, makers))
+            # The complete rows of a view are kept, so the rows below it need not be.
+            is_kept = rise.is_endless and self.flow.kind(column.of) == "scratch"
+            for base, inner in below:
+                outer = rise.bounded if is_kept and base not in above else rise
+                paths.append(Path(base, outer.after(inner)))
+        for atom, fault in faults:
+            if reads and str(fault).startswith((NO_TIME, MIXES)):
+                raise Untimed(
+                    f"in {one.rule.name}, it mixes windows: rows of {atom.collection} of any later "
+                    f"time may change the result for `{expr_text(value)}`. Give {atom.collection} "
+                    f"a time, and add a condition such as `its_time <= {expr_text(value)}`"
+                )
+            raise fault
+        return Trace(one, value, tuple(reads), tuple(dict.fromkeys(paths)))
+
+    def _stream_atoms(self, one: Unit) -> Iterator[tuple[int, ir.Atom]]:
+        for position, atom in enumerate(one.rule.body):
+            if isinstance(atom, ir.Atom):
+                if self.flow.name(one.role, atom.collection) in self.stream:
+                    yield position, atom
 
     def _through(
-        self, one: Unit, value: ir.Expr, atom: ir.Atom, name: Name, above: tuple[Column, ...]
-    ) -> list[Path]:
-        """Return how a value follows from the rows that one atom reads."""
-        reasons = []
+        self, one: Unit, value: ir.Expr, atom: ir.Atom, above: tuple[Column, ...]
+    ) -> tuple[Column, Rise, tuple[Trace, ...], list[Path]]:
+        """Return the column of an atom that a value follows, the function, and `_paths` of it."""
+        reasons, rises, name = [], [], self.flow.name(one.role, atom.collection)
         for place, column in enumerate(self.flow.declared[name].columns):
             if is_time(column.type) and (rise := self._rise(one, value, atom.args[place])):
-                try:
-                    paths = self._paths(Column(name, place), above)
-                    return [Path(path.column, rise.after(path.rise)) for path in paths]
-                except Untimed as why:
-                    reasons.append(why)
+                rises.append((Column(name, place), rise))
+        for timed, rise in sorted(rises, key=lambda pair: pair[1].is_endless):
+            try:
+                return timed, rise, *self._paths(timed, above)
+            except Untimed as why:
+                reasons.append(why)
         raise _most_telling(reasons) or self._mixing(one, value, f"a time in {atom.collection}")
 
-    def _paths(self, column: Column, above: tuple[Column, ...]) -> list[Path]:
-        """Return how a column follows from the columns of bases."""
+    def _paths(
+        self, column: Column, above: tuple[Column, ...]
+    ) -> tuple[tuple[Trace, ...], list[Path]]:
+        """Return how the rules of a view compute a column, and how it follows from the bases."""
         kind, name = self.flow.kind(column.of), self.flow.declared[column.of].name
         if column in self.timed or column in above:
-            return [Path(column, Rise())]
+            return (), [Path(column, Rise())]
         if kind in ("table", "channel", "input"):
             raise Untimed(
                 self._why_not.get(column.of, f"{NO_TIME}the columns of {name} that it reads")
             )
         if kind != "scratch":
             raise Untimed(f"a rule reads the {kind} {name}; derive both from one scratch")
-        paths: list[Path] = []
+        makers = []
         for one in self.flow.makers[column.of]:
             if one.rule.op != "<=":
                 raise Untimed(f"{one.rule.name} delays its rows by a tick; write `<=`")
-            paths += self._trace(one, self._head_value(one, column), (*above, column))
+            makers.append(self._trace(one, self._head_value(one, column), (*above, column)))
+        paths = [path for maker in makers for path in maker.paths]
         if any(path.column == column and path.rise != Rise() for path in paths):
             raise Untimed(f"the recursion of {name} leads from one window into another")
-        return [path for path in paths if path.column != column]
+        return tuple(makers), [path for path in paths if path.column != column]
 
-    def _rise(self, one: Unit, value: ir.Expr, time: ir.Expr) -> Rise | None:
+    def _find_rise(self, one: Unit, value: ir.Expr, time: ir.Expr) -> Rise | None:
         def is_constant(atom: ir.Atom) -> bool:
             return self.flow.name(one.role, atom.collection) not in self.flow.changing
 
-        return rise_of(one.rule, value, time, is_constant, partial(self.flow.type_of, one))
+        type_of = partial(self.flow.type_of, one)
+        return rise_of(one.rule, value, time, is_constant, type_of, self._is_narrow)
 
     def _mixing(self, one: Unit, value: ir.Expr, time: str) -> Untimed:
         return Untimed(
@@ -294,12 +387,17 @@ class Survey:
         return [one for one in readers if not is_view(one) and one not in windowed]
 
     def reclaimed(self, waits: Sequence[Wait]) -> dict[Name, list[tuple[Wait, Path]]]:
-        """Map each table that only these `waits` read to the paths from it to their windows."""
+        """Map each table that only these `waits` need, for a while, to its paths to them."""
         found: dict[Name, list[tuple[Wait, Path]]] = {}
         for wait in waits:
             for path in wait.paths:
                 found.setdefault(path.column.of, []).append((wait, path))
-        return {name: ways for name, ways in found.items() if not self.other_readers(name, waits)}
+        return {
+            name: ways
+            for name, ways in found.items()
+            if not any(path.rise.is_endless for _, path in ways)
+            if not self.other_readers(name, waits)
+        }
 
 
 def _most_telling(reasons: list[Untimed]) -> Untimed | None:

@@ -14,8 +14,8 @@ import networkx as nx
 from bloomish import ir
 from bloomish.analysis.streams.expressions import Rise
 from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.splice import (
-    PREFIX,
     WILD,
     Splice,
     Waiting,
@@ -23,12 +23,12 @@ from bloomish.analysis.streams.splice import (
     cast,
     cells,
     finished,
-    flat,
     path_of,
     test,
 )
 from bloomish.analysis.streams.survey import Column, Feeder, Survey, Wait
 from bloomish.checks.watermarks import watermarks
+from bloomish.ir.waits import PREFIX, flat
 from bloomish.notation.cluster import CompiledCluster
 
 CIRCLE = "its rows come back to it over a channel, so no watermark can pass"
@@ -44,25 +44,37 @@ def marked_columns(flow: Flow) -> dict[Column, Column]:
     }
 
 
-def survey_of(flow: Flow, marked: Iterable[Column]) -> Survey:
-    """Return the survey of the stream whose inputs have their times in these columns."""
+def survey_of(flow: Flow, marked: Iterable[Column], is_narrow: bool = False) -> Survey:
+    """Return the survey of the stream whose inputs have their times in these columns.
+
+    A later stage may need a rule's first window, and not its shortest.  Then the survey is narrow.
+    """
     marked = set(marked)
-    return Survey(flow, flow.downstream(one.of for one in marked), marked)
+    stream = flow.downstream(one.of for one in marked)
+    survey = Survey(flow, stream, marked, is_narrow=is_narrow)
+    if not is_narrow and (hindered := {one for one, _ in survey.hindrances()}):
+        narrow = Survey(flow, stream, marked, is_narrow=True)
+        return narrow if {one for one, _ in narrow.hindrances()} < hindered else survey
+    return survey
 
 
-def with_watermarks(deployed: CompiledCluster) -> Waiting | None:
-    """Let the rules behind watermarks wait for their windows.  Return None if there is none."""
+def with_watermarks(
+    deployed: CompiledCluster, is_narrow: bool = False, splice: type[Splice] = Guarded
+) -> Waiting | None:
+    """Let the rules behind watermarks wait for their windows.  Return None if there is none.
+
+    For `is_narrow`, see `Survey`.
+    """
     if not any(watermarks(role.program) for role in deployed.deployment.roles):
         return None
-    return _Watermarks(deployed).insert()
+    return _Watermarks(splice(deployed, Flow(deployed.deployment)), is_narrow).insert()
 
 
 class _Watermarks:
-    def __init__(self, deployed: CompiledCluster) -> None:
-        self._flow = Flow(deployed.deployment)
+    def __init__(self, splice: Splice, is_narrow: bool) -> None:
+        self._splice, self._flow = splice, splice.flow
         self._marked = marked_columns(self._flow)
-        self._survey = survey_of(self._flow, self._marked)
-        self._splice = Splice(deployed, self._flow)
+        self._survey = survey_of(self._flow, self._marked, is_narrow)
 
     def insert(self) -> Waiting:
         """Return the deployment with its waits."""

@@ -20,7 +20,6 @@ from bloomish.analysis.proofs.proof import Gap, every
 from bloomish.analysis.proofs.replicas import SKIPPED
 from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.result import Derivation, Flag, Invariance, Point, Report, Verdict, Word
-from bloomish.analysis.streams.splice import is_inserted
 from bloomish.analysis.verdicts.blame import Blame, shipped_protocol
 from bloomish.analysis.verdicts.deliveries import Deliveries
 from bloomish.analysis.verdicts.evidence import (
@@ -112,9 +111,7 @@ class Judge:
         self._guards = cache(lambda unit: guards(self.inference, self.system.units[unit]))
 
     def report(self) -> Report:
-        sinks = [
-            id for id in self.system.sinks if not is_inserted(self.system.nodes[id].collection.name)
-        ]
+        sinks = [id for id in self.system.sinks if not self.system.is_of_a_wait(id)]
         verdicts = tuple(map(self.verdict, counted("judging", sinks)))
         flagged = (one for one in verdicts if one.word == FLAGGED)
         report = Report(

@@ -140,6 +140,8 @@ class Context:
     """If the node is a replica: the identity with which its cluster was founded.  See `Origin`."""
     adopted: str = ""
     """The identity that the cluster adopted later, because it was founded with the identity ""."""
+    kept_plan: str = ""
+    """How a new cluster would differ, if the node keeps a plan for the sake of its store."""
     departed: set[str] = field(default_factory=set)
     """Nodes that have left the log.  Nobody keeps trying to reach them."""
     greeter: Greeter | None = None

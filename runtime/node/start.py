@@ -56,6 +56,7 @@ from bloomish.runtime.node.replica.kept_commands import (
     lost_rows_warning,
 )
 from bloomish.runtime.node.replica.kept_plans import with_kept_plan
+from bloomish.runtime.node.replica.kept_windows import with_kept_windows
 from bloomish.runtime.node.replica.log_tail import LogTail
 from bloomish.runtime.node.replica.membership import (
     log_prefixes,
@@ -166,6 +167,7 @@ def make_node(
         Credentials.of(file.tls, name) if file.tls else None,
         log_rows=options.log_rows,
     )
+    context.kept_plan = newest.remark
 
     def evaluator_of(one: Version) -> tuple[Evaluator, SuspendedViews]:
         rules, suspended = _shared_rules(one.program)
@@ -256,7 +258,8 @@ def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tupl
     role = declared.of(name)
     newest = version_of(role.program, role.externals)
     try:
-        version = with_kept_plan(newest, file, name, data)
+        version = with_kept_windows(newest, file, name, data)
+        version = with_kept_plan(version, file, name, data)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     if refusal is not None and version is newest:

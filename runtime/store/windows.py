@@ -10,18 +10,27 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from bloomish import ir
+from bloomish.ir.waits import (
+    CHOICES,
+    PREFIX,
+    inserted_paths,
+    is_inserted,
+    path_in,
+    reclaimed_tables,
+)
+from bloomish.ir.walk import atoms_of
 
-MODULES = ("bloomish.programs.streams:Closing", "bloomish.programs.streams:Marking")
-"""Two inserted modules: one limits the windows that a rule may emit, and one limits what a producer
-may promise.
-"""
+BOUNDS = {"span": "given", "due": "given", "consumers": "least"}
+"""A collection by which a module is known, and the collection with its bound.  A bound limits the
+windows that a rule may emit, or what a producer may promise."""
 
 
 def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     """Yield a problem for each rule or channel whose windows are new or have changed."""
     before, after = _bounds(old), _bounds(new)
-    for head in sorted({head for head, *_ in after - before}) if before else ():
-        name = head.partition(".")[0].removeprefix("stream_").removeprefix("marks_")
+    paths = {path for path, _ in after - before} | {*_with_lost_rows(old, new)}
+    for path in sorted(paths) if before else ():
+        name = path.removeprefix(PREFIX).removeprefix("marks_")
         yield (
             f"the windows of {name} are new or have changed, and the rows of closed windows are "
             "gone\n  help: give all nodes of the new version empty data folders, and insert the "
@@ -29,7 +38,66 @@ def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
         )
 
 
-def _bounds(program: ir.Program) -> set[tuple[str, object, object]]:
-    paths = {one.path for one in program.modules if one.source in MODULES}
-    bounds = {f"{path}.{name}" for path in paths for name in ("given", "least")}
-    return {(rule.head, rule.args, rule.body) for rule in program.rules if rule.head in bounds}
+def has_same_windows(old: ir.Program, new: ir.Program) -> bool:
+    """Return whether two programs have the same bounds, and need the same rows for them."""
+    return _bounds(old) == _bounds(new) and not any(_with_lost_rows(old, new))
+
+
+def _bounds(program: ir.Program) -> set[tuple[str, object]]:
+    """Return the path and the meaning of each rule that computes a bound."""
+    names = {one.name for one in program.collections}
+    heads = {
+        f"{path}.{bound}"
+        for path in inserted_paths(program)
+        for sign, bound in BOUNDS.items()
+        if f"{path}.{sign}" in names
+    }
+    # In `Closing`, one rule for the bound only makes it depend on `windows`.
+    rules = (one for one in program.rules if one.head in heads)
+    return {
+        (path_in(rule.head), (rule.args, tuple(_meaning(program, one) for one in rule.body)))
+        for rule in rules
+        if not any(one.collection == f"{path_in(rule.head)}.windows" for one in atoms_of(rule))
+    }
+
+
+def _meaning(program: ir.Program, literal: ir.Literal) -> object:
+    """Return a literal of a bound.  An atom over constants stands for what it can bind."""
+    if not isinstance(literal, ir.Atom):
+        return literal
+    name = literal.collection
+    if name.partition(".")[2].startswith(CHOICES) and is_inserted(program, name):
+        name = next(atoms_of(one)[0].collection for one in program.rules if one.head == name)
+    if is_inserted(program, name):
+        return literal
+    return tuple(arg for arg in literal.args if arg != ir.Wild()), _definition(program, name)
+
+
+def _definition(program: ir.Program, constant: str) -> frozenset[object]:
+    """Return the facts and rules from which a collection of constants follows."""
+    names, found = [constant], set[object]()
+    for name in names:
+        facts = (one for one in program.facts if one.collection == name)
+        found |= {(name, row) for one in facts for row in one.rows}
+        for rule in (one for one in program.rules if one.head == name):
+            found.add((name, rule.args, rule.body))
+            names += {one.collection for one in atoms_of(rule)}.difference(names)
+    return frozenset(found)
+
+
+def _with_lost_rows(old: ir.Program, new: ir.Program) -> Iterator[str]:
+    """Yield the path of each rule that reads a table in a new way, and may miss rows there."""
+    before, tables = _reads(old), {one.name for one in old.collections if one.durable}
+    whole = tables - reclaimed_tables(old)
+    for path, table, _, is_endless in _reads(new) - before:
+        was_read = any(one[:2] == (path, table) for one in before)
+        # A store of release 0.7 does not list its reads.  None of them was endless.
+        if (was_read or table not in whole) and (before or is_endless):
+            yield str(path)
+
+
+def _reads(program: ir.Program) -> set[tuple[object, ...]]:
+    """Return the rows of `reads` in `Spans`, each after the path of its rule."""
+    names = {f"{path}.reads": path for path in inserted_paths(program)}
+    facts = (one for one in program.facts if one.collection in names)
+    return {(names[one.collection], *row) for one in facts for row in one.rows}

@@ -113,6 +113,7 @@ class Administration:
             "logs": [asdict(log) for log in core.logs.states()],
             "undecided_seconds": core.logs.waited(self._loop.now()),
             "frontiers": frontiers(self._program, evaluator),
+            **({"kept_plan": context.kept_plan} if context.kept_plan else {}),
             "late_rows": late_rows(self._program, evaluator),
             "snapshot": core.snapshots.status(),
             "suspended": sorted(core.suspended.views),

@@ -81,6 +81,8 @@ class Version:
 
     program: ir.Program
     externals: Externals
+    remark: str = ""
+    """How a new cluster would differ, if the node keeps a plan for the sake of its store."""
 
     @cached_property
     def text(self) -> str:

@@ -6,6 +6,7 @@ from datetime import UTC, date, datetime, time, timedelta
 from typing import Any
 
 from bloomish import ir
+from bloomish.ir.waits import is_inserted
 from bloomish.runtime.evaluate.evaluator import Evaluator
 
 INPUT, MARKS, ROUNDS = "stream_input_", "stream_marks_", "stream_rounds."
@@ -19,7 +20,7 @@ def frontiers(program: ir.Program, evaluator: Evaluator) -> list[dict[str, Any]]
     because only the node's own clients can hold it back.
     """
     found = []
-    for name in (one.name for one in program.collections):
+    for name in (one.name for one in program.collections if is_inserted(program, one.name)):
         path, _, own = name.rpartition(".")
         if path.startswith(INPUT) and own == "passed":
             found.append(_frontier(path[len(INPUT) :], _column(evaluator, name, 1), []))
@@ -45,7 +46,7 @@ def _frontier(stream: str, times: list[Any], holders: list[Any]) -> dict[str, An
 
 def late_rows(program: ir.Program, evaluator: Evaluator) -> dict[str, Any]:
     """Return how many rows of each input were refused, because they came behind the watermark."""
-    has_count = any(one.name == LATE for one in program.collections)
+    has_count = is_inserted(program, LATE)
     return {str(input): rows for input, rows in evaluator.contents(LATE)} if has_count else {}
 
 

@@ -474,6 +474,8 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
         )
     if snapshot := status.get("snapshot"):
         yield snapshot_text(snapshot), "wait; it starts to follow the log when it has the state"
+    if kept := status.get("kept_plan"):
+        yield kept, "to change that, insert the stream again into a cluster with empty data folders"
     for input, rows in status.get("late_rows", {}).items():
         yield (
             f"has refused {counted(rows, 'row')} of {input} that came behind the watermark",

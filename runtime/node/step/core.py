@@ -461,6 +461,7 @@ class Core:
             self._skips,
             self.suspended.suspend,
             self.stalls,
+            self.suspended.spare_rows,
         )
         if recovery.skipped is not None:
             self.evaluator.left_out.note(recovery.skipped)

@@ -135,12 +135,13 @@ def recover(
     skips: Sequence[str] = (),
     suspend: Suspend = lambda failure, last_resort: [],
     stalls: Stalls | None = None,
+    spare_rows: Callable[[TickFailed], list[Arrival]] = lambda failure: [],
 ) -> Recovery:
     """Take the tick that failed with `failure`, without the rows that make it fail.
 
     `number` is the tick's number, and `skips` are the program's `skip_inputs`.  `suspend` returns
     the rows that suspend a view which fails.  Raise UnrecoverableTick if the tick fails without any
-    row, and neither skipping nor suspending helps.
+    row, and neither skipping nor suspending helps.  For `spare_rows`, see `SuspendedViews`.
     """
     arrivals = evaluator.arrivals()
     has_met_fault = bool(stalls and stalls.watch.faults)
@@ -163,7 +164,9 @@ def recover(
         return evaluator.probe(now, [*skipping, *rows])
 
     while True:
-        if is_too_large(failure):
+        if sparing := [row for row in spare_rows(failure) if row not in skipping]:
+            skipping += sparing
+        elif is_too_large(failure):
             failures.append(failure)
             rejected += rejected_rows.add(arrivals, number, str(failure))
             arrivals = _stand_ins(evaluator, arrivals)

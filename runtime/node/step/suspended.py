@@ -16,6 +16,9 @@ More is needed if a protocol or the state of a replica depends on the view:
   suspended follows from the state, and all replicas skip the same commands.
 - A log goes on without the rows.  Any other protocol pauses at this node, as if it were cut off.
 
+A live view of a stream is suspended even if it fails in the tick in which a row arrives.  It may
+fail only because a window is half filled, and a final result needs that row.
+
 The rules of a protocol itself are never suspended, unless only views depend on them.
 """
 
@@ -32,6 +35,7 @@ from bloomish.checks.ephemeral import SOURCES, VIEWS, ephemeral_collections
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.late import checks_late
 from bloomish.ir.binding import is_positive
+from bloomish.ir.waits import LATE, inserted_paths, is_inserted, path_in
 from bloomish.ir.walk import variables_of, walk
 from bloomish.programs.log.interface import (
     BUSY,
@@ -71,6 +75,8 @@ class SuspendedViews:
     included."""
     needed: Set[str] = frozenset()
     """The views on which a protocol or the state of a replica depends."""
+    live: Set[str] = frozenset()
+    """The views of a stream's rows, for which no row is rejected."""
     views: dict[str, TickFailed] = field(default_factory=dict)
     """The suspended views, with their failures."""
 
@@ -84,6 +90,11 @@ class SuspendedViews:
             blamed -= self.needed
         self.views |= dict.fromkeys(blamed, failure)
         return [(SUSPEND, (view,)) for view in sorted(blamed)]
+
+    def spare_rows(self, failure: TickFailed) -> list[Arrival]:
+        """Return the rows that suspend a live view of a stream, if such a view is to blame."""
+        is_live = any(self.view_of.get(rule) in self.live for rule in failure.rule.split(", "))
+        return self.suspend(failure, False) if is_live else []
 
     def try_again(self, evaluator: Evaluator, now: float) -> None:
         """Let the next tick resume the views that work again."""
@@ -153,7 +164,7 @@ def suspendable(program: ir.Program) -> tuple[ir.Program, SuspendedViews]:
         guards=(*program.guards, ir.Guard(SCOPE, ())),
     )
     readers = {view: frozenset(one.views) for view, one in found.items()}
-    return changed, SuspendedViews(view_of, readers, needed)
+    return changed, SuspendedViews(view_of, readers, needed, _of_streams(program, graph) - needed)
 
 
 class _Graph:
@@ -312,6 +323,16 @@ class _Graph:
                     names.add(head)
                     work.append(head)
         return names
+
+
+def _of_streams(program: ir.Program, graph: _Graph) -> set[str]:
+    """Return the user's collections that follow from the rows of a stream, if there is one."""
+    if not inserted_paths(program):
+        return set()
+    names = [one.name for one in program.collections if one.fifo or path_in(one.name) == LATE]
+    for name in names:
+        names += {rule.head for rule in graph.reading[name]}.difference(names)
+    return {name for name in names if not is_inserted(program, name)}
 
 
 def _reads(rule: ir.Rule) -> set[str]:

@@ -11,13 +11,14 @@ This file reads both programs as data.  It knows nothing of windows, marks or fr
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.externals import Externals
+from bloomish.ir.waits import inserted_paths, reclaimed_tables
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
@@ -25,7 +26,7 @@ from bloomish.runtime.simulation.coordinated.original import Promises, has_latti
 
 ATTEMPTS = 300
 """A batch that still changes after this many attempts has no known result."""
-INSERTED, STAGED, STORED = "stream_", "batch_staged.", "batch_stored."
+STAGED, STORED = "batch_staged.", "batch_stored."
 
 Place = tuple[str, str]
 """A role and one of its collections, or "" and the name that a channel has on the wire."""
@@ -35,7 +36,14 @@ Rows = dict[tuple[str, str], set[Row]]
 
 def has_waits(program: ir.Program) -> bool:
     """Return whether some rule of a program waits for its windows or its rounds."""
-    return any(one.name.startswith(INSERTED) and "." in one.name for one in program.collections)
+    return bool(inserted_paths(program))
+
+
+class _Fails(Exception):
+    """The rules for these collections fail on all rows."""
+
+    def __init__(self, heads: Sequence[Place]) -> None:
+        self.heads = heads
 
 
 class Batch:
@@ -49,6 +57,7 @@ class Batch:
             role: {one.name: one for one in program.collections}
             for role, program in self.before.items()
         }
+        self._at_once: dict[frozenset[Place], dict[str, ir.Program]] = {}
         self._rules = [(role, rule) for role, one in self.before.items() for rule in one.rules]
         self._edges = [
             (self.place(role, atom.collection), self.place(role, rule.head))
@@ -71,7 +80,7 @@ class Batch:
             for rule in program.rules
             if rule.head in self.declared[role] and rule.op != "<-"
             for path, _, name in (atom.collection.partition(".") for atom in atoms_of(rule))
-            if path.startswith(INSERTED) and name in ("result", "kept")
+            if path in inserted_paths(program) and name in ("result", "kept")
         }
 
     @cached_property
@@ -96,13 +105,7 @@ class Batch:
     @cached_property
     def reclaimed(self) -> set[Place]:
         """The tables from which inserted rules delete."""
-        return {
-            (role, rule.head)
-            for role, program in self.after.items()
-            for rule in program.rules
-            if rule.op == "<-" and rule.head in self.declared[role]
-            if any(atom.collection.startswith(f"{INSERTED}table_") for atom in atoms_of(rule))
-        }
+        return {(role, name) for role, one in self.after.items() for name in reclaimed_tables(one)}
 
     @cached_property
     def unknown(self) -> set[Place]:
@@ -147,11 +150,7 @@ class Batch:
 
     # ------------------------------------------------------------------ the batch
 
-    @cached_property
-    def _at_once(self) -> dict[str, ir.Program]:
-        return {role: self._in_one_tick(role, one) for role, one in self.before.items()}
-
-    def _in_one_tick(self, role: str, program: ir.Program) -> ir.Program:
+    def _in_one_tick(self, role: str, program: ir.Program, left_out: Set[Place]) -> ir.Program:
         """Return the program without the rules that a batch cannot evaluate.
 
         The rows of a `<+` or `<+-` rule go to a scratch, and become input of the next attempt.
@@ -161,7 +160,7 @@ class Batch:
         """
         collections = {one.name: _unkeyed(one) for one in program.collections}
         rules = []
-        for rule in (r for r in program.rules if self.place(role, r.head) not in self.unknown):
+        for rule in (r for r in program.rules if self.place(role, r.head) not in left_out):
             if rule.op not in ("<+", "<+-"):
                 rules.append(rule)
                 continue
@@ -183,9 +182,28 @@ class Batch:
     ) -> Rows | None:
         """Return all rows of the nodes in `roles` after these inputs, or None if there is no end.
 
-        The result is None, too, if a rule fails: no verdict covers that.
+        A rule that fails is suspended.  So its head is left out, and all that follows from it.
         """
-        nodes = {n: make(n, self._at_once[r], self._externals[r]) for n, r in roles.items()}
+        left_out = frozenset(self.unknown)
+        while True:
+            try:
+                return self._run(roles, given, make, left_out)
+            except _Fails as fault:
+                if left_out == (more := left_out | _reached(fault.heads, self._edges)):
+                    return None
+                left_out = more
+
+    def _run(
+        self,
+        roles: Mapping[str, str],
+        given: Rows,
+        make: Callable[[str, ir.Program, Externals], Evaluator],
+        left_out: frozenset[Place],
+    ) -> Rows | None:
+        if (programs := self._at_once.get(left_out)) is None:
+            programs = {r: self._in_one_tick(r, one, left_out) for r, one in self.before.items()}
+            self._at_once[left_out] = programs
+        nodes = {n: make(n, programs[r], self._externals[r]) for n, r in roles.items()}
         fresh = {node: evaluator.snapshot() for node, evaluator in nodes.items()}
         carried: Rows = {}
         for _ in range(ATTEMPTS):
@@ -197,8 +215,10 @@ class Batch:
                         evaluator.insert(name, [*rows])
                 try:
                     evaluator.tick()
-                except TickFailed:
-                    return None
+                except TickFailed as failure:
+                    names, role = failure.rule.split(", "), roles[node]
+                    rules = (one for one in self.before[role].rules if one.name in names)
+                    raise _Fails([self.place(role, one.head) for one in rules]) from failure
                 for target, row in self._leaving(node, evaluator, roles):
                     carried[target].add(row)
             if carried == before:
@@ -206,6 +226,7 @@ class Batch:
                     (node, name): {*evaluator.contents(name)}
                     for node, evaluator in nodes.items()
                     for name in self.declared[roles[node]]
+                    if self.place(roles[node], name) not in left_out
                 }
         return None
 
@@ -213,7 +234,7 @@ class Batch:
         self, node: str, evaluator: Evaluator, roles: Mapping[str, str]
     ) -> Iterator[tuple[tuple[str, str], Row]]:
         """Yield ((node, collection), row) for each row that a tick sends or stores for later."""
-        for one in self._at_once[roles[node]].collections:
+        for one in evaluator.program.collections:
             if one.name.startswith(STAGED):
                 stored = (node, STORED + one.name.removeprefix(STAGED))
                 yield from ((stored, row) for row in evaluator.contents(one.name))

@@ -2,7 +2,7 @@
 
 - A row is refused if, and only if, it is behind an earlier watermark or the end of its node.
 - No window is emitted twice.
-- A waiting rule never emits a row that the batch lacks.
+- A waiting rule never emits a row that the batch lacks.  The batch has the rejected rows, too.
 - When the input has ended, nothing of the batch is missing, whichever nodes were killed.
 
 Tables that are reclaimed are exempt from these checks.  The collections that read such tables are
@@ -11,23 +11,23 @@ not.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from datetime import date, timedelta
 from typing import Any
 
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections
 from bloomish.ir.externals import Externals
-from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+from bloomish.ir.waits import LATE, PREFIX, flat, inserted_paths
+from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row
 from bloomish.runtime.input.end_of_input import CENTURY, FAR, EndInput, end_inputs
-from bloomish.runtime.simulation.coordinated.batch import INSERTED, Batch, Rows
+from bloomish.runtime.simulation.coordinated.batch import Batch, Rows
 from bloomish.runtime.simulation.coordinated.history import Objection
 from bloomish.runtime.simulation.coordinated.original import has_lattice
 from bloomish.runtime.simulation.coordinated.shadow import listed, only_in
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 
-LATE = f"{INSERTED}late."
 PATIENCE, TICKS = 20, 4_000
 """How many seconds a healed run may take to deliver what is missing, and how many ticks in each."""
 
@@ -44,24 +44,25 @@ class _Follower:
             if one.kind in ("input", "channel") and one.name in names
         }
         """For each input and channel: the rows that the node's rules should have received."""
-        self._late = {name: LATE + name.replace(".", "_") for name in self.taken}
+        self._late = {name: f"{LATE}.{flat(name)}" for name in self.taken}
         self._late = {name: late for name, late in self._late.items() if late in names}
         self._ends = {
             end.collection.name: (end, covered)
             for end in end_inputs(after)
             if (covered := _covered(end, self._late))
-            if end.watermark or f"{INSERTED}rounds_input.passed" in names
+            if end.watermark or f"{PREFIX}rounds_input.passed" in names
         }
         self.has_other_ends = len(self._ends) < len(end_inputs(after))
         """Whether the node has further end-of-input collections, for which a seal may wait."""
         self._passed: dict[str, Any] = {}
         """For each watermark or end that has arrived: its greatest time."""
-        self._emitted: dict[str, set[Row]] = {
-            name: set() for name in names if name.startswith(INSERTED) and name.endswith(".closed")
-        }
+        self._waits = sorted(path for path in inserted_paths(after) if f"{path}.span" in names)
 
-    def ticked(self, evaluator: Evaluator) -> Iterator[Objection]:
+    def ticked(self, evaluator: Evaluator, rejected: Sequence[RejectedRow]) -> Iterator[Objection]:
         """Follow a tick, and yield what is wrong with it."""
+        for one in rejected:
+            if one.collection in self._late and not self._is_late(one.collection, one.row):
+                self.taken[one.collection].add(one.row)
         for name in filter(evaluator.count, self.taken):
             rows = evaluator.contents(name)
             late = {row for row in rows if self._is_late(name, row)}
@@ -75,11 +76,11 @@ class _Follower:
             times: list[Any] = [r[watermark.place] for r in evaluator.contents(name) if watermark]
             times += [self._passed[name]] if name in self._passed else []
             self._passed[name] = max(times, default=0)
-        for name in filter(evaluator.count, self._emitted):
-            for window in evaluator.contents(name):
-                if window in self._emitted[name]:
-                    yield Objection("false plan:", self.node, name, window, "it is emitted twice")
-                self._emitted[name].add(window)
+        for path in self._waits:
+            for is_first, old, new in evaluator.contents(f"{path}.span"):
+                if any(is_first or old != time for _, time in evaluator.contents(f"{path}.passed")):
+                    text = "windows below this bound are emitted twice, or skipped"
+                    yield Objection("false plan:", self.node, path, (new,), text)
 
     def _is_late(self, input: str, row: Row) -> bool:
         return any(
@@ -133,9 +134,9 @@ class WindowJudge:
         self.was_compared = False
         """Whether a waiting rule has emitted a row, and that row was judged."""
 
-    def ticked(self, node: str) -> list[Objection]:
+    def ticked(self, node: str, rejected: Sequence[RejectedRow]) -> list[Objection]:
         """Follow a tick of a node, and return what is wrong with it."""
-        return [*self._followers[node].ticked(self._world.nodes[node].evaluator)]
+        return [*self._followers[node].ticked(self._world.nodes[node].evaluator, rejected)]
 
     def at_rest(self) -> list[Objection]:
         """Run a healed world until nothing is missing.  Return the objections that persist."""
@@ -164,7 +165,7 @@ class WindowJudge:
         for _, name in sorted(batch.final & batch.unknown):
             text = "its rule waits, but the order of ticks, a clock or chance decides its rows"
             yield Objection("false plan:", "", name, None, text)
-        if world.rejected_rows or (expected := self._expected()) is None:
+        if (expected := self._expected()) is None:
             return
         times = [time for one in followers for time in one.times()]
         is_whole = all(one.up and not one.stopped for one in world.nodes.values())
@@ -174,12 +175,14 @@ class WindowJudge:
         for (node, name), rows in expected.items():
             role = self._roles[node]
             place, collection = batch.place(role, name), batch.declared[role][name]
-            if place in batch.unknown or place in batch.reclaimed:
+            if place in batch.reclaimed:
                 continue
             promise = batch.promises.get(role, {}).get(name)
             word = promise.word if promise else ""
             if place in batch.final:
                 only_grows, settles = True, True
+            elif world.rejected_rows:
+                continue
             else:
                 only_grows = word == "monotone" and place not in batch.fragile
                 settles = (

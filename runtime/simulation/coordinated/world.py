@@ -76,7 +76,7 @@ class JudgedWorld(ServiceWorld):
     def _ticked(self, node: SimulatedNode, tick: Tick, rejected: Sequence[RejectedRow]) -> None:
         super()._ticked(node, tick, rejected)
         if self._windows:
-            self._object(self._windows.ticked(node.name))
+            self._object(self._windows.ticked(node.name, rejected))
         if (shadow := self.shadows.get(node.name)) and shadow.follows:
             shadow.ticked(tick, rejected, node.clock(self.now))
             if shadow.objections:

@@ -199,7 +199,11 @@ class Composer:
             "closure": [f"(k, t, v) <= {a}", f"(k, t, x) <= SELF(k, t, v) & {other}(v, t, x)"],
             "rank": [f"(k, t, index(k, per=t)) <= {of.name}(k, t, _)"],
             "window before": [f"(k, t, v) <= {a} & notin({other}(k, t - {step}, _))"],
+            "all earlier": [f"(k, t, sum_(x)) <= {a} & {other}(k, u, x) & (u < t)"],
+            "as of": [f"(k, t, argmax(x, by=u)) <= {a} & {other}(_, u, x) & (u <= t)"],
         }
+        if self.chance.random() < 0.2:
+            return self.fails_on_a_part(role, of)
         if not self.in_rounds:
             bodies["window after"] = [f"(k, t, v) <= {a} & notin({other}(k, t + {step}, _))"]
         if of.type == "int" and not self.in_rounds:
@@ -208,6 +212,10 @@ class Composer:
             bodies["interval"] = [
                 f"(k, t, x) <= {a} & {other}(k, u, x) & (u >= t - 3) & (u < t + 4)"
             ]
+            chain = (
+                f"{a} & {other}(k, u, x) & {of.name}(_, w, _) & (t - 5 <= w) & (w < u) & (u < t)"
+            )
+            bodies["chain"] = [f"(k, t, count()) <= {chain}"]
         if of.type != "float" and not self.in_rounds:
             near = f"{a} & notin({other}(v, t, _)) & {other}(_, u, x) & (abs(t - u) <= {step})"
             bodies["distance"] = [f"(k, t, max_(x)) <= {near}"]
@@ -215,6 +223,15 @@ class Composer:
         is_windowed = how in ("aggregate", "total", "counted join")
         made = self.declare(role, "scratch", windowed if is_windowed else of)
         role.lines += (made.name + one.replace("SELF", made.name) for one in bodies[how])
+        return made
+
+    def fails_on_a_part(self, role, of):
+        """Return a view that divides by zero whenever it sees exactly two rows of a window."""
+        self.features.add("fails on a part")
+        window, more, like = self.window(of)
+        counted, made = (self.declare(role, "scratch", like) for _ in range(2))
+        role.lines.append(f"{counted.name}(0, {window}, count()) <= {atom(of)}{more}")
+        role.lines.append(f"{made.name}(k, t, 12 // (v - 2)) <= {atom(counted)}")
         return made
 
     def near_miss(self, role, of):
@@ -227,7 +244,6 @@ class Composer:
             "any time": [f"SELF(k, t, count()) <= {a} & {of.name}(k, _, x)"],
             "never again": [f"SELF(k, t, v) <= {a} & notin({of.name}(v, _, _))"],
             "last time": [f"SELF(k, max_(t), 0) <= {a}"],
-            "all earlier": [f"SELF(k, t, count()) <= {a} & {of.name}(k, u, x) & (u < t)"],
             "all later": [f"SELF(k, t, count()) <= {a} & {of.name}(k, u, x) & (u > t)"],
             "rank of all": [f"SELF(k, t, index(t)) <= {of.name}(k, t, _)"],
             "delayed": [f"SELF(k, t, v) <+ {a}"],

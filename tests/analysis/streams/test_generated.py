@@ -28,6 +28,7 @@ FEATURES = {
     *("aggregate", "negation", "window after", "or_zero", "lattice", "closure", "rank", "3 stages"),
     *("two roles", "two watermarks", "same role", "shared channel", "passed on", "stored result"),
     *("events", "live view", "near miss", "facts", "sent input", "2 hops", "over all rounds"),
+    *("all earlier", "as of", "chain", "fails on a part"),
 }
 
 
@@ -83,7 +84,8 @@ def silent_producers_do_not_count(rule):
 
 @planted.in_rules
 def windows_are_due_again(rule):
-    return replace(rule, body=rule.body[:3]) if rule.head.endswith(".due") else rule
+    is_later = rule.head.endswith(".span") and rule.args[0] == ir.Const(False)
+    return replace(rule, args=(ir.Const(True), *rule.args[1:])) if is_later else rule
 
 
 @planted.in_rules
@@ -94,7 +96,7 @@ def rounds_do_not_wait(rule):
 MISTAKES = {
     "a mark overtakes rows": (planted.no_channel_is_fifo, {"new role", "aggregate"}, "a batch"),
     "rows go too early": (in_conditions(".over", "<", "<="), {"aggregate"}, "a batch"),
-    "a window closes early": (in_conditions(".due", "<", "<="), {"aggregate"}, "twice"),
+    "a window closes early": (in_conditions(".due", "<", "<="), {"aggregate"}, "a batch"),
     "a kill loses rows": (tables_in_memory, {"table", "aggregate"}, "a batch"),
     "a producer is ignored": (silent_producers_do_not_count, {"two roles"}, "a batch"),
     "a window comes twice": (windows_are_due_again, {"aggregate"}, "twice"),

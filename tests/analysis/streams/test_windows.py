@@ -153,8 +153,8 @@ REFUSED = {
         COUNT + "; rows(i, k, t) <- rows(i, k, t) & given(_, k, _)",
         "rows_2 deletes or replaces rows",
     ),
-    "half an interval": (
-        "result(t // 10, count()) <= rows(_, _, t) & rows(_, _, u) & (u < t + 5)",
+    "all later rows": (
+        "result(t // 10, count()) <= rows(_, _, t) & rows(_, _, u) & (u > t + 5)",
         "it mixes windows",
     ),
     "a rank over all windows": ("result(t // 10, index(i)) <= rows(i, _, t)", "ranks the rows"),

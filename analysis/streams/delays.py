@@ -1,0 +1,77 @@
+"""Estimates how long a result waits for its window, so that the shortest window can be taken.
+
+    out(time // 86400, time // 3600, count()) <= events(time)
+
+Both the day and the hour are windows of this rule.  The hour closes first.  An estimate that is
+wrong only delays results.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from decimal import Decimal
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.streams.expressions import TIME, Rise
+
+DAY = 86_400.0
+STEPS = {"date": DAY, "to_date": DAY, "days": DAY, "year": 365 * DAY}
+"""The methods that round a time down, each with its step in seconds."""
+
+
+class Scale(NamedTuple):
+    """How a value follows the time of the inputs.  All fields are in the unit of that time."""
+
+    unit: float = 1.0
+    """How much time passes while the value rises by 1."""
+    step: float = 0.0
+    """How long the value stays the same."""
+    ahead: float = 0.0
+    """How far the least value of a row is ahead of the row's time."""
+
+
+def delay(scales: Sequence[Scale]) -> float:
+    """Return how long a result may wait, if its window follows the inputs in these ways."""
+    aheads = [one.ahead for one in scales] or [0.0]
+    return max((one.step for one in scales), default=0.0) + max(aheads) - min(aheads)
+
+
+def scale_of(rise: Rise, inner: Scale) -> Scale:
+    """Return the scale of a function whose argument has the scale `inner`."""
+    known: dict[ir.Expr, Scale] = {TIME: inner}
+    for one in rise.choices:
+        match one:
+            case ir.Each((item,), ir.TupleExpr(items)):
+                if scales := [scale for x in items if (scale := _scale(x, known))]:
+                    known[item] = min(scales, key=lambda scale: scale.ahead)
+    return _scale(rise.value, known) or inner
+
+
+def _scale(value: ir.Expr, known: Mapping[ir.Expr, Scale]) -> Scale | None:
+    match value:
+        case ir.Binary("-", left, ir.Binary("%", _, size)) if scale := _scale(left, known):
+            return scale._replace(step=max(scale.step, scale.unit * _number(size)))
+        case ir.Binary(op, left, right) if scale := _scale(left, known) or _scale(right, known):
+            number = _number(right) or _number(left)
+            if op in ("+", "-"):
+                moved = scale.unit * (number if op == "+" else -number)
+                return scale._replace(ahead=scale.ahead + moved)
+            unit = scale.unit / (number or 1) if op == "*" else scale.unit * (number or 1)
+            return Scale(unit, scale.step if op in "*/" else max(scale.step, unit), scale.ahead)
+        case ir.Method(name, receiver) if scale := _scale(receiver, known):
+            step = STEPS.get(name, 0.0)
+            unit = step if name in ("days", "year") else scale.unit
+            return Scale(unit, max(scale.step, step), scale.ahead)
+    return known.get(value)
+
+
+def _number(value: ir.Expr) -> float:
+    """Return a constant as a number, and a duration in seconds.  Anything else counts as 0."""
+    match value:
+        case ir.Const(timedelta() as duration):
+            return duration.total_seconds()
+        case ir.Const(int() | float() | Decimal() as number):
+            return float(number)
+    return 0.0

@@ -1,0 +1,359 @@
+"""Lets a waiting rule, and the views on the way to it, compute only the windows that close.
+
+    sums(time // 60, sum_(a), sum_(b)) <= rows(a, b, time)
+    rate(minute, a / b) <= sums(minute, a, b)
+
+The division may fail on a half-filled minute, or on what a deletion has left of a closed one.  So
+the waiting rule reads a copy of `sums`, whose rule has one more literal, the *guard*:
+
+    view_sums(time // 60, sum_(a), sum_(b)) <= wanted(time) & rows(a, b, time)
+    result(minute, a / b) <= view_sums(minute, a, b)
+
+`wanted` has rows only in a tick in which the rule's bound rises.  It then has the times that belong
+to a window between the old bound and the new one.  No row of such a time can still come, and none
+has been deleted.  A view that all later windows read keeps its complete rows in a table.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import count
+
+from bloomish import ir
+from bloomish.analysis.coordination.splice import reading, replace_rules, role_of
+from bloomish.analysis.coordination.template import unused_variables
+from bloomish.analysis.streams.expressions import Rise, choice_names
+from bloomish.analysis.streams.flow import Name
+from bloomish.analysis.streams.splice import (
+    BOOL,
+    WILD,
+    YES,
+    Splice,
+    any_row,
+    atom,
+    cast,
+    cells,
+    path_of,
+    test,
+    unkeyed,
+)
+from bloomish.analysis.streams.survey import Column, Read, Trace, Untimed, Wait
+from bloomish.analysis.wiring import Unit
+from bloomish.ir.binding import assignments, is_positive, ranged
+from bloomish.ir.text import Writer
+from bloomish.ir.waits import flat, is_inserted
+from bloomish.ir.walk import atoms_of, variables_of
+
+COPY, KEPT = "view_", "complete_"
+"""The name prefixes of a view's copy, and of the table with a view's complete rows."""
+FIRST, OLD, NEW = ir.Var("is_first"), ir.Var("old_bound"), ir.Var("new_bound")
+
+
+class Guarded(Splice):
+    """Inserts waits whose rules see only whole windows."""
+
+    def results(self, wait: Wait) -> None:
+        self.embed(wait.stated.role, path_of(wait), "Spans")
+        _Guards(self, wait).insert()
+
+    def list_windows(self, wait: Wait) -> None:
+        role, name = wait.stated.role, f"{path_of(wait)}.windows"
+        self.scratch(role, name, ir.Column("window", self.flow.type_of(wait.stated, wait.window)))
+        for window, body in _Guards(self, wait).possible_windows(wait.trace, Rise()):
+            self.rule(role, name, [window], *body)
+
+    def rest_views(self, waits: Sequence[Wait]) -> None:
+        """Switch off each view that is read only through its copies.  Its rules stay, as a record.
+
+        A view that a live output reads goes on showing open windows.
+        """
+        for role, copied in self.copied.items():
+            program, idle = role_of(self.deployed, role).program, set(copied)
+            while needed := idle & {
+                one.collection
+                for rule in program.rules
+                if rule.head not in idle
+                for one in atoms_of(rule)
+            }:
+                idle -= needed
+            never = atom(f"{next(path_of(w) for w in waits if w.stated.role == role)}.never", WILD)
+            rules = (rule for rule in program.rules if rule.head in idle)
+            changed = {rule.name: [replace(rule, body=(never, *rule.body))] for rule in rules}
+            self.deployed = replace_rules(self.deployed, role, changed)
+
+
+class _Guards:
+    """Inserts the guarded rules of one wait."""
+
+    def __init__(self, splice: Splice, wait: Wait) -> None:
+        self._splice, self._flow, self._wait = splice, splice.flow, wait
+        self._role, self._path = wait.stated.role, path_of(wait)
+        self._copies: dict[object, str] = {}
+        self._kept: dict[str, Rise] = {}
+        self._numbers = count(1)
+        self._never = atom(f"{self._path}.never", WILD)
+
+    def insert(self) -> None:
+        """Derive the rule's `result`, and let the bound stand still while that is suspended."""
+        wait, result = self._wait, f"{self._path}.result"
+        if wait.trace:
+            self._guard(result, wait.trace, Rise())
+            self._state_reads()
+        else:
+            self._at_once(result, wait.stated, self._due(wait.window, [], [], Rise()))
+        head = self._flow.declared[self._flow.head(wait.stated)]
+        failing = f"{self._path}.failing"
+        self._splice.rule(self._role, failing, [YES], self._never, any_row(result, head))
+
+    def _state_reads(self) -> None:
+        """Record which rows each window needs, so that a store can refuse another version."""
+        writer, rows = Writer(), set()
+        kept = [(rise, name, True) for name, rise in self._kept.items()]
+        bases = [(one.rise, one.column.of.name, one.rise.is_endless) for one in self._wait.paths]
+        for rise, table, is_endless in (*bases, *kept):
+            own = rise.at(ir.Var("time"), choice_names())
+            text = " & ".join([writer.expr(own.value), *map(writer.literal, own.choices)])
+            rows.add((table, text, is_endless))
+        facts = ir.Facts(f"{self._path}.reads", tuple(sorted(rows)))
+        self._splice.state(self._role, facts=(facts,))
+
+    # -- copies of views
+
+    def _declare_copy(self, key: object, view: Name) -> str:
+        declared, stem = self._flow.declared[view], f"{self._path}.{COPY}{flat(view.name)}"
+        names = (stem if n == 1 else f"{stem}_copy{n}" for n in count(1))
+        name = self._copies[key] = next(n for n in names if n not in self._copies.values())
+        self._splice.scratch(self._role, name, *declared.columns)
+        self._splice.copied.setdefault(self._role, {})[view.name] = None
+        facts = (replace(one, collection=name) for one in self._facts(view))
+        self._splice.state(self._role, facts=tuple(facts))
+        return name
+
+    def _facts(self, view: Name) -> list[ir.Facts]:
+        return [one for one in self._flow.programs[self._role].facts if one.collection == view.name]
+
+    def _add(self, head: str, rule: ir.Rule) -> None:
+        self._splice.rule(self._role, head, rule.args, *rule.body, span=rule.span)
+
+    def _at_once(self, head: str, one: Unit, guard: ir.Atom) -> None:
+        """Derive `head` by a rule that has a single window.  All its views get the same guard."""
+        flow, views = self._flow, {}
+        for name in flow.reads(one):
+            if flow.kind(name) == "scratch" and name in flow.changing:
+                if name not in self._copies:
+                    copy = self._declare_copy(name, name)
+                    for maker in flow.makers[name]:
+                        self._at_once(copy, maker, guard)
+                views[name.name] = self._copies[name]
+        rule = reading(one.rule, views)
+        self._add(head, replace(rule, body=(guard, *rule.body)))
+
+    def _guard(self, head: str, trace: Trace, outer: Rise) -> None:
+        """Derive `head` by a rule whose rows belong to the windows `outer(trace.value)`."""
+        body, more = [*trace.stated.rule.body], list[ir.Literal]()
+        for read in (one for one in trace.reads if self._is_view(one)):
+            rise = outer.after(read.rise.bounded)
+            name = self._copy(read, rise)
+            if read.rise.is_endless:
+                name, lacking = self._keep(read.column, rise, name)
+                more.append(lacking)
+            body[read.position] = replace(read.atom, collection=name)
+        if not any(map(self._is_guard, trace.reads)):
+            names = sorted(variables_of(trace.value))
+            binders = _binders(trace, body)
+            typed = [ir.Column(n, self._flow.type_of(trace.stated, ir.Var(n))) for n in names]
+            body.insert(0, self._wanted(trace, typed, binders, outer))
+        self._add(head, replace(trace.stated.rule, body=(*body, *dict.fromkeys(more))))
+
+    def _is_view(self, read: Read) -> bool:
+        return self._flow.kind(read.column.of) == "scratch"
+
+    def _is_guard(self, read: Read) -> bool:
+        """Return whether an atom reads a copy that has only rows for which its rule is wanted."""
+        is_exact = not (read.rise.choices or read.rise.is_endless or read.atom.negated)
+        return is_exact and self._is_view(read) and not self._facts(read.column.of)
+
+    def _copy(self, read: Read, rise: Rise) -> str:
+        """Return a view with the rows that belong to the closing windows, by `rise`."""
+        if (key := (read.column, rise)) not in self._copies:
+            name = self._declare_copy(key, read.column.of)
+            for maker in read.makers:
+                self._guard(name, maker, rise)
+        return self._copies[key]
+
+    def _keep(self, column: Column, rise: Rise, copy: str) -> tuple[str, ir.Atom]:
+        """Return a table with all rows that a copy has had, and a literal that its readers need.
+
+        The literal always holds.  It suspends the reader together with the copy.
+        """
+        splice, role, declared = self._splice, self._role, self._flow.declared[column.of]
+        name = copy.replace(f".{COPY}", f".{KEPT}", 1)
+        failing, row = copy.replace(f".{COPY}", ".failing_", 1), cells(declared)
+        if name not in self._kept:
+            self._kept[name] = rise
+            table = ir.Collection(name, "table", unkeyed(declared.columns), durable=True)
+            splice.declare(role, table)
+            splice.rule(role, name, row, atom(copy, *row))
+            splice.scratch(role, failing, ir.Column("yes", BOOL))
+            splice.rule(role, failing, [YES], self._never, any_row(copy, declared))
+            splice.kept_views[column.of] = None
+        return name, atom(failing, WILD, negated=True)
+
+    # -- guards
+
+    def _wanted(
+        self, trace: Trace, columns: Sequence[ir.Column], binders: Sequence[ir.Literal], outer: Rise
+    ) -> ir.Atom:
+        """Return a guard on the variables of a rule's time, which are the `columns`.
+
+        The times in a table are grouped by window, so that a new bound scans only the windows.
+        """
+        splice, role, own = self._splice, self._role, [ir.Var(one.name) for one in columns]
+        tables = {one.atom.collection for one in trace.reads if not self._is_view(one)}
+        if not any(is_positive(one) and one.collection in tables for one in binders):
+            return self._due(trace.value, columns, binders, outer)
+        if outer.choices:
+            value, type_ = trace.value, self._flow.type_of(trace.stated, trace.value)
+        else:
+            value, type_, outer = outer.at(trace.value, iter(())).value, self._type, Rise()
+        number, group = next(self._numbers), next(unused_variables(trace.stated.rule, "group"))
+        times, groups, wanted = (
+            f"{self._path}.{n}_{number}" for n in ("times", "groups", "wanted")
+        )
+        column = ir.Column(group.name, type_)
+        splice.scratch(role, groups, column)
+        due = self._due(group, [column], [atom(groups, group)], outer)
+        if own == [value]:
+            splice.rule(role, groups, own, *binders)
+            return atom(due.collection, value)
+        splice.scratch(role, times, column, *columns)
+        splice.scratch(role, wanted, *columns)
+        splice.rule(role, times, [value, *own], *binders)
+        splice.rule(role, groups, [group], atom(times, group, *[WILD] * len(own)))
+        splice.rule(role, wanted, own, due, atom(times, group, *own))
+        return atom(wanted, *own)
+
+    @property
+    def _type(self) -> ir.Type:
+        return self._flow.type_of(self._wait.stated, self._wait.window)
+
+    def _due(
+        self,
+        value: ir.Expr,
+        columns: Sequence[ir.Column],
+        binders: Sequence[ir.Literal],
+        rise: Rise,
+    ) -> ir.Atom:
+        """Return an atom with the matches of `binders` for which a window of `value` closes."""
+        splice, role, name = self._splice, self._role, f"{self._path}.due_{next(self._numbers)}"
+        taken = {x for one in (value, *binders) for x in variables_of(one)}
+        first, old, new = (_unused(one, taken) for one in (FIRST, OLD, NEW))
+        windows = rise.at(value, (n for k in count(1) if (n := f"choice_{k}") not in taken))
+        span = atom(f"{self._path}.span", first, old, new)
+        is_closed = test(windows.value, "<", cast(new, self._type))
+        is_new = test(first, "or", ir.Binary(">=", windows.value, cast(old, self._type)))
+        own: list[ir.Expr] = [ir.Var(one.name) for one in columns] or [YES]
+        columns = columns or [ir.Column("yes", BOOL)]
+        splice.scratch(role, name, *columns)
+        if windows.choices:  # the first of the windows must be closed, and the last must be new
+            complete = atom(f"{name}_complete", *own)
+            splice.scratch(role, complete.collection, *columns)
+            splice.rule(role, complete.collection, own, span, *binders, *windows.choices, is_closed)
+            splice.rule(role, name, own, span, complete, *windows.choices, is_new)
+        else:
+            splice.rule(role, name, own, span, *binders, is_closed, is_new)
+        return atom(name, *own)
+
+    # -- rounds
+
+    def possible_windows(
+        self, trace: Trace | None, outer: Rise
+    ) -> Iterator[tuple[ir.Expr, Sequence[ir.Literal]]]:
+        """Yield the value and body of rules that list each round in which a rule may have rows.
+
+        They compute nothing but the round.  Raise Untimed if that is not possible.
+        """
+        begun = [atom(f"{self._path}.given", WILD)]
+        if trace is None:
+            yield self._wait.window, begun
+            return
+        near = (x for x in trace.reads if not (x.atom.negated or x.rise.is_endless))
+        if read := next((one for one in near if self._is_view(one)), None):
+            rise = outer.after(read.rise)
+            for maker in read.makers:
+                yield from self.possible_windows(maker, rise)
+            for row in (row for facts in self._facts(read.column.of) for row in facts.rows):
+                yield _applied(rise, ir.Const(row[read.column.place])), begun
+            return
+        binders = _binders(trace, trace.stated.rule.body)
+        views = {one.atom.collection for one in trace.reads if self._is_view(one)}
+        if any(is_positive(one) and one.collection in views for one in binders):
+            raise Untimed(f"the round of {trace.stated.rule.name} is known only afterwards")
+        yield _applied(outer, trace.value), binders or begun
+
+
+def _applied(rise: Rise, value: ir.Expr) -> ir.Expr:
+    if rise.choices:
+        raise Untimed("a round does not rise by a constant")
+    return rise.at(value, iter(())).value
+
+
+def _unused(variable: ir.Var, taken: set[str]) -> ir.Var:
+    return variable if variable.name not in taken else _unused(ir.Var(f"{variable.name}_"), taken)
+
+
+def _binders(trace: Trace, body: Sequence[ir.Literal]) -> list[ir.Literal]:
+    """Return few literals that bind the variables of a rule's time, to their values and to more.
+
+    Atoms over rows near the time are preferred, because they have the fewest rows.
+    """
+    ranks = {one.position: 2 if one.rise.is_endless else 0 for one in trace.reads}
+    ordered = [body[place] for place in sorted(range(len(body)), key=lambda n: ranks.get(n, 1))]
+
+    def binding(name: str, above: frozenset[str]) -> list[ir.Literal] | None:
+        ways: list[tuple[ir.Literal, frozenset[str]]] = []
+        for one in ordered:
+            if is_positive(one) and name in ranged(one):
+                return [one]
+            if isinstance(one, ir.Each) and name in ranged(one):
+                ways.append((one, variables_of(one) - ranged(one)))
+            elif isinstance(one, ir.Condition):
+                ways += ((one, variables_of(x)) for n, x in assignments(one.test) if n == name)
+        for one, needs in (way for way in ways if way[1].isdisjoint({name, *above})):
+            parts = [binding(other, above | {name}) for other in sorted(needs)]
+            if None not in parts:
+                return [*(literal for part in parts for literal in part or ()), one]
+        return None
+
+    names = sorted(variables_of(trace.value))
+    found = [*dict.fromkeys(one for name in names for one in binding(name, frozenset()) or ())]
+    used = {ir.Var(x) for one in found if not is_positive(one) for x in variables_of(one)}
+    used |= {*map(ir.Var, names)}
+    return [
+        replace(
+            one, args=tuple(x if x in used or isinstance(x, ir.Const) else WILD for x in one.args)
+        )
+        if is_positive(one)
+        else one
+        for one in found
+    ]
+
+
+def as_stated(program: ir.Program, rule: ir.Rule, views: dict[str, str]) -> ir.Rule:
+    """Return a guarded rule as its author wrote it.  `views` maps copies to their originals."""
+    body = reading(rule, views).body
+    own = (x for x in body if not (isinstance(x, ir.Atom) and is_inserted(program, x.collection)))
+    return replace(rule, body=tuple(own))
+
+
+def originals(program: ir.Program) -> dict[str, str]:
+    """Map each copy of a view, and each table with the complete rows of one, to that view."""
+    views = {flat(one.name): one.name for one in program.collections if one.kind == "scratch"}
+    found = {}
+    for name in (one.name for one in program.collections if is_inserted(program, one.name)):
+        own = name.partition(".")[2]
+        for stem in (own.removeprefix(one) for one in (COPY, KEPT) if own.startswith(one)):
+            if view := views.get(stem) or views.get(stem.rpartition("_copy")[0]):
+                found[name] = view
+    return found
