@@ -92,8 +92,18 @@ class Output:
             f"{counted(len(cluster.members), 'node')} ready after {seconds:.1f} s: {names}"
         )
 
-    def summary(self, statuses: Mapping[str, Mapping[str, Any]], seconds: float, fed: int) -> None:
-        """Print what the nodes have counted; refused and rejected rows are problems."""
+    def summary(
+        self,
+        statuses: Mapping[str, Mapping[str, Any]],
+        seconds: float,
+        fed: int,
+        late: Mapping[str, int],
+    ) -> None:
+        """Print what the nodes have counted; late, refused and rejected rows are problems.
+
+        `late` has the number of late rows of each input.
+        """
+        self.problems += [f"{input}: {_counted(rows, 'rows late')}" for input, rows in late.items()]
         counters = {name: one["counters"] for name, one in statuses.items()}
         self.problems += [
             f"{name}: {_counted(one[counter], COUNTERS[counter])}"
@@ -106,6 +116,7 @@ class Output:
                 "kind": "summary",
                 "seconds": round(seconds, 3),
                 "fed": fed,
+                "late": sum(late.values()),
                 "violations": self.violations,
                 "wrong": self.problems,
                 "nodes": counters,
@@ -114,4 +125,6 @@ class Output:
             return
         totals = {key: sum(one.get(key, 0) for one in counters.values()) for key in COUNTERS}
         parts = [_counted(total, COUNTERS[key]) for key, total in totals.items() if total]
+        if late:
+            parts.insert(0, _counted(sum(late.values()), "rows late"))
         self.message(", ".join([f"{seconds:.1f} s", _counted(fed, "rows fed"), *parts]))

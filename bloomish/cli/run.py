@@ -7,9 +7,11 @@ import re
 import signal
 import sys
 import time
+from collections import Counter
 from collections.abc import Container, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from itertools import starmap
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, get_args
@@ -23,7 +25,6 @@ from bloomish.cli.web import API, api_options, web_server
 from bloomish.deprecated.running import directory_option
 from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
-from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.evaluators import chosen
 from bloomish.runtime.input.end_of_input import EndOfInput
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
@@ -36,7 +37,15 @@ from bloomish.runtime.operate.cluster.cluster import (
 )
 from bloomish.runtime.operate.cluster.launcher import Launcher, LocalProcesses, StartFailed
 from bloomish.runtime.operate.feed_marks import FeedMarks
-from bloomish.runtime.operate.feeds import BadOption, Feed, Selection, feed, parse_feed, select
+from bloomish.runtime.operate.feeds import (
+    BadOption,
+    Feed,
+    Selection,
+    feed,
+    insert,
+    parse_feed,
+    select,
+)
 from bloomish.targets.roles import Roles
 from bloomish.targets.spec import TargetSpec
 
@@ -44,6 +53,8 @@ if TYPE_CHECKING:
     from bloomish.runtime.web.api.server import WebServer
 
 WATCHABLE = ("output", "invariant")
+FIRST_STATUS = 60.0
+"""Seconds that a node may take to answer just after its start."""
 
 
 class _Command(click.Command):
@@ -68,7 +79,13 @@ class _Command(click.Command):
     type=Seconds(),
     metavar="NUMBER",
     help="Let --feed insert watermarks, this far behind the latest time of its rows: in the unit "
-    "of that column, or in seconds for dates. Without it, windows close when the feeds end.",
+    "of that column, or in seconds for dates. A row that is further behind an earlier row of its "
+    "file is late. Without it, windows close when the feeds end.",
+)
+@click.option(
+    "--keep-open",
+    is_flag=True,
+    help="Do not end the input when the feeds end, so that a later run with --data can go on.",
 )
 @click.option(
     "--watch",
@@ -143,6 +160,7 @@ def run(
     target: TargetSpec,
     feeds: Sequence[str],
     lateness: float | None,
+    keep_open: bool,
     watches: Sequence[str],
     no_watch: bool,
     seconds: float | None,
@@ -178,7 +196,7 @@ def run(
     The cluster runs until Ctrl-C, unless --for or --until-quiet ends it. With - as its file, --feed
     reads standard input.
 
-    Exit status: 0 if all went well, 1 if a node died, rows were refused or rejected, or an
+    Exit status: 0 if all went well, 1 if a node died, rows were late, refused or rejected, or an
     invariant was violated.
     """
     if reload:
@@ -193,7 +211,7 @@ def run(
         parsed = [parse_feed(text, declared, progress) for text in feeds]
     if sum(one.source == "-" for one in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
-    marks = FeedMarks(declared, parsed, lateness)
+    marks = FeedMarks(declared, parsed, lateness, closes=not keep_open)
     watched = _watched(watches, no_watch, declared)
     _check_files(declared, trace=trace, cluster=cluster_file, data=data, tls=tls)
     launcher = _ray(trace, tls, insecure) if on else LocalProcesses()
@@ -219,7 +237,8 @@ def run(
         launcher=launcher,
     )
     session = _Session(declared, parsed, marks, watched, seconds, until_quiet, output, web)
-    return asyncio.run(session.run(cluster, keeps_data=data is not None))
+    session.keeps_data = data is not None
+    return asyncio.run(session.run(cluster))
 
 
 def _web_server(address: str | None, *options: str | None, **more: object) -> WebServer | None:
@@ -289,13 +308,16 @@ class _Session:
     until_quiet: bool
     output: Output
     web: WebServer | None = None
+    keeps_data: bool = False
     fed: int = 0
+    late_before: Mapping[str, Any] = field(default_factory=dict)
+    """The statuses at the start.  They count the late rows of earlier runs with the same data."""
     ended: asyncio.Event = field(default_factory=asyncio.Event)
     signal: int = 0
     """The signal that ended the run."""
     cluster: RunningCluster | None = None
 
-    async def run(self, launching: launch, keeps_data: bool) -> int:
+    async def run(self, launching: launch) -> int:
         loop = asyncio.get_running_loop()
         for number in (signal.SIGINT, signal.SIGTERM):
             loop.add_signal_handler(number, self._signalled, number)
@@ -305,7 +327,7 @@ class _Session:
             async with AsyncExitStack() as stack:
                 self.cluster = await self._unless_signalled(stack, launching)
                 if self.cluster is not None:
-                    self.output.started(self.cluster, time.monotonic() - started, keeps_data)
+                    self.output.started(self.cluster, time.monotonic() - started, self.keeps_data)
                     if self.web is not None:
                         from bloomish.runtime.web.console.serving import console_and_apis
 
@@ -318,7 +340,8 @@ class _Session:
         except OSError as fault:
             self.output.message(f"the run could not be started: {fault}")
             return 1
-        self.output.summary(statuses, time.monotonic() - started, self.fed)
+        late = self.marks.late_by_input() | _refused_as_late(self.late_before, statuses)
+        self.output.summary(statuses, time.monotonic() - started, self.fed, late)
         if self.signal:
             return 128 + self.signal
         return 1 if self.output.problems or self.output.violations else 0
@@ -353,6 +376,8 @@ class _Session:
 
     async def _serve(self, cluster: RunningCluster) -> Mapping[str, Any]:
         """Feed and watch the cluster until the run ends; return the last statuses of its nodes."""
+        if self.keeps_data:
+            self.late_before = await cluster.status(FIRST_STATUS)
         names = {node for node, _ in self.watched}
         names |= {node for one in self.feeds for node in one.selection.nodes}
         names.update(self._fed_nodes())
@@ -396,31 +421,43 @@ class _Session:
             {node: role.program for role in self.declared.roles for node in role.nodes}
         )
 
-        async def mark(number: int, rows: Sequence[Row]) -> None:
-            risen = self.marks.after(number, rows)
-            await asyncio.gather(*(nodes[name].insert(input, [row]) for name, input, row in risen))
+        async def mark(number: int, has_ended: bool = False) -> None:
+            for risen in self.marks.after(number, has_ended):
+                await insert(risen.watermark, nodes, self.output.problem)
+                await insert(risen.late, nodes, self.output.problem)
 
         async def one_feed(number: int, one: Feed) -> bool:
+            holds_back = partial(self.marks.holds_back, number, self.output.message)
             try:
-                async for rows in feed(one, nodes, self.output.problem, ends):
+                async for rows in feed(one, nodes, self.output.problem, ends, holds_back):
                     self.fed += len(rows)
-                    await mark(number, rows)
-                await mark(number, ())
+                    await mark(number)
+                await mark(number, has_ended=True)
             except RequestFailed as fault:
                 self.output.problem(str(fault))
                 return False
             return True
 
-        if all(await asyncio.gather(*starmap(one_feed, enumerate(self.feeds)))):
+        are_whole = all(await asyncio.gather(*starmap(one_feed, enumerate(self.feeds))))
+        if are_whole and self.marks.closes:
             await self._end_input(ends, nodes)
 
     async def _end_input(self, ends: EndOfInput, nodes: dict[str, RemoteNode]) -> None:
         """Tell the roles that were fed that there will be no more rows."""
+        problems = len(self.output.problems)
+        if ends.latest and self.keeps_data and ends.rows(self._fed_nodes()):
+            self.output.message(
+                "NOTE: the feeds have ended, so all windows close, and later rows will be late\n"
+                "  help: add --keep-open to go on with this data in another run"
+            )
         for name, collection, rows in ends.rows(self._fed_nodes()):
             try:
                 await nodes[name].insert(collection, rows)
             except RequestFailed as fault:
                 self.output.problem(str(fault))
+        if len(self.output.problems) == problems:
+            with suppress(RequestFailed):  # these rows are counted as late in any case
+                await insert(self.marks.rest(), nodes, self.output.problem)
 
     def _fed_nodes(self) -> list[str]:
         """Return all nodes of the roles that a file feeds."""
@@ -468,6 +505,15 @@ class _Session:
             return  # the cluster has reported why
         except RequestFailed as fault:
             self.output.problem(f"{name}: {fault}")
+
+
+def _refused_as_late(before: Mapping[str, Any], after: Mapping[str, Any]) -> Counter[str]:
+    """Return how many rows of each input the nodes have refused between two sets of statuses."""
+    found = Counter[str]()
+    for name, status in after.items():
+        earlier = before.get(name, {}).get("late_rows", {})
+        found += Counter(status.get("late_rows", {})) - Counter(earlier)
+    return found
 
 
 async def _quiet(cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:

@@ -1,19 +1,38 @@
-"""Makes the watermarks of `--feed` from the times in its rows, and an allowed lateness."""
+"""Makes the watermarks of `--feed` from the times in its rows, and an allowed lateness.
+
+A row is late if an earlier row of its own feed is more than the lateness ahead of it.  The nodes'
+watermark lags behind that bound, by a batch or by a slower feed.  So a late row waits here until
+the watermark has passed it.  Its node then refuses the row, whatever the batches and the timing.
+"""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import date, timedelta
 from decimal import Decimal
-from typing import Any
+from heapq import heappop, heappush
+from itertools import count
+from typing import Any, NamedTuple
 
+from bloomish.ir.text import row_text, value_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndInput, end_inputs
-from bloomish.runtime.operate.feeds import BadOption, Feed
+from bloomish.runtime.operate.feeds import BadOption, Feed, Inserts
 from bloomish.targets.roles import Roles
+
+MOST_HELD = 100_000
+"""At most this many late rows wait for a watermark.  Further ones are only counted."""
+
+
+class Mark(NamedTuple):
+    """A watermark that has risen, and the late rows to insert once the nodes have it."""
+
+    watermark: Inserts
+    late: Inserts
 
 
 @dataclass
@@ -24,16 +43,28 @@ class _Watermark:
     nodes: Sequence[str]
     places: dict[int, int]
     """Maps the number of each unfinished feed to the position of its time column."""
+    newest: dict[int, Any] = field(default_factory=dict)
+    """The greatest time that has been read from each feed."""
     latest: dict[int, Any] = field(default_factory=dict)
-    """The greatest time that each feed has had."""
+    """The greatest time that the nodes have got from each feed."""
     sent: Any = None
+    held: list[tuple[Any, int, Sequence[str], str, Row]] = field(default_factory=list)
+    """A heap of the late rows: time, serial number, nodes, input and row."""
 
 
 class FeedMarks:
     """Computes watermarks: the latest time of the slowest feed, minus the `lateness`."""
 
-    def __init__(self, declared: Roles, feeds: Sequence[Feed], lateness: float | None) -> None:
-        """Raise BadOption if `lateness` is given, but there is no watermark to apply it to."""
+    def __init__(
+        self, declared: Roles, feeds: Sequence[Feed], lateness: float | None, closes: bool = True
+    ) -> None:
+        """Raise BadOption if `lateness` is given, but there is no watermark to apply it to.
+
+        Unless the end of a feed `closes` it, the feed holds the watermark back after its end, too.
+        """
+        self.closes, self._feeds, self._serial = closes, feeds, count()
+        self.late = Counter[int]()
+        """How many rows of each feed were late."""
         self._lateness = lateness or 0.0
         self._marks = [] if lateness is None else [*_watermarks(declared, feeds)]
         if lateness is not None and not self._marks:
@@ -42,25 +73,80 @@ class FeedMarks:
                 'watermark itself\n  help: declare `assume("ends", watermark, below="time")`'
             )
 
-    def after(self, feed: int, rows: Sequence[Row]) -> list[tuple[str, str, Row]]:
-        """Note new rows of a feed, and return (node, input, row) for each watermark that rises.
+    def holds_back(
+        self, feed: int, say: Callable[[str], None], row: Row, nodes: Sequence[str]
+    ) -> bool:
+        """Note the next row of a feed.  If the row is late, keep it, and return True.
 
-        Empty `rows` mean that the feed has ended.
+        `say` is told of each feed's first late row.
         """
+        times: list[tuple[_Watermark, Any]]
+        times = [(one, row[one.places[feed]]) for one in self._marks if feed in one.places]
+        for one, time in times:
+            newest = one.newest.get(feed, time)
+            if time < newest and _is_behind(time, newest, self._lateness):
+                given = self._feeds[feed]
+                input = given.selection.collection
+                self.late[feed] += 1
+                if self.late[feed] == 1:
+                    say(
+                        f"{given.name}: {row_text(input, row)} is the first late row: an earlier "
+                        f"row has the time {value_text(newest)}"
+                    )
+                if len(one.held) < MOST_HELD:
+                    heappush(one.held, (time, next(self._serial), nodes, input, row))
+                return True
+        for one, time in times:
+            one.newest[feed] = max(time, one.newest.get(feed, time))
+        return False
+
+    def after(self, feed: int, has_ended: bool = False) -> list[Mark]:
+        """Note that the nodes have the rows of a feed so far.  Return the watermarks that rise."""
         risen = []
         for one in (one for one in self._marks if feed in one.places):
-            times: list[Any] = [row[one.places[feed]] for row in rows]
-            if times:
-                one.latest[feed] = max([*times, one.latest.get(feed, times[0])])
-            else:
+            if feed in one.newest:
+                one.latest[feed] = one.newest[feed]
+            if has_ended and self.closes:
                 del one.places[feed]
             if one.places and one.latest.keys() >= one.places.keys():
                 with suppress(OverflowError):  # a date before the year 1
                     time = _earlier(min(one.latest[each] for each in one.places), self._lateness)
                     if (one.sent is None or time > one.sent) and (row := one.end.row((time,))):
                         one.sent = time
-                        risen += [(node, one.end.collection.name, row) for node in one.nodes]
+                        marks = {(node, one.end.collection.name): [row] for node in one.nodes}
+                        risen.append(Mark(marks, _taken(one, time)))
         return risen
+
+    def rest(self) -> Inserts:
+        """Return the late rows that still wait.  Insert them after the last watermark."""
+        rows: Inserts = {}
+        for one in self._marks:
+            for place, some in _taken(one, None).items():
+                rows.setdefault(place, []).extend(some)
+        return rows
+
+    def late_by_input(self) -> Counter[str]:
+        """Return how many late rows each input has had."""
+        found = Counter[str]()
+        for feed, rows in self.late.items():
+            found[self._feeds[feed].selection.collection] += rows
+        return found
+
+
+def _taken(mark: _Watermark, below: Any) -> Inserts:
+    """Remove and return the late rows with a time `below` a bound, or all if that is None."""
+    rows: Inserts = {}
+    while mark.held and (below is None or mark.held[0][0] < below):
+        _, _, nodes, input, row = heappop(mark.held)
+        for node in nodes:
+            rows.setdefault((node, input), []).append(row)
+    return rows
+
+
+def _is_behind(time: Any, newest: Any, lateness: float) -> bool:
+    with suppress(OverflowError):  # a date before the year 1
+        return bool(time < _earlier(newest, lateness))
+    return False
 
 
 def _watermarks(declared: Roles, feeds: Sequence[Feed]) -> Iterator[_Watermark]:

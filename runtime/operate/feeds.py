@@ -18,7 +18,7 @@ import threading
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from itertools import islice
+from itertools import cycle, islice, starmap
 from select import select as readable
 
 from bloomish import ir
@@ -39,6 +39,9 @@ PAUSE = 0.2
 """For how many seconds the first lines of standard input wait for more lines, so that a header can
 be detected.
 """
+
+Inserts = dict[tuple[str, str], list[Row]]
+"""Rows by the node and the input that get them."""
 
 
 class BadOption(BloomishError):
@@ -64,6 +67,11 @@ class Feed:
     reader: RowReader
     rows: Iterable[Row] | None
     """The rows of a file, already checked; None for standard input."""
+
+    @property
+    def name(self) -> str:
+        """What messages call the feed."""
+        return STANDARD_INPUT if self.source == "-" else self.source
 
 
 @dataclass(frozen=True)
@@ -155,45 +163,55 @@ def parse_feed(
 
 
 async def feed(
-    option: Feed, nodes: dict[str, RemoteNode], report: Callable[[str], None], ends: EndOfInput
+    option: Feed,
+    nodes: dict[str, RemoteNode],
+    report: Callable[[str], None],
+    ends: EndOfInput,
+    holds_back: Callable[[Row, Sequence[str]], bool],
 ) -> AsyncIterator[Sequence[Row]]:
     """Insert the rows of a feed.  Yield each batch when the nodes have it.
 
     Invalid lines of the standard input, and rows that a node rejects, are reported and skipped.
+    `holds_back` sees each row with its nodes, and may take that row over.
     """
     selection = option.selection
-    turn = 0
+    turns = cycle([selection.nodes] if selection.every_node else zip(selection.nodes))
     async for batch in _batches(option, report):
-        shares: dict[str, list[Row]] = {}
-        for row in batch:
-            if selection.every_node:
-                for name in selection.nodes:
-                    shares.setdefault(name, []).append(row)
-            else:
-                name = selection.nodes[turn % len(selection.nodes)]
-                shares.setdefault(name, []).append(row)
-                turn += 1
-        for name, rows in shares.items():
-            ends.record(name, selection.collection, rows)
-        inserts = [nodes[name].insert(selection.collection, rows) for name, rows in shares.items()]
-        for outcome in await asyncio.gather(*inserts, return_exceptions=True):
-            if isinstance(outcome, RowsRejected):
-                report(str(outcome))
-            elif isinstance(outcome, BaseException):
-                raise outcome
+        shares: Inserts = {}
+        for row, names in zip(batch, turns, strict=False):
+            for name in () if holds_back(row, names) else names:
+                shares.setdefault((name, selection.collection), []).append(row)
+        for (name, collection), rows in shares.items():
+            ends.record(name, collection, rows)
+        await insert(shares, nodes, report)
         yield batch
+
+
+async def insert(
+    rows: Inserts, nodes: dict[str, RemoteNode], report: Callable[[str], None]
+) -> None:
+    """Insert rows at their nodes, and report those that a node rejects."""
+
+    async def at(node: str, collection: str) -> None:
+        for part in _in_frames(rows[node, collection]):
+            try:
+                await nodes[node].insert(collection, part)
+            except RowsRejected as fault:
+                report(str(fault))
+
+    for outcome in await asyncio.gather(*starmap(at, rows), return_exceptions=True):
+        if isinstance(outcome, BaseException):
+            raise outcome
 
 
 async def _batches(option: Feed, report: Callable[[str], None]) -> AsyncIterator[Sequence[Row]]:
     if option.rows is None:
         async for batch in _StandardInput(option.reader, report):
-            for part in _in_frames(batch):
-                yield part
+            yield batch
         return
     rows = iter(option.rows)
     while batch := list(islice(rows, BATCH)):
-        for part in _in_frames(batch):
-            yield part
+        yield batch
 
 
 def _in_frames(rows: Sequence[Row]) -> Iterator[Sequence[Row]]:

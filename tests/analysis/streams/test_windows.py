@@ -277,7 +277,7 @@ def test_a_feed_makes_the_watermarks(options, count, tmp_path, capsys):
     file = tmp_path / "rows.csv"
     file.write_text("id,key,time\n" + "".join(f"{n},0,{time}\n" for n, time in enumerate(times)))
     arguments = ["--coordinate", "--feed", f"given={file}", "--until-quiet", *options]
-    assert run(["run", written(tmp_path), *arguments]) == 0
+    assert run(["run", written(tmp_path), *arguments]) == (1 if options else 0)
     shown = capsys.readouterr().out
     assert f"result(0, {count})" in shown and shown.count("result(") == 60
     assert ("stream_late.given(600, 0, 3)" in shown) == bool(options)

@@ -243,7 +243,7 @@ def test_the_trace_has_a_header_and_a_full_disk_does_not_end_the_run(
     tmp_path: Path, puts: str
 ) -> None:
     file = tmp_path / "trace.jsonl"
-    file.write_text("what an earlier run left\n")
+    file.write_text('{"kind":"note"} of an earlier run\n')
     feed = ["--feed", f"client-0:want={puts}", "--until-quiet"]
     assert bloomish("run", KVS, *feed, "--trace", str(file)).returncode == 0
     head = json.loads(file.read_text().splitlines()[0])
