@@ -7,7 +7,7 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from decimal import Decimal
-from itertools import islice
+from itertools import chain, islice
 from typing import Any
 
 import click
@@ -18,6 +18,7 @@ from bloomish.cli.terminal import write_data
 from bloomish.ir.errors import counted
 from bloomish.ir.visible import visible
 from bloomish.runtime.input.cells import holds_json, is_ambiguous, may_be_empty
+from bloomish.runtime.input.postgresql_cells import postgresql_text
 from bloomish.runtime.inspect.query.questions import QueryResult
 
 FORMS = click.option(
@@ -28,6 +29,8 @@ FORMS = click.option(
     show_default=True,
     help="Output format; `text` is a table.",
 )
+POSTGRESQL = "postgresql"
+"""The form of CSV with PostgreSQL's arrays and intervals."""
 WIDEST = 60
 """A cell that is longer than this does not widen its column."""
 _FORMULA = re.compile(r"[\t\r\n]|[\s\0-\x1f\ufeff]*[-+=@\uff0d\uff0b\uff1d\uff20]")
@@ -53,6 +56,8 @@ def show(answer: QueryResult, form: str, exact: bool = False) -> None:
         write_data("\n]\n" if answer.rows else "[]\n")
     elif form == "csv":
         _write_csv(answer, exact)
+    elif form == POSTGRESQL:
+        _write_for_postgresql(answer)
     else:
         lines = Table(answer).lines(answer.rows, heading=True)
         while some := [*islice(lines, 1000)]:
@@ -148,6 +153,13 @@ def _write_csv(answer: QueryResult, exact: bool, heading: bool = True) -> None:
             rows = [[f"'{cell}" if _is_formula(cell) else cell for cell in row] for row in rows]
     for row in rows:
         write_data((",".join(map(_csv_cell, row)) or '""') + "\n")
+
+
+def _write_for_postgresql(answer: QueryResult) -> None:
+    types = answer.types or [None] * len(answer.columns)
+    rows = (map(postgresql_text, row, types) for row in answer.rows)
+    for cells in chain([answer.columns], rows):
+        write_data(",".join(map(_csv_cell, cells)) + "\n")
 
 
 def _exact_writer(column: ir.Column) -> Callable[[Any], Any]:

@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from datetime import tzinfo
 from typing import Any
 
 import click
@@ -14,12 +15,14 @@ import click
 from bloomish.cli.editing import PATIENCE, why_not_done
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.sources import CLUSTER, NODE, PROGRAM, Place
+from bloomish.cli.times import TIME_UNIT, TIME_ZONE
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.service import GROUPS
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.evaluate.garbage import collector_paused
+from bloomish.runtime.input.times import Times
 from bloomish.runtime.operate.edits.editor import Editor
-from bloomish.runtime.operate.edits.loading import Load, LoadRefused, read_files
+from bloomish.runtime.operate.edits.loading import Load, LoadRefused, Reading, read_files
 
 REPORT = 5.0
 """Seconds between two lines of progress, if there is no terminal."""
@@ -40,6 +43,14 @@ REPORT = 5.0
     is_flag=True,
     help="The files are from PostgreSQL's COPY: CSV if named `.csv`, and else its text format.",
 )
+@click.option(
+    "--header/--no-header",
+    default=None,
+    help="With --postgresql: whether each file begins with a header. By default, a first row is a "
+    "header only if it has exactly the names of the columns.",
+)
+@TIME_ZONE
+@TIME_UNIT
 @PATIENCE
 def load(
     pairs: Sequence[str],
@@ -48,6 +59,9 @@ def load(
     program: str | None,
     skip_existing: bool,
     postgresql: bool,
+    header: bool | None,
+    time_zone: tzinfo | None,
+    time_unit: str | None,
     patience: float,
 ) -> int:
     """Put the rows of files into the tables of a running service.
@@ -68,14 +82,17 @@ def load(
         raise BloomishError(
             f"{pairs[-1]} lacks its table or its file\n  help: name both: `guests guests.csv`"
         )
+    if header is not None and not postgresql:
+        raise click.UsageError("--header and --no-header need --postgresql.")
+    reading = Reading(Times(time_zone, time_unit), postgresql, header)
     paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
     return asyncio.run(
-        _run(Place(cluster_file, node, None, program), paths, skip_existing, postgresql, patience)
+        _run(Place(cluster_file, node, None, program), paths, skip_existing, reading, patience)
     )
 
 
 async def _run(
-    place: Place, paths: Sequence[tuple[str, str]], skips: bool, are_dumps: bool, patience: float
+    place: Place, paths: Sequence[tuple[str, str]], skips: bool, reading: Reading, patience: float
 ) -> int:
     with ProgressLine() as line:
         progress = line if sys.stderr.isatty() else _now_and_then()
@@ -84,7 +101,7 @@ async def _run(
             node = editor.node
             groups: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
         with collector_paused():
-            files = read_files(editor, paths, progress, are_dumps, len(groups))
+            files = read_files(editor, paths, progress, reading, len(groups))
         work, problem = Load(files, skips, progress), ""
         try:
             for number, role in groups or [(0, place.node)]:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 import click
 
-from bloomish.cli.answers import FORMS, Changes, show
+from bloomish.cli.answers import FORMS, POSTGRESQL, Changes, show
 from bloomish.cli.options import Number, Seconds
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
@@ -34,8 +34,13 @@ from bloomish.runtime.inspect.query.source import Source
 @click.option(
     "--exact",
     is_flag=True,
-    help="Write CSV or JSON that `--feed` and PostgreSQL's COPY load unchanged. Do not open such "
-    "CSV in a spreadsheet, which would run its formulas.",
+    help="Write CSV or JSON that `--feed` loads unchanged. Do not open such CSV in a spreadsheet, "
+    "which would run its formulas.",
+)
+@click.option(
+    "--postgresql",
+    is_flag=True,
+    help="Write CSV that PostgreSQL loads unchanged, with `COPY ... WITH (FORMAT csv, HEADER)`.",
 )
 @click.option(
     "--seconds",
@@ -52,6 +57,7 @@ def query(
     follow: bool,
     form: str,
     exact: bool,
+    postgresql: bool,
     seconds: float,
 ) -> int:
     """Print rows of a running cluster or of a stopped store.
@@ -70,7 +76,11 @@ def query(
     """
     if text is None and (filters or follow or limit is not None):
         raise BloomishError("there is no query\n  help: name a collection, such as `orders`")
-    if exact and form not in ("csv", "json"):
+    if postgresql:
+        if follow or form not in ("text", "csv"):
+            raise click.UsageError("--postgresql writes CSV, and cannot follow.")
+        form, exact = POSTGRESQL, True
+    elif exact and form not in ("csv", "json"):
         raise BloomishError("`--exact` is for files\n  help: add `--format csv` or `--format json`")
 
     async def run() -> None:

@@ -5,11 +5,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from datetime import datetime
+from datetime import datetime, tzinfo
 from itertools import pairwise
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
 
 import click
 from rich.filesize import decimal
@@ -17,8 +16,10 @@ from rich.filesize import decimal
 from bloomish.cli.options import Number
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
+from bloomish.cli.times import TIME_UNIT, TIME_ZONE
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.visible import visible
+from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.backup import Replicas
 from bloomish.runtime.operate.backup_restore import restore_backup
@@ -30,24 +31,32 @@ from bloomish.runtime.store.errors import StoreError
 
 PATIENCE = 600.0
 """Seconds that replicas may take to start, and to load their stores."""
+LAST_TIME = 1e11
+"""A later time, in seconds since 1970, is a mistake."""
 LONGEST = 200
 """How many characters of an edit are shown."""
 
 
-class Time(click.ParamType[float]):
-    """A time in ISO 8601, or in seconds since 1970."""
-
-    name = "time"
-
-    def convert(
-        self, value: Any, param: click.Parameter | None, ctx: click.Context | None
-    ) -> float:
-        """Return the seconds since 1970."""
-        for read in (datetime.fromisoformat, lambda text: datetime.fromtimestamp(float(text))):
-            with suppress(ValueError, OverflowError, OSError):
-                if 0 <= (seconds := read(value).timestamp()) < 1e11:
-                    return seconds
-        self.fail(f"{value} is no time such as 2031-05-17T14:30:00Z.", param, ctx)
+def _seconds(until: str, times: Times) -> float:
+    """Return the time of `--until` in seconds since 1970.  A time without a zone is local."""
+    if times.unit is None:
+        with suppress(ValueError, OverflowError, OSError):  # such as 20310517, which is no number
+            moment = datetime.fromisoformat(until)
+            if times.zone is None and 0 <= moment.timestamp() < LAST_TIME:
+                return moment.timestamp()
+            until = moment.isoformat()
+    why = ""
+    try:
+        if (
+            0
+            <= (seconds := Times(times.zone, times.unit or "s").read(until).timestamp())
+            < LAST_TIME
+        ):
+            return seconds
+    except ValueError as fault:
+        why = f" {fault}"
+    message = f"{until} is no time such as 2031-05-17T14:30:00Z.{why}"
+    raise click.BadParameter(message, param_hint="'--until'")
 
 
 @click.command()
@@ -70,10 +79,13 @@ class Time(click.ParamType[float]):
 )
 @click.option(
     "--until",
-    type=Time(),
+    "until_text",
+    metavar="TIME",
     help="Restore what the log had by this agreed time, such as 2031-05-17T14:30:00Z. Without a "
-    "zone, it is a local time.",
+    "zone and --time-zone, it is a local time. Without --time-unit, a number counts seconds.",
 )
+@TIME_ZONE
+@TIME_UNIT
 @click.option(
     "--before",
     type=Number(1),
@@ -92,7 +104,9 @@ def restore(
     data: str | None,
     send: bool,
     new_salt: bool,
-    until: float | None,
+    until_text: str | None,
+    time_zone: tzinfo | None,
+    time_unit: str | None,
     before: int | None,
     lists: bool,
 ) -> int:
@@ -121,6 +135,7 @@ def restore(
 
     Exit status of --list: 0 if all files are whole, 1 if one is damaged or missing.
     """
+    until = None if until_text is None else _seconds(until_text, Times(time_zone, time_unit))
     if lists + (until is not None) + (before is not None) > 1:
         raise click.UsageError("Choose one of --list, --until and --before.")
     if lists:

@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Container, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass, field
+from datetime import tzinfo
 from functools import partial
 from itertools import starmap
 from pathlib import Path
@@ -21,12 +22,14 @@ import click
 from bloomish.cli.options import EVALUATOR, FEEDS, FORMAT, SEED, TARGET, Seconds, coordinated
 from bloomish.cli.output import Output
 from bloomish.cli.progress import ProgressLine
+from bloomish.cli.times import TIME_UNIT, TIME_ZONE
 from bloomish.cli.web import API, api_options, web_server
 from bloomish.deprecated.running import directory_option
 from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
 from bloomish.runtime.evaluate.evaluators import chosen
 from bloomish.runtime.input.end_of_input import EndOfInput
+from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 from bloomish.runtime.node.replica.membership import membership_inputs
 from bloomish.runtime.operate.cluster.cluster import (
@@ -87,6 +90,8 @@ class _Command(click.Command):
     is_flag=True,
     help="Do not end the input when the feeds end, so that a later run with --data can go on.",
 )
+@TIME_ZONE
+@TIME_UNIT
 @click.option(
     "--watch",
     "watches",
@@ -161,6 +166,8 @@ def run(
     feeds: Sequence[str],
     lateness: float | None,
     keep_open: bool,
+    time_zone: tzinfo | None,
+    time_unit: str | None,
     watches: Sequence[str],
     no_watch: bool,
     seconds: float | None,
@@ -208,7 +215,8 @@ def run(
         return run_reloading(target, arguments, data, cluster_file, seconds)
     declared = roles_to_launch(target, data)
     with ProgressLine() as progress:
-        parsed = [parse_feed(text, declared, progress) for text in feeds]
+        times = Times(time_zone, time_unit)
+        parsed = [parse_feed(text, declared, progress, times) for text in feeds]
     if sum(one.source == "-" for one in parsed) > 1:
         raise BadOption("standard input can feed only one collection")
     marks = FeedMarks(declared, parsed, lateness, closes=not keep_open)

@@ -9,6 +9,7 @@ from collections.abc import Callable
 from datetime import timedelta
 from decimal import Decimal
 from functools import lru_cache, partial
+from itertools import repeat
 from typing import Any
 
 from bloomish import ir
@@ -17,6 +18,7 @@ from bloomish.ir.sets import set_of
 from bloomish.lattices.structure import is_optional
 from bloomish.lattices.values import DEPTH, shortened
 from bloomish.runtime.input.json_values import FLOAT, INFINITIES, SET, shape
+from bloomish.runtime.input.times import Times
 
 _TRUE = "true t yes y 1 wahr ja vrai oui verdadero verdadeiro vero waar sant prawda истина"
 _FALSE = "false f no n 0 falsch nein faux non falso onwaar falskt fałsz ложь"
@@ -169,12 +171,17 @@ def _unless_null(column: ir.Column) -> ir.Type | None:
     return parts[0] if kind == "optional" else column.nullable
 
 
-def cell_parser(column: ir.Column, numbers: Numbers) -> Callable[[str], object]:
-    """Return the function that reads a cell of a column, or raises ValueError."""
+def cell_parser(
+    column: ir.Column, numbers: Numbers, times: Times | None = None
+) -> Callable[[str], object]:
+    """Return the function that reads a cell of a column, or raises ValueError.
+
+    Without `times`, a time must be in ISO 8601.
+    """
     inner = _unless_null(column)
     if inner is None:
-        return _parser(column.type, numbers)
-    parse = _parser(inner, numbers)
+        return _parser(column.type, numbers, times)
+    parse = _parser(inner, numbers, times)
     is_text = isinstance(inner, ir.Plain) and inner.name in ("str", "Address", "bytes", "Any")
     if is_text:
         return lambda cell: None if cell in NULLS and type(cell) is not Quoted else parse(cell)
@@ -208,9 +215,9 @@ def holds_numbers(column: ir.Column) -> bool:
     )
 
 
-def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
+def _parser(type_: ir.Type, numbers: Numbers, times: Times | None) -> Callable[[str], object]:
     if isinstance(type_, ir.TupleOf):
-        return partial(_json, type_=type_)
+        return partial(_json, type_=type_, times=times)
     if isinstance(type_, ir.Plain) and type_.choices:
         spelled = dict(zip(type_.members, type_.choices, strict=False))
         spelled |= {str(choice): choice for choice in type_.choices}
@@ -227,9 +234,9 @@ def _parser(type_: ir.Type, numbers: Numbers) -> Callable[[str], object]:
         **{name: scalar.read for name, scalar in BY_NAME.items()},
         "Decimal": numbers.exact,
         "date": partial(_dated, BY_NAME["date"].read),
-        "datetime": partial(_dated, BY_NAME["datetime"].read),
+        "datetime": partial(_dated, (times or BY_NAME["datetime"]).read),
     }
-    return parsers.get(type_.name, partial(_json, type_=type_))
+    return parsers.get(type_.name, partial(_json, type_=type_, times=times))
 
 
 def _dated(read: Callable[[str], object], cell: str) -> object:
@@ -274,9 +281,9 @@ def _any(cell: str) -> object:
     return from_json(value)
 
 
-def _json(cell: str, type_: ir.Type | None = None) -> object:
+def _json(cell: str, type_: ir.Type, times: Times | None) -> object:
     try:
-        return typed_json(parse_json(cell), type_)
+        return typed_json(parse_json(cell), type_, times)
     except ValueError as fault:
         raise ValueError(f"{shortened(cell)} cannot be read as JSON: {fault}") from None
 
@@ -315,16 +322,18 @@ def parse_json(text: str) -> Any:
         raise ValueError("it is nested too deeply") from None
 
 
-def typed_json(value: object, type_: ir.Type | None) -> object:
+def typed_json(value: object, type_: ir.Type | None, times: Times | None = None) -> object:
     """Turn a JSON value into one for a type.  Raise ValueError.
 
     An object for a record names its fields, and may leave out the optional ones.
     """
     if isinstance(type_, ir.Plain) and type_.of is None:
+        if times and type_.name == "datetime" and type(value) in (str, int, float, _Long):
+            return times.read(getattr(value, "digits", None) or str(value))
         return _plain_json(value, type_.name)
     kind, parts = shape(type_)
     if kind == "optional":
-        return None if value is None else typed_json(value, parts[0])
+        return None if value is None else typed_json(value, parts[0], times)
     if isinstance(value, dict) and isinstance(type_, ir.TupleOf) and type_.fields:
         fields = dict(zip(type_.fields, parts, strict=True))
         if not all(name in fields and is_optional(fields[name]) for name in value.keys() ^ fields):
@@ -336,10 +345,10 @@ def typed_json(value: object, type_: ir.Type | None) -> object:
         raise ValueError(f"{shortened(value)} is not an array")
     if isinstance(value, (list, tuple)):
         if kind == "tuple" and len(value) == len(parts):
-            return tuple(map(typed_json, value, parts))
+            return tuple(map(typed_json, value, parts, repeat(times)))
         if kind in ("list", "object"):
             item = parts[0] if kind == "list" else ir.TupleOf(parts)
-            return tuple([typed_json(one, item) for one in value])
+            return tuple([typed_json(one, item, times) for one in value])
     return from_json(value)
 
 

@@ -5,20 +5,25 @@ Nothing is guessed here, and no cell is cleaned: a dump was written by a program
 
 from __future__ import annotations
 
+import codecs
+import json
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from decimal import Decimal
 from functools import partial
+from itertools import repeat
 from typing import Any
 
 from bloomish import ir
 from bloomish.ir.errors import counted
-from bloomish.lattices.values import shortened
-from bloomish.runtime.input.cells import Numbers, cell_parser, parse_json, typed_json
-from bloomish.runtime.input.json_values import shape
+from bloomish.ir.scalars import BY_NAME
+from bloomish.lattices.values import INT_MAX, INT_MIN, shortened
+from bloomish.runtime.input.cells import parse_json, typed_json
+from bloomish.runtime.input.json_values import FLOAT, SET, shape
 from bloomish.runtime.input.layout import ABSENT, listed
 from bloomish.runtime.input.row_text import Batch, RowReader
+from bloomish.runtime.input.times import Times
 
 Cells = Sequence[str | None]
 
@@ -27,29 +32,62 @@ _CONTROLS = dict(zip("bfnrtv", "\b\f\n\r\t\v", strict=True))
 _CSV_CELL = re.compile(r'"((?>(?:[^"]++|"")*))"(?=,|\Z)|([^,"]*+)(?=,|\Z)')
 _ARRAY_PART = re.compile(r'([{}])|"((?>(?:[^"\\]|\\.)*))"|([^{},"]+)|,', re.DOTALL)
 _INTERVAL = re.compile(r"(?:([-+]?\d+) days?)? ?(?:([-+]?)(\d+):(\d\d):(\d\d(?:\.\d+)?))?")
+_BYTE = re.compile(rb"\\(\\|[0-3][0-7]{2})?")
+_NUMBER = re.compile(r"[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d{1,6})?", re.ASCII)
+_BOOLS = {"t": True, "true": True, "1": True, "f": False, "false": False, "0": False}
+_TAGS = {"bytes", SET, FLOAT, *(f"${name}" for name in BY_NAME)}
+"""An object with only one of these keys is a single value, as `query --postgresql` writes it."""
+_ANY = ir.Plain("Any")
 
 
-def dump_batches(reader: RowReader, lines: Iterable[bytes], is_csv: bool) -> Iterator[Batch]:
-    """Yield the rows of a dump, or raise BadRow.  A first line of column names is a header."""
-    parsers = [_parser(column.nullable or column.type) for column in reader.columns]
+def dump_batches(
+    reader: RowReader, lines: Iterable[bytes], is_csv: bool, has_header: bool | None = None
+) -> Iterator[Batch]:
+    """Yield the rows of a dump, or raise BadRow.
+
+    Unless `has_header` says otherwise, a first row with exactly the column names is a header.
+    """
+    parsers = [_parser(column.nullable or column.type, reader.times) for column in reader.columns]
     order: Sequence[int] = range(len(parsers))
     width = len(parsers)
-    for number, record in _records(lines, is_csv):
+    for number, record in _records(_data(reader, lines, is_csv), is_csv):
+        hint = ""
         try:
             text = record.decode().removesuffix("\n").removesuffix("\r")
             cells = _csv_cells(text) if is_csv else [*map(_unescaped, text.split("\t"))]
-            if number == 1 and (places := _header(reader, cells)):
-                order, width = places, len(cells)
+            names = [cell or "" for cell in cells] if number == 1 else []
+            if names and has_header is None:
+                has_header, hint = _is_header(reader, names)
+            if names and has_header:
+                order, width = _header(reader, names), len(cells)
                 for at in (at for at, place in enumerate(order) if place == ABSENT):
                     parsers[at] = partial(_default, reader.columns[at])
                 continue
             if len(cells) != width:
                 raise ValueError(f"{counted(len(cells), 'cell')} for {counted(width, 'column')}")
-            yield Batch([number], [reader.row([cells[place] for place in order], parsers)])
+            row = reader.row([cells[place] for place in order], parsers)
         except UnicodeDecodeError:
             raise reader.bad(number, "this is not UTF-8\n  help: add `ENCODING 'UTF8'`") from None
         except ValueError as fault:
-            raise reader.bad(number, fault) from None
+            what = str(fault).partition("\n")[0]
+            raise reader.bad(number, f"{what}\n  help: {hint}" if hint else fault) from None
+        if hint:
+            reader.note(1, f"this line is loaded as a row; {hint}")
+        yield Batch([number], [row])
+
+
+def _data(reader: RowReader, lines: Iterable[bytes], is_csv: bool) -> Iterator[bytes]:
+    """Yield the lines before the end marker, without a byte order mark."""
+    numbered, in_quotes = enumerate(lines, 1), False
+    for number, line in numbered:
+        line = line.removeprefix(codecs.BOM_UTF8) if number == 1 else line
+        if not in_quotes and line in (b"\\.", b"\\.\n", b"\\.\r\n"):
+            if any(rest.strip() for _, rest in numbered):
+                reader.note(number, "`\\.` ends the data, so the lines below it are not loaded")
+            return
+        in_quotes ^= is_csv and line.count(b'"') % 2 == 1
+        if line:
+            yield line
 
 
 def _records(lines: Iterable[bytes], is_csv: bool) -> Iterator[tuple[int, bytes]]:
@@ -66,11 +104,16 @@ def _records(lines: Iterable[bytes], is_csv: bool) -> Iterator[tuple[int, bytes]
         yield number + 1 - len(begun), b"".join(begun)
 
 
-def _header(reader: RowReader, cells: Cells) -> Sequence[int]:
-    """Return the position of each column if the cells are a header; otherwise ()."""
-    names = [cell or "" for cell in cells]
-    if 2 * reader.names.hits(names) <= min(len(names), len(reader.columns)):
-        return ()
+def _is_header(reader: RowReader, cells: Sequence[str]) -> tuple[bool, str]:
+    """Return whether a first row is a header.  If it only resembles one, also return a hint."""
+    if {*cells} <= {*reader.names.names} and reader.names.suffice(cells):
+        reader.note(1, "this line is read as a header; if it is a row, add `--no-header`")
+        return True, ""
+    return False, "if it is a header, add `--header`" * bool(reader.names.hits(cells))
+
+
+def _header(reader: RowReader, names: Sequence[str]) -> Sequence[int]:
+    """Return the position of each column in a header."""
     order, extra = reader.names.order(names)
     if extra:
         reader.note(1, f"these columns are ignored: {listed(extra)}")
@@ -106,18 +149,25 @@ def _csv_cells(text: str) -> Cells:
     return cells
 
 
-def _parser(type_: ir.Type) -> Callable[[Any], object]:
+def _parser(type_: ir.Type, times: Times) -> Callable[[Any], object]:
     """Return a function that parses a cell or an item of an array.  NULL becomes None."""
     kind, parts = shape(type_)
     parse: Callable[[Any], object]
     if kind == "optional":
-        return _parser(parts[0])
+        return _parser(parts[0], times)
     if kind in ("list", "tuple"):
-        parse = partial(_sequence, type_, [*map(_parser, parts)], kind == "list")
+        parse = partial(_sequence, type_, [_parser(one, times) for one in parts], times)
+    elif isinstance(type_, ir.Plain) and type_.choices:
+        spelled = dict(zip(type_.members, type_.choices, strict=False))
+        spelled |= {str(choice): choice for choice in type_.choices}
+        parse = partial(_choice, spelled)
     else:
-        own: dict[str, Callable[[Any], object]]
-        own = {"timedelta": interval, "float": float, "Decimal": _decimal}
-        parse = own.get(getattr(type_, "name", "")) or cell_parser(ir.Column("", type_), Numbers())
+        own: dict[str, Callable[[Any], object]] = {
+            **{name: scalar.read for name, scalar in BY_NAME.items()},
+            "str": str, "Address": str, "bytes": _bytea, "int": _int, "float": _float,
+            "bool": _bool, "Bool": _bool, "timedelta": interval, "datetime": times.read,
+        }  # fmt: skip
+        parse = own.get(getattr(type_, "name", "")) or partial(_json, type_, times)
 
     def parsed(cell: Any) -> object:
         if isinstance(cell, list) and kind not in ("list", "tuple"):
@@ -128,12 +178,15 @@ def _parser(type_: ir.Type) -> Callable[[Any], object]:
 
 
 def _sequence(
-    type_: ir.Type, parsers: Sequence[Callable[[Any], object]], is_list: bool, cell: Any
+    type_: ir.Type, parsers: Sequence[Callable[[Any], object]], times: Times, cell: Any
 ) -> object:
     """Read an array, or the JSON of a column of type `json`."""
+    is_list = shape(type_)[0] == "list"
     if isinstance(cell, str):
-        if cell.startswith("[") or (not is_list and cell.startswith('{"') and '":' in cell):
-            return typed_json(parse_json(cell), type_)
+        if cell.startswith("[") or (
+            isinstance(type_, ir.TupleOf) and type_.fields and _is_object(cell)
+        ):
+            return _json(type_, times, cell)
         cell = _array(cell)
     if is_list:
         return tuple(map(parsers[0], cell))
@@ -163,8 +216,106 @@ def _array(text: str) -> list[Any]:
     return list(array)
 
 
-def _decimal(cell: str) -> object:
-    return typed_json(cell, ir.Plain("Decimal"))
+def _is_object(cell: str) -> bool:
+    return bool(re.match(r'\{\s*(\}|"(?:[^"\\]|\\.)*"\s*:)', cell))
+
+
+def _choice(spelled: Mapping[str, object], cell: str) -> object:
+    return spelled.get(cell, cell)
+
+
+def _bool(cell: str) -> bool:
+    if cell not in _BOOLS:
+        raise ValueError(f"{shortened(cell)} is not true or false")
+    return _BOOLS[cell]
+
+
+def _bytea(cell: str) -> bytes:
+    """Read both forms of `bytea_output`: `hex` and `escape`."""
+
+    def byte(found: re.Match[bytes]) -> bytes:
+        if found[1] is None:
+            raise ValueError
+        return b"\\" if found[1] == b"\\" else bytes([int(found[1], 8)])
+
+    try:
+        return bytes.fromhex(cell[2:]) if cell.startswith("\\x") else _BYTE.sub(byte, cell.encode())
+    except ValueError:
+        raise ValueError(f"{shortened(cell)} is not a bytea") from None
+
+
+def _int(cell: str) -> int:
+    if not _NUMBER.fullmatch(cell):
+        raise ValueError(f"{shortened(cell)} is not an int")
+    number = Decimal(cell)
+    if not INT_MIN <= number <= INT_MAX or number != number.to_integral_value():
+        raise _would_change(cell, "an int")
+    return int(number)
+
+
+def _float(cell: str) -> float:
+    """Read a float.  Refuse a number whose digits the float does not give back."""
+    if cell in ("Infinity", "-Infinity", "NaN"):
+        return float(cell)
+    if not _NUMBER.fullmatch(cell):
+        raise ValueError(f"{shortened(cell)} is not a float")
+    value, number = float(cell), Decimal(cell)
+    digits = len(number.as_tuple().digits)
+    if number != Decimal(repr(value)) and number != Decimal(f"{value:.{digits - 1}e}"):
+        raise _would_change(cell, "a float")
+    return value
+
+
+def _would_change(number: str, kind: str) -> ValueError:
+    return ValueError(
+        f"{shortened(number)} does not fit into {kind} unchanged\n"
+        "  help: declare a `Decimal` for this number, or the column as `str`"
+    )
+
+
+class _Digits(str):
+    """A number in JSON, as it was written."""
+
+
+def _json(type_: ir.Type, times: Times, cell: str) -> object:
+    try:
+        value = parse_json(cell)
+    except ValueError as fault:
+        raise ValueError(
+            f"{shortened(cell)} cannot be read as JSON: {fault}\n"
+            "  help: declare the column as `str`, or dump `to_jsonb(x)` in its place"
+        ) from None
+    _require_kept(json.loads(cell, parse_float=_Digits, parse_int=_Digits), type_)
+    return typed_json(value, type_, times)
+
+
+def _require_kept(value: object, type_: ir.Type) -> None:
+    """Raise ValueError if a type would round a number in JSON, or turn an object into pairs."""
+    kind, parts = shape(type_)
+    name, fields = getattr(type_, "name", ""), getattr(type_, "fields", None)
+    inner: Iterable[tuple[object, ir.Type]] = ()
+    if kind == "optional":
+        inner = [(value, parts[0])]
+    elif isinstance(value, _Digits):
+        if name == "float" or (name == "Any" and not value.lstrip("-").isdecimal()):
+            _float(value)
+        elif name in ("int", "Any"):
+            _int(value)
+    elif isinstance(value, list):
+        types = parts if kind == "tuple" else repeat(parts[0] if kind == "list" else _ANY)
+        inner = zip(value, types, strict=False)
+    elif isinstance(value, dict):
+        if fields:
+            inner = zip(map(value.get, fields), parts, strict=True)
+        elif kind == "object":
+            inner = zip(value.values(), repeat(parts[1]))
+        elif len(value) != 1 or not value.keys() <= _TAGS:
+            raise ValueError(
+                "a JSON object would become a list of pairs\n"
+                "  help: declare `str` to keep its text, or a `NamedTuple` with its fields"
+            )
+    for item, part in inner:
+        _require_kept(item, part)
 
 
 def interval(cell: str) -> object:

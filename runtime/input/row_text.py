@@ -23,6 +23,8 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import type_text
 from bloomish.lattices.values import Conform, Values, are_simple, shortened
+from bloomish.readers.text import lines as text_lines
+from bloomish.readers.text import suffix, unpacked
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.cells import (
     Ambiguous,
@@ -43,6 +45,7 @@ from bloomish.runtime.input.layout import (
     listed,
 )
 from bloomish.runtime.input.records import Dialect, Grid, Line, Record, json_records
+from bloomish.runtime.input.times import Times
 
 Format = Literal["csv", "tsv", "json", "jsonl", ""]
 """What the suffix of a file says.  Without one, the first line decides."""
@@ -78,6 +81,11 @@ _TOTAL = re.compile(r"(grand |sub)?totals?:?|sum(me)?:?|gesamt(summe|ergebnis)?:
 _LONGEST_TOTAL = len("gesamtergebnis:")
 
 
+def format_of(path: str) -> Format:
+    """Return what the name of a file says about its format.  The ending `.gz` says nothing."""
+    return SUFFIXES.get(suffix(path.lower().removesuffix(".gz")), "")
+
+
 class BadRow(BloomishError):
     """A line is not a row of its collection; the text names the file and the line."""
 
@@ -102,7 +110,9 @@ class RowReader:
         columns: Sequence[ir.Column],
         values: Values,
         for_table: bool = False,
+        times: Times | None = None,
     ) -> None:
+        self.times = times or Times()
         self.line = 0
         """Where the last row begins."""
         self.for_table = for_table
@@ -112,7 +122,9 @@ class RowReader:
         optional = {column.name for column in columns if column.default and for_table}
         self.names = Names([column.name for column in columns], optional)
         self.conform = [_conforming(column, values) for column in columns]
-        self._from_json = [partial(typed_json, type_=one.nullable or one.type) for one in columns]
+        self._from_json = [
+            partial(typed_json, type_=one.nullable or one.type, times=self.times) for one in columns
+        ]
         self._durations = [
             at
             for at, one in enumerate(columns)
@@ -162,6 +174,12 @@ class RowReader:
         if empty and not (self.for_table and head):
             fix = "leave out this file" if self.for_table else "leave out its `--feed`"
             raise BadRow(f"{self._source}: there are no rows\n  help: {fix}")
+
+    def file_batches(self, path: str) -> Iterator[Batch]:
+        """Yield the rows of a file, which may be compressed with gzip."""
+        form = format_of(path)
+        with unpacked(path) as stream:
+            yield from self.batches(text_lines(stream, path, is_table=form == "csv"), form)
 
     def bad(self, line: int, what: object) -> BadRow:
         """Return the error for a line."""
@@ -273,7 +291,7 @@ class _Table:
         self._reader = reader
         self._dialect = dialect
         self._numbers = Numbers(dialect.separator)
-        self._parsers = [cell_parser(column, self._numbers) for column in reader.columns]
+        self._parsers = [cell_parser(one, self._numbers, reader.times) for one in reader.columns]
         self._order: Sequence[int] = range(len(reader.columns))
         self._least = len(reader.columns)
         self._sums = {at: 0.0 for at, one in enumerate(reader.columns) if holds_numbers(one)}
@@ -396,7 +414,7 @@ class _Table:
             fix = "name each column once in the first line; if this line is a row, add a header"
             raise self._reader.bad(record.line, f"in the header, {fault}\n  help: {fix}") from None
         for at, (column, place) in enumerate(zip(self._reader.columns, self._order, strict=True)):
-            self._parsers[at] = cell_parser(column, self._numbers)
+            self._parsers[at] = cell_parser(column, self._numbers, self._reader.times)
             if place == ABSENT:
                 self._parsers[at] = partial(_default, column)
                 self._sums.pop(at, None)

@@ -24,11 +24,12 @@ from select import select as readable
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.lattices.values import Values
-from bloomish.readers.text import STANDARD_INPUT, file_lines, lines, suffix
+from bloomish.readers.text import STANDARD_INPUT, lines
 from bloomish.runtime.client.client import RemoteNode, RowsRejected
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.input.end_of_input import EndOfInput
-from bloomish.runtime.input.row_text import SUFFIXES, RowReader
+from bloomish.runtime.input.row_text import RowReader
+from bloomish.runtime.input.times import Times
 from bloomish.targets.roles import Role, Roles
 
 BATCH = 256
@@ -82,7 +83,7 @@ class _File:
     reader: RowReader
 
     def __iter__(self) -> Iterator[Row]:
-        return self.reader.rows(file_lines(self.path), SUFFIXES.get(suffix(self.path), ""))
+        return (row for batch in self.reader.file_batches(self.path) for row in batch.rows)
 
 
 def select(text: str, declared: Roles, kinds: Sequence[str], what: str) -> Selection:
@@ -138,7 +139,10 @@ def _find(role: Role, collection: str, kinds: Sequence[str]) -> ir.Collection | 
 
 
 def parse_feed(
-    text: str, declared: Roles, progress: Callable[[str], None] = lambda text: None
+    text: str,
+    declared: Roles,
+    progress: Callable[[str], None] = lambda text: None,
+    times: Times | None = None,
 ) -> Feed:
     """Parse a --feed option, and read and check its file before anything is started."""
     left, equals, source = text.partition("=")
@@ -150,11 +154,12 @@ def parse_feed(
     assert collection is not None
     values = Values(role.program.lattices, role.externals.lattices)
     name = STANDARD_INPUT if source == "-" else source
-    reader = RowReader(name, collection.name, collection.columns, values)
+    reader = RowReader(name, collection.name, collection.columns, values, times=times)
     if source == "-":
         return Feed(source, selection, reader, None)
     rows = _File(source, reader)
-    if not os.path.isfile(source) or os.path.getsize(source) <= KEPT:  # a pipe is read only once
+    kept = 0 if source.lower().endswith(".gz") else KEPT
+    if not os.path.isfile(source) or os.path.getsize(source) <= kept:  # a pipe is read only once
         return Feed(source, selection, reader, list(rows))
     for number, _ in enumerate(rows):
         if number % BATCH == 0:

@@ -50,6 +50,8 @@ class QueryResult:
     rows: Sequence[Sequence[Any]]
     more: bool = False
     declared: Sequence[ir.Column] = field(default=(), compare=False)
+    types: Sequence[ir.Type | None] = field(default=(), compare=False)
+    """The type of each column, or None where it is not known."""
 
     @staticmethod
     def of(
@@ -59,7 +61,7 @@ class QueryResult:
         types = [column.nullable or column.type for column in columns]
         if not all(getattr(one, "name", "") in ("int", "str", "bool") for one in types):
             rows = [tuple(map(_cell, row, types, repeat(tagged))) for row in rows]
-        return QueryResult([column.name for column in columns], rows, declared=columns)
+        return QueryResult([column.name for column in columns], rows, declared=columns, types=types)
 
 
 def _cell(value: Any, type_: ir.Type | None = None, tagged: bool = False) -> Any:
@@ -150,7 +152,8 @@ class PreparedQuery:
             )
             taken: set[str] = set()
             cells = [[v if isinstance(v, (list, dict)) else _cell(v) for v in row] for row in rows]
-            return QueryResult([unique(name, taken) for name in names], cells)
+            types = select.types(names)
+            return QueryResult([unique(name, taken) for name in names], cells, types=types)
 
         return ask
 

@@ -159,6 +159,14 @@ class Select:
             found = [[*map(decimals.decoded, row)] for row in found]
         return names, self._in_their_types(found)
 
+    def types(self, names: Sequence[str]) -> list[ir.Type | None]:
+        """Return the type of each column of the answer, where it is known."""
+        columns = self._typing.columns
+        found = [typed for _, typed in columns]
+        if len(columns) != len(names) or (ANY_COLUMNS, None) in columns:
+            found = [dict(reversed(columns)).get(name.lower()) for name in names]
+        return [one.type if one and not one.mixed else None for one in found]
+
     def _in_their_types(self, rows: list[Sequence[Any]]) -> list[Sequence[Any]]:
         """Return an answer whose computed bools and JSON look like those of a column."""
         columns = self._typing.columns

@@ -27,11 +27,12 @@ from bloomish.ir.order import order_key
 from bloomish.ir.service import Written
 from bloomish.ir.text import row_text
 from bloomish.programs.serving.partitions.keys import group_of_key
-from bloomish.readers.text import lines, suffix, unpacked
+from bloomish.readers.text import unpacked
 from bloomish.runtime.client.service.answers import Refused
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.postgresql import dump_batches
-from bloomish.runtime.input.row_text import SUFFIXES, Batch, RowReader
+from bloomish.runtime.input.row_text import Batch, RowReader, format_of
+from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.framing import pack, unpack, unpack_value
 from bloomish.runtime.operate.edits.blame import curing_tables, grouping_columns, suspects
 from bloomish.runtime.operate.edits.editor import SHOWN, Editor, PackedChange, note_of, pieces
@@ -83,13 +84,22 @@ class _Piece(NamedTuple):
         return PackedChange(self.file.table, (), self.file.rows.packed(self.numbers))
 
 
-def _batches(reader: RowReader, path: str, is_dump: bool) -> Iterator[Batch]:
-    form = SUFFIXES.get(suffix(path.lower().removesuffix(".gz")), "")
-    with unpacked(path) as stream:
-        if is_dump:
-            yield from dump_batches(reader, stream, form == "csv")
-        else:
-            yield from reader.batches(lines(stream, path, is_table=form == "csv"), form)
+@dataclass(frozen=True)
+class Reading:
+    """How to read the files of a load."""
+
+    times: Times = field(default_factory=Times)
+    are_dumps: bool = False
+    has_header: bool | None = None
+    """Whether each dump begins with a header.  None: only if it has exactly the column names."""
+
+    def batches(self, reader: RowReader, path: str) -> Iterator[Batch]:
+        """Yield the rows of a file."""
+        if not self.are_dumps:
+            yield from reader.file_batches(path)
+            return
+        with unpacked(path) as stream:
+            yield from dump_batches(reader, stream, format_of(path) == "csv", self.has_header)
 
 
 def _revived(reader: RowReader, row: Row) -> Row:
@@ -105,18 +115,19 @@ def read_files(
     editor: Editor,
     paths: Sequence[tuple[str, str]],
     progress: Progress,
-    are_dumps: bool = False,
+    reading: Reading,
     groups: int = 0,
 ) -> list[File]:
     """Read a file for each table.  Return them in an order in which they can be loaded."""
     service, values = editor.service, editor.source.values()
     files, group_of = list[File](), group_of_key.__wrapped__
     for table, path in [(editor.table(table), path) for table, path in paths]:
-        reader = RowReader(path, table, service.collections[table].columns, values, for_table=True)
+        columns = service.collections[table].columns
+        reader = RowReader(path, table, columns, values, for_table=True, times=reading.times)
         files.append(file := File(table, path, SpilledRows(partial(_revived, reader))))
         key = itemgetter(0 if (size := service.key_size(table)) == 1 else slice(size))
         is_split = bool(groups) and service.is_split(table)
-        for numbers, rows in _batches(reader, path, are_dumps):
+        for numbers, rows in reading.batches(reader, path):
             file.rows.extend(rows)
             file.keys.extend(map(hash, map(key, rows)))
             file.lines.extend(numbers)

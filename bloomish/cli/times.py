@@ -1,0 +1,29 @@
+"""The options that say how to read times."""
+
+from __future__ import annotations
+
+from datetime import tzinfo
+
+import click
+
+from bloomish.runtime.input.times import UNITS, zone_named
+
+
+def _zone(context: click.Context, option: click.Parameter, name: str | None) -> tzinfo | None:
+    try:
+        return None if name is None else zone_named(name)
+    except ValueError as fault:
+        raise click.BadParameter(str(fault)) from None
+
+
+TIME_ZONE = click.option(
+    "--time-zone",
+    metavar="ZONE",
+    callback=_zone,
+    help="The zone of times that name none: UTC, +01:00 or Europe/Berlin.",
+)
+TIME_UNIT = click.option(
+    "--time-unit",
+    type=click.Choice([*UNITS]),
+    help="The unit of times that are numbers. They count from 1970.",
+)

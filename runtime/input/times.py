@@ -1,0 +1,135 @@
+"""Reads times as databases, mail, web servers and spreadsheets write them.
+
+Nothing is guessed.  A time without a zone needs an option, and so does a number.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta, tzinfo
+from decimal import Decimal
+from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+
+from bloomish.ir.scalars import BY_NAME, EPOCH, EXACT
+from bloomish.lattices.values import shortened
+
+UNITS = {"s": 6, "ms": 3, "us": 0, "ns": -3}
+"""The length of each unit, as a power of ten of microseconds."""
+_MONTHS = "jan feb mar apr may jun jul aug sep oct nov dec".split()
+_OF_MAIL = {"EST": -5, "EDT": -4, "CST": -6, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
+"""The hours of the zones that RFC 5322 names.  Outside mail, `CST` may also be China's time."""
+_NUMBER = re.compile(r"-?\d{1,25}(\.\d{1,12})?", re.ASCII)
+_OFFSET = r"(?:UTC|GMT)?([-+])(\d\d?)(?::?([0-5]\d))?"
+
+_CLOCK = r"(?P<clock>\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?)(?:\s?(?P<half>[AP])\.?M\.?)?"
+_ZONE = r"\s*(?P<zone>\S.*?)??"
+_DAY, _MONTH, _YEAR = r"(?P<day>\d\d?)", r"(?P<month>[a-z]{3})", r"(?P<year>\d{4})"
+_WEEKDAY = r"(?:(?:mon|tue|wed|thu|fri|sat|sun),?\s+)?"
+_FORMS = [
+    re.compile(form, re.ASCII | re.IGNORECASE)
+    for form in (
+        rf"{_YEAR}-(?P<month>\d\d)-{_DAY}(?:T|,?\s+){_CLOCK}{_ZONE}",
+        rf"(?P<mail>){_WEEKDAY}{_DAY}\s+{_MONTH}\s+{_YEAR}\s+{_CLOCK}{_ZONE}",
+        rf"\[?{_DAY}/{_MONTH}/{_YEAR}:{_CLOCK}{_ZONE}\]?",  # the logs of web servers
+        rf"{_WEEKDAY}{_MONTH}\s+{_DAY}\s+{_CLOCK}{_ZONE}\s+{_YEAR}",  # the command `date`
+        rf"{_WEEKDAY}{_MONTH}\s+{_DAY},?\s+{_YEAR},?\s+{_CLOCK}{_ZONE}",  # JavaScript
+    )
+]
+
+
+def zone_named(name: str) -> tzinfo:
+    """Return the zone for `UTC`, `+01:00` or `Europe/Berlin`.  Raise ValueError."""
+    if name.upper() in ("Z", "UT", "UTC", "GMT"):
+        return UTC
+    with suppress(ValueError, OSError, ZoneInfoNotFoundError):
+        if found := re.fullmatch(_OFFSET, name, re.ASCII):
+            sign, hours, minutes = found.groups("00")
+            return datetime.strptime(f"{sign}{hours:0>2}{minutes}", "%z").tzinfo or UTC
+        if "/" in name:
+            return ZoneInfo(name)
+    raise ValueError(
+        f"{shortened(name)} is no zone, or may mean several\n"
+        "  help: write an offset such as +01:00, or a name such as Europe/Berlin"
+    )
+
+
+@dataclass(frozen=True)
+class Times:
+    """How to read times: the `zone` of those without one, and the `unit` of numbers."""
+
+    zone: tzinfo | None = None
+    unit: str | None = None
+
+    def read(self, text: str) -> datetime:
+        """Return the moment that a text names, in UTC.  Raise ValueError."""
+        text = text.strip()
+        try:
+            moment = self._counted(text) if _NUMBER.fullmatch(text) else _written(text)
+            if moment.tzinfo is None:
+                moment = self._placed(text, moment)
+            return _certain(text, moment).astimezone(UTC)
+        except OverflowError:
+            fix = "\n  help: check the unit that `--time-unit` names" * bool(self.unit)
+            raise ValueError(f"{shortened(text)}: it is out of range{fix}") from None
+
+    def _counted(self, text: str) -> datetime:
+        if self.unit is None:
+            raise ValueError(
+                f"{shortened(text)} is not a datetime\n  help: if it counts seconds or "
+                "milliseconds since 1970, add `--time-unit s` or `--time-unit ms`"
+            )
+        return EPOCH + timedelta(microseconds=int(EXACT.scaleb(Decimal(text), UNITS[self.unit])))
+
+    def _placed(self, text: str, moment: datetime) -> datetime:
+        if self.zone is None:
+            raise ValueError(
+                f"{shortened(text)}: it has no time zone\n  help: add `Z` or `+02:00` to the time, "
+                "or name the zone with `--time-zone`"
+            )
+        return moment.replace(tzinfo=self.zone)
+
+
+def _certain(text: str, moment: datetime) -> datetime:
+    """Return a time, unless the clocks of its zone skip it or show it twice."""
+    if moment.tzinfo is not UTC and moment.utcoffset() != moment.replace(fold=1).utcoffset():
+        raise ValueError(
+            f"{shortened(text)} is skipped or repeated when the clocks of {moment.tzinfo} change\n"
+            "  help: add the offset to this time, such as +02:00"
+        )
+    return moment
+
+
+def _written(text: str) -> datetime:
+    with suppress(ValueError):
+        return datetime.fromisoformat(text.upper())
+    for found in filter(None, (form.fullmatch(text) for form in _FORMS if len(text) < 100)):
+        zone = _zone_in(found)
+        with suppress(ValueError):
+            return _local(found).replace(tzinfo=zone)
+    example = BY_NAME["datetime"].text(BY_NAME["datetime"].example(1))
+    raise ValueError(f"{text[:100]!r} is not a datetime\n  help: write it like {example}")
+
+
+def _local(found: re.Match[str]) -> datetime:
+    month, (hour, rest) = found["month"], found["clock"].split(":", 1)
+    number = int(month) if month.isdecimal() else _MONTHS.index(month.lower()) + 1
+    if half := found["half"]:
+        if not 1 <= int(hour) <= 12:
+            raise ValueError(hour)
+        hour = str(int(hour) % 12 + 12 * (half in "Pp"))
+    return datetime.fromisoformat(
+        f"{found['year']}-{number:02}-{found['day']:0>2}T{hour:0>2}:{rest}"
+    )
+
+
+def _zone_in(found: re.Match[str]) -> tzinfo | None:
+    """Return the zone of a time.  An offset wins over a name, as in `+0100 (CET)`."""
+    if not (name := found["zone"]):
+        return None
+    if "mail" in found.re.groupindex and name.upper() in _OF_MAIL:
+        return zone_named(str(_OF_MAIL[name.upper()]))
+    if offset := re.fullmatch(rf"({_OFFSET}|Z)(\s*[(\[].*|\s+[A-Z]+)", name, re.ASCII):
+        return zone_named(offset[1])
+    return zone_named(name)
