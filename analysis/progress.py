@@ -19,8 +19,13 @@ def shown_by(show: Callable[[str], None]) -> Iterator[None]:
         _SHOW.reset(before)
 
 
+def show_progress(text: str) -> None:
+    """Report how far the work is."""
+    _SHOW.get()(text)
+
+
 def counted(doing: str, names: Sequence[str]) -> Iterator[str]:
     """Yield each name, and report as progress that work on it begins."""
     for number, name in enumerate(names, 1):
-        _SHOW.get()(f"{doing} {name} ({number:,} of {len(names):,})")
+        show_progress(f"{doing} {name} ({number:,} of {len(names):,})")
         yield name

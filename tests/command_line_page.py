@@ -29,6 +29,10 @@ or it is a `.ded`, `.sql` or `.dl` file. Without a Name, it means the Cluster of
 only Program. `bloomish --version` says which evaluator runs programs, and
 `bloomish COMMAND --help` has further examples.
 
+A long command shows its progress on standard error, and says if it runs on the slow reference
+evaluator. A file or a pipe gets one line every ten seconds. `BLOOMISH_PROGRESS_SECONDS` changes
+that time, and `inf` turns these lines off.
+
 Every command ends with one of these statuses:
 
 | status | meaning |

@@ -34,6 +34,8 @@ with suppress(ImportError):
 # compile the whole product again, which takes longer than most tests.
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
+# What a command prints must not depend on the speed of the machine.
+os.environ["BLOOMISH_PROGRESS_SECONDS"] = "inf"
 # Pages run pytest in folders of their own, where pyproject.toml does not turn this plugin off.
 os.environ["PYTEST_ADDOPTS"] = f"{os.environ.get('PYTEST_ADDOPTS', '')} -p no:schemathesis"
 

@@ -36,6 +36,8 @@ SECONDS = 180
 WHEEL = os.environ.get("BLOOMISH_PYTHON")
 """A Python that has only a wheel, if `make release` runs the pages."""
 PYTHON = Path(WHEEL or sys.executable).absolute()
+IMPORTED = "" if WHEEL else str(ROOT)
+"""The PYTHONPATH of the commands."""
 
 
 @dataclass(frozen=True)
@@ -104,8 +106,7 @@ def in_class(block: Block) -> str:
 
 def execute(block: Block, command: list[str] | str, folder: Path, status: int = 0) -> str:
     path = f"{PYTHON.parent}{os.pathsep}{os.environ['PATH']}"
-    clone = "" if WHEEL else str(ROOT)
-    env = {**os.environ, "PATH": path, "PYTHONPATH": clone, "COLUMNS": "100", "NO_COLOR": "1"}
+    env = {**os.environ, "PATH": path, "PYTHONPATH": IMPORTED, "COLUMNS": "100", "NO_COLOR": "1"}
     done = subprocess.run(
         command,
         cwd=folder,

@@ -9,11 +9,10 @@ import click
 from bloomish.analysis import checking
 from bloomish.analysis.checking import Checkable
 from bloomish.analysis.logic.solver import solver_version
-from bloomish.analysis.progress import shown_by
 from bloomish.analysis.remembered import remembered_data
 from bloomish.analysis.report import json, sarif, text
 from bloomish.cli.options import TARGET, Number, coordinated
-from bloomish.cli.progress import ProgressLine
+from bloomish.cli.progress import showing_progress
 from bloomish.ir.errors import BloomishError, where
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.checking import check as checked
@@ -177,7 +176,7 @@ def check(
 def _print_report(
     program: Checkable, replicas: int, explain: bool, form: str, explore: bool
 ) -> int:
-    with ProgressLine() as line, shown_by(line):
+    with showing_progress():
         printed, status = report_on(program, replicas, explain, form, explore)
     click.echo(printed, nl=False)
     return status

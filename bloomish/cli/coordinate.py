@@ -18,6 +18,7 @@ from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.report.plan import as_data, render
 from bloomish.cli.options import FORMAT, MECHANISM, SHARDS, TARGET, Number
 from bloomish.cli.printing import print_json, write_file
+from bloomish.cli.progress import showing_progress
 from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
@@ -90,8 +91,9 @@ def coordinate(
             f"{target} has no service, and only a service has a plan to save\n"
             "  help: to keep the coordination of a program, write it to a file with -o"
         )
-    coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
-    coordinated = _without_refuted(coordinated, loaded)
+    with showing_progress():
+        coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
+        coordinated = _without_refuted(coordinated, loaded)
     only_plan = plan or form == "json"
     if only_plan or output is not None or coordinated.after.status:  # the plan is printed
         original = target_of(loaded.spec, deployed_of(loaded, replicas))

@@ -21,6 +21,7 @@ from bloomish.cli.options import (
     rows,
 )
 from bloomish.cli.printing import print_json, print_lines, worst_status
+from bloomish.cli.progress import showing_progress
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.runtime.simulation.coverage import Coverage
 from bloomish.runtime.simulation.coverage_report import busy_lines, coverage_data, coverage_lines
@@ -177,9 +178,10 @@ def explore(
     limits = ExplorationLimits(
         states, duplicates, crashes, losses, idle, not unreduced, step, trusted=trusted
     )
-    summary, tried = summary_of_schedules(
-        cluster, inserts, limits, seed or 0, evaluator, trust_verdicts
-    )
+    with showing_progress(evaluator):
+        summary, tried = summary_of_schedules(
+            cluster, inserts, limits, seed or 0, evaluator, trust_verdicts
+        )
     report = {"target": str(target), **summary}
     if form == "json":
         print_json(report)

@@ -66,11 +66,23 @@ TARGET = click.argument("target", metavar="TARGET")
 CLUSTER_FILE = click.option(
     "--cluster", "cluster_file", required=True, metavar="FILE", help="The cluster file."
 )
+
+
+def _note_slow_evaluator(context: click.Context, _: click.Parameter, which: str) -> str:
+    """Say so if a command falls back on the slow evaluator.  A node says that in its log."""
+    from bloomish.runtime.evaluate.evaluators import why_slow
+
+    if context.command.name != "node" and (why := why_slow(which)):
+        click.echo(f"NOTE: {why} (--evaluator reference hides this note)", err=True)
+    return which
+
+
 EVALUATOR = click.option(
     "--evaluator",
     type=click.Choice(["auto", "engine", "reference"]),
     default="auto",
     show_default=True,
+    callback=_note_slow_evaluator,
     help="Evaluator that runs the rules; `auto` takes the engine if it is built.",
 )
 FORMAT = click.option(

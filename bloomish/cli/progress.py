@@ -1,35 +1,66 @@
-"""One line on a terminal that says how far a long search is."""
+"""Says on standard error how far a long command is, and whether it runs on the slow evaluator."""
 
 from __future__ import annotations
 
+import os
 import sys
 import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from types import TracebackType
 
+from bloomish.analysis.progress import shown_by
 from bloomish.cli.terminal import unfiltered
 from bloomish.ir.visible import visible
+from bloomish.runtime.evaluate.evaluators import chosen
 
 _SECONDS = 0.2
-"""The least time between two texts."""
+"""The least time between two texts on a terminal."""
+_FILE_SECONDS = 10.0
+"""The same for a file or a pipe, where each text stays as a line."""
+VARIABLE = "BLOOMISH_PROGRESS_SECONDS"
+"""The environment variable that replaces `_FILE_SECONDS`."""
 _CLEAR = "\r\x1b[K"
 
 
-class ProgressLine:
-    """Shows the latest text on standard error, and removes it in the end.
+def _file_seconds() -> float:
+    try:
+        return float(os.environ.get(VARIABLE, _FILE_SECONDS))
+    except ValueError:
+        return _FILE_SECONDS
 
-    If standard error is no terminal, nothing is shown.
+
+class ProgressLine:
+    """Shows the latest text on a terminal, and removes it in the end.
+
+    A file or a pipe gets a line from time to time, so a short command writes nothing there.
+    `evaluator` is the one that the work was asked to run on, if the work runs rules.
     """
 
-    def __init__(self) -> None:
-        self._shows = sys.stderr.isatty()
-        self._next = time.monotonic() + _SECONDS
+    def __init__(self, evaluator: str | None = None) -> None:
+        self._is_terminal = sys.stderr.isatty()
+        self._seconds = _SECONDS if self._is_terminal else _file_seconds()
+        self._next = time.monotonic() + self._seconds
+        self._evaluator = evaluator
 
     def __call__(self, text: str) -> None:
         """Show a text in place of the one before."""
-        if self._shows and time.monotonic() >= self._next:
-            self._next = time.monotonic() + _SECONDS
-            unfiltered(sys.stderr).write(f"{_CLEAR}{visible(text)}")
-            sys.stderr.flush()
+        if time.monotonic() < self._next:
+            return
+        self._next = time.monotonic() + self._seconds
+        if self._evaluator is not None and chosen(self._evaluator) == "reference":
+            text += ", on the slow reference evaluator"
+        line = f"{_CLEAR}{visible(text)}" if self._is_terminal else f"{visible(text)}\n"
+        unfiltered(sys.stderr).write(line)
+        sys.stderr.flush()
+
+    async def follow(self, text: Callable[[], str]) -> None:
+        """Show the current `text` again and again, until this is cancelled."""
+        import asyncio  # takes long to import, and `check` does not need it
+
+        while True:
+            self(text())
+            await asyncio.sleep(_SECONDS)
 
     def __enter__(self) -> ProgressLine:
         return self
@@ -40,6 +71,13 @@ class ProgressLine:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        if self._shows:
+        if self._is_terminal:
             unfiltered(sys.stderr).write(_CLEAR)
             sys.stderr.flush()
+
+
+@contextmanager
+def showing_progress(evaluator: str | None = "auto") -> Iterator[None]:
+    """Show what analyses and searches within the `with` block report as their progress."""
+    with ProgressLine(evaluator) as line, shown_by(line):
+        yield

@@ -27,7 +27,6 @@ from bloomish.cli.web import API, api_options, web_server
 from bloomish.deprecated.running import directory_option
 from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
-from bloomish.runtime.evaluate.evaluators import chosen
 from bloomish.runtime.input.end_of_input import EndOfInput
 from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
@@ -226,11 +225,6 @@ def run(
     of_api = api_cert, api_cert_key, api_authorize, api_caller, web_authorize
     web = _web_server(api, *of_api, origins=origins, error_details=api_error_details)
     output = Output(declared, form)
-    if evaluator == "auto" and chosen() == "reference":
-        output.message(
-            "NOTE: the engine is not built, so the slow reference evaluator runs this "
-            "(--evaluator reference hides this note)"
-        )
     cluster = launch(
         declared,
         evaluator=evaluator,
@@ -245,7 +239,7 @@ def run(
         launcher=launcher,
     )
     session = _Session(declared, parsed, marks, watched, seconds, until_quiet, output, web)
-    session.keeps_data = data is not None
+    session.keeps_data, session.evaluator = data is not None, evaluator
     return asyncio.run(session.run(cluster))
 
 
@@ -317,6 +311,7 @@ class _Session:
     output: Output
     web: WebServer | None = None
     keeps_data: bool = False
+    evaluator: str = "auto"
     fed: int = 0
     late_before: Mapping[str, Any] = field(default_factory=dict)
     """The statuses at the start.  They count the late rows of earlier runs with the same data."""
@@ -484,8 +479,15 @@ class _Session:
             ends.append(asyncio.ensure_future(asyncio.sleep(self.seconds)))
         if self.until_quiet:
             ends.append(asyncio.ensure_future(_quiet(cluster, feeding)))
+            if not sys.stderr.isatty():  # a terminal has the live counters
+                line = ProgressLine(self.evaluator)
+                ends.append(asyncio.ensure_future(line.follow(lambda: self._progress(feeding))))
         await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
         await _finish(ends)
+
+    def _progress(self, feeding: asyncio.Future[None]) -> str:
+        doing = "waiting until the cluster is at rest" if feeding.done() else "feeding"
+        return f"{doing}; rows fed: {self.fed:,}"
 
     async def _check_eventually(self, cluster: RunningCluster, nodes: Container[str]) -> None:
         """Report every `eventually` that is empty at a node that still runs."""

@@ -7,7 +7,6 @@ from typing import TypeVar
 
 import click
 
-from bloomish.analysis.progress import shown_by
 from bloomish.analysis.report import service as reports
 from bloomish.analysis.report.json import as_data as json_data
 from bloomish.analysis.report.sarif import as_data as sarif_data
@@ -16,7 +15,7 @@ from bloomish.analysis.services.explanation import Explained
 from bloomish.analysis.services.lock_file import save
 from bloomish.analysis.services.plan import proved_plan
 from bloomish.cli.printing import print_json
-from bloomish.cli.progress import ProgressLine
+from bloomish.cli.progress import showing_progress
 from bloomish.runtime.simulation.explain.targets import Parts
 from bloomish.runtime.simulation.explore.checking import check
 
@@ -69,7 +68,7 @@ def _print_services(parts: Parts, thorough: bool, quietly: bool) -> list[Explain
 
 
 def _with_progress(work: Callable[..., T], *arguments: object) -> T:
-    with ProgressLine() as line, shown_by(line):
+    with showing_progress():
         return work(*arguments)
 
 

@@ -24,6 +24,7 @@ from bloomish.cli.options import (
     rows,
 )
 from bloomish.cli.printing import print_json, print_lines, write_trace
+from bloomish.cli.progress import showing_progress
 from bloomish.deprecated import json_keys
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.runtime.simulation.coordinated.load import load_judged
@@ -148,7 +149,8 @@ def sim(
     if stories:
         settings = with_story(settings, next(iter(stories.values())))
     wanted = None if schedule is None else parse_schedule(schedule, cluster.nodes)
-    summary = run_seeds(settings, range(seeds) if seed is None else (seed,), wanted)
+    with showing_progress(evaluator):
+        summary = run_seeds(settings, range(seeds) if seed is None else (seed,), wanted)
     report, tried, last = summary.report, summary.tried, summary.last
     if last.violations:
         report["replay"] = replay(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import shlex
+import time
 from collections.abc import Callable, Coroutine, Iterator, Sequence
 from pathlib import Path
 from typing import Any
@@ -14,6 +15,7 @@ import click
 from bloomish.analysis.load import load_target
 from bloomish.cli.options import EVALUATOR, FORMAT, TARGET, Number, Seconds, coordinated, replay
 from bloomish.cli.printing import print_lines, worst_status
+from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.simulation.linearizability.report import as_data, report_lines, summary_line
 from bloomish.runtime.simulation.torture import process_faults
@@ -164,7 +166,7 @@ def torture(
     for one in range(seed, seed + runs):
         if form == "text":
             click.echo(f"seed {one}: {format_schedule(planned(settings, one)) or 'no faults'}")
-        outcome = asyncio.run(run(settings, one))
+        outcome = asyncio.run(_followed(run(settings, one), one, evaluator))
         again = again_with(one, format_schedule(outcome.schedule))
         if form == "json":
             click.echo(json.dumps(_data(outcome, again), ensure_ascii=False))
@@ -172,6 +174,21 @@ def torture(
             print_lines(_lines(outcome, again), "  ")
         statuses.add(outcome.status)
     return worst_status(statuses)
+
+
+async def _followed(
+    running: Coroutine[Any, Any, TortureResult], seed: int, evaluator: str
+) -> TortureResult:
+    """Return the result of a run, and show meanwhile for how long it has been running."""
+    began = time.monotonic()
+    with ProgressLine(evaluator) as line:
+        showing = asyncio.create_task(
+            line.follow(lambda: f"seed {seed} has run for {time.monotonic() - began:.0f} s")
+        )
+        try:
+            return await running
+        finally:
+            showing.cancel()
 
 
 def again_with(seed: int, schedule: str) -> str:

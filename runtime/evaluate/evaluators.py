@@ -69,6 +69,17 @@ def chosen(which: Which | str = "auto") -> Literal["engine", "reference"]:
     raise BloomishError(f"unknown evaluator {wanted!r}\n  help: choose engine, reference or auto")
 
 
+def why_slow(which: Which | str) -> str:
+    """Return why a caller that asks for "auto" gets the reference evaluator, or ""."""
+    if which != "auto":
+        return ""
+    if os.environ.get(VARIABLE) == "reference":
+        return f"{VARIABLE} is set, so the slow reference evaluator runs this"
+    if find_spec(ENGINE) is None:
+        return "the engine is not built, so the slow reference evaluator runs this"
+    return ""
+
+
 def _fits_the_engine(program: Program) -> bool:
     """Return whether all rows have columns.  Dedalus allows `p()`, which the engine cannot hold."""
     return all(collection.columns for collection in program.collections)

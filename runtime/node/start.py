@@ -37,7 +37,7 @@ from bloomish.programs.log.interface import (
     SUGGESTED,
 )
 from bloomish.runtime.evaluate.evaluator import Evaluator
-from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.evaluate.evaluators import make_evaluator, why_slow
 from bloomish.runtime.evaluate.garbage import collect_regularly
 from bloomish.runtime.evaluate.plan.shared import SharedPlans
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -522,6 +522,8 @@ async def _run(
     if beginning.done():
         beginning.result()  # raises what went wrong
         begun()
+        if why := why_slow(options.evaluator):
+            node.log.info("%s", why)
         node.log.info("ready on %s:%s", *listener.getsockname()[:2])
     else:
         beginning.cancel()

@@ -138,7 +138,6 @@ def _carts(actions: int | None, evaluator: str, form: str) -> int:
     progress = Console(file=unfiltered(sys.stderr))
     name = chosen(evaluator)
     if name == "reference":
-        progress.print("[yellow]The slow reference evaluator runs this demo.[/yellow]")
         actions = actions or ACTIONS_OF_REFERENCE
     terminal = Console(
         file=unfiltered(sys.stdout), highlight=False, soft_wrap=True, quiet=form != "text"

@@ -105,6 +105,8 @@ class Administration:
             "received": transport.received(),
             "unacknowledged": list(core.delivery.unacknowledged()),
             "pending": self._loop.tick_wanted or self._clients.unanswered_inserts > 0,
+            "settled": self._loop.settled,
+            "unanswered_inserts": self._clients.unanswered_inserts,
             "idle_seconds": self._loop.idle_seconds,
             "rejected_rows": len(core.rejected_rows.rows),
             **({"rejected_log_rows": of_logs} if of_logs else {}),

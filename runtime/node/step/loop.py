@@ -95,6 +95,8 @@ class Loop:
     ) -> None:
         self.clock = TrustedClock()
         self.tick_wanted = False
+        self.settled = 0
+        """How often the node has ticked until its rules wanted no further tick."""
         self.is_lent = False
         """Whether the native loop takes the ticks.  That loop calls `tick_soon` for a tick that it
         cannot take."""
@@ -124,7 +126,12 @@ class Loop:
 
     @property
     def idle_seconds(self) -> float:
-        """For how many seconds the node has sent nothing but heartbeats."""
+        """For how many seconds the node has had no news.
+
+        News are a row of a client, a change of a durable table, an output, a rejected row, and a
+        message other than a heartbeat.  Ticks that follow each other are no news: where a series of
+        them ends depends on the evaluator, on the trace and on the speed of the machine.
+        """
         return time.monotonic() - self._last_progress
 
     # -- rows arrive from peers
@@ -298,7 +305,9 @@ class Loop:
             observer.after_answers(done.shown)
         if ready.again or core.delivery.waiting:
             self.wake()
-        is_news = done.again or done.shown or ready.changes or rejected
+        else:
+            self.settled += 1
+        is_news = done.shown or ready.changes or rejected
         if is_news or (frames and self._says_news(frames, ended)):
             self._last_progress = ended
 

@@ -227,6 +227,8 @@ class NativeLoop:
             node.loop.step(*run.unfinished)
         if run.wants_tick:
             node.loop.wake()
+        elif run.ticks and run.unfinished is None:
+            node.loop.settled += 1
         if node.stopped is None:
             self._lender.pass_on(run.used)
             if node.core.delivery.sends:

@@ -44,6 +44,7 @@ from bloomish.runtime.operate.cluster.launcher import (
     Place,
     StartFailed,
 )
+from bloomish.runtime.operate.cluster.rest import Rest
 from bloomish.runtime.operate.replacing import TRACE, begins_with, require_replaceable
 from bloomish.runtime.trace.tables import columns, inputs, replicas
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
@@ -446,17 +447,17 @@ class RunningCluster:
         """Wait until the cluster is at rest, and return the statuses of its nodes.
 
         At rest, every row sent to a running node has been processed and no insert waits. For
-        `window` seconds no tick has sent, changed or output anything; repeated sends of the same
-        rows do not count.
+        `window` seconds no tick has sent, stored or output anything; heartbeats and repeated sends
+        of the same rows do not count.
         """
-        loop = asyncio.get_running_loop()
+        loop, rest = asyncio.get_running_loop(), Rest(window)
         while True:
             before = loop.time()
             statuses = await self.status()
             if (
                 all(member.state != "starting" for member in self.members.values())
                 and len(statuses) == len(self.running)
-                and _is_quiet(statuses, window + loop.time() - before)
+                and rest.is_reached(statuses, before, loop.time())
             ):
                 return statuses
             await asyncio.sleep(poll)
@@ -532,21 +533,6 @@ def _run_newest(statuses: Mapping[str, Mapping[str, Any]]) -> bool:
         for name, status in statuses.items()
         for log in status["logs"]
     )
-
-
-def _is_quiet(statuses: Mapping[str, Mapping[str, Any]], window: float) -> bool:
-    for name, status in statuses.items():
-        if status["pending"] or status["idle_seconds"] < window:
-            return False
-        if any(peer in statuses for peer in status["unacknowledged"]):
-            return False
-        for peer, number in status["outstanding"].items():
-            if not number or peer not in statuses:
-                continue
-            incarnation, position = statuses[peer]["received"].get(name, (0, 0))
-            if incarnation != status["incarnation"] or position < number:
-                return False
-    return True
 
 
 def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:

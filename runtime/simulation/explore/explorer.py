@@ -27,6 +27,7 @@ from itertools import combinations
 from typing import cast
 
 from bloomish import ir
+from bloomish.analysis.progress import show_progress
 from bloomish.ir.order import order_key
 from bloomish.runtime.input.end_of_input import end_inputs
 from bloomish.runtime.simulation.claims.observing import Crashed, Ticked
@@ -152,8 +153,11 @@ class Explorer:
 
     def run(self) -> StateSpace:
         self._start()
-        space = self.space
+        space, shown = self.space, 0
         while self._queue or self._undo_wrong_reductions():
+            if len(space.states) >= shown + 500:
+                shown = len(space.states)
+                show_progress(f"explored {shown:,} of at most {self.limits.states:,} states")
             if len(space.states) > self.limits.states:
                 space.bounded.add(f"{self.limits.states:,} states")
                 self._sample_ends()

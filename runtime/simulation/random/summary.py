@@ -7,6 +7,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from bloomish.analysis.progress import show_progress
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import row_text
 from bloomish.runtime.inspect.why.steps import lines
@@ -52,7 +53,9 @@ def run_seeds(
     """Run the seeds until one fails.  With a schedule, exactly these faults happen."""
     started = time.perf_counter()
     outcomes: list[SimulationResult] = []
-    for seed in seeds:
+    seeds = [*seeds]
+    for number, seed in enumerate(seeds, 1):
+        show_progress(f"run {number:,} of {len(seeds):,}")
         outcomes.append(run_seed(settings, seed, schedule))
         if outcomes[-1].violations:
             break
@@ -72,6 +75,7 @@ def _shrunk(
     first = failed.violations[0].property
 
     def fails(candidate: Sequence[Any]) -> bool:
+        show_progress(f"looking for the fewest faults that break seed {failed.seed}")
         outcome = run_seed(settings, failed.seed, tuple(candidate))
         return any(one.property == first for one in outcome.violations)
 

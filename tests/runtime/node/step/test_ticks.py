@@ -91,7 +91,7 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
     )  # fmt: skip
     status = node.administration.status()
     assert status.pop("memory_bytes") > 0 and status.pop("idle_seconds") >= 0
-    assert status.pop("clock")["agreed"] is None
+    assert status.pop("clock")["agreed"] is None and status.pop("settled") > 0
     assert status == {
         "address": "x-0", "program": "Standing", "evaluator": node.evaluator.name,
         "incarnation": 1, "tick": 6, "counters": counted.as_dict(),
@@ -103,7 +103,7 @@ async def test_no_receiver_keeps_rows_from_the_others_and_all_is_counted() -> No
         "erasure_bytes": 0, "memory_refusal": "", "memory_usage": None,
         "undecided_seconds": 0.0, "certificate_days": None, "service": None,
         "checksums": {}, "checksum_seconds": 0.0, "differences": {}, "outvoted": False,
-        "repairs": [], "backup": None,
+        "repairs": [], "backup": None, "guards": None, "unanswered_inserts": 0,
     }  # fmt: skip
     node.loop.wake()
     assert node.administration.status()["pending"]
@@ -280,9 +280,9 @@ async def test_a_node_that_counts_or_sends_is_not_idle(monkeypatch: pytest.Monke
     assert (node.stopped, node.administration.status()["idle_seconds"]) == (None, 0)
     await node.close()
     node = started(Tireless)
-    clock.monotonic = lambda: 100
     await ticks()
-    assert node.administration.status()["idle_seconds"] == 0
+    status = node.administration.status()
+    assert status["pending"] and not status["settled"]
     await node.close()
 
 
