@@ -42,6 +42,11 @@ impl Delivery {
         all.filter_map(|(name, one)| Some((name.as_str(), *one.numbers.front()?))).collect()
     }
 
+    fn last_numbers(&self) -> BTreeMap<&str, i64> {
+        let all = self.0.outgoing.iter();
+        all.filter_map(|(name, one)| Some((name.as_str(), *one.numbers.back()?))).collect()
+    }
+
     fn acknowledgements(&mut self) -> Addressed {
         self.0.acknowledgements()
     }
