@@ -48,9 +48,9 @@ def members(
 
     The command refuses to add a node that the members cannot reach. It also refuses to remove a
     node if no majority would be alive without that node. `add` and `replace` first let the node
-    catch up, while calls go on. The time of --patience starts again whenever the node's snapshot
-    makes progress. Both return when the node has its vote. To be removed, a replica of a service
-    must be running, because it first brings its free calls into the log.
+    catch up, while calls go on. The time of --patience starts again while the node takes, checks
+    or loads a snapshot. Both return when the node has its vote. To be removed, a replica of a
+    service must be running, because it first brings its free calls into the log.
 
     A node without a log cannot get the rows of a lost disk back. `replace --empty` accepts that
     loss, so that the node and its peers exchange rows again.
@@ -92,10 +92,11 @@ def _not_done(patience: float) -> int:
 
 async def _run(file: ClusterFile, action: str, name: str, patience: float, force: bool) -> int:
     def renew(limit: asyncio.Timeout) -> None:
-        limit.reschedule(asyncio.get_running_loop().time() + patience)
+        if not limit.expired():
+            limit.reschedule(asyncio.get_running_loop().time() + patience)
 
     async with AsyncExitStack() as stack:
-        logs = await find_logs(file, stack, name, partial(click.echo, err=True))
+        logs = await find_logs(file, stack, name, partial(click.echo, err=True), patience)
         if not logs:
             empty = f". If {name} has no log and has lost its disk, add `--empty`"
             raise BloomishError(

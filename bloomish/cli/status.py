@@ -13,7 +13,7 @@ from rich.console import Console
 from rich.filesize import decimal
 from rich.table import Table
 
-from bloomish.cli.options import CLUSTER_FILE, FORMAT
+from bloomish.cli.options import CLUSTER_FILE, FORMAT, Seconds
 from bloomish.cli.terminal import unfiltered
 from bloomish.cli.web import CONSOLE, until_signalled, web_server
 from bloomish.ir.errors import counted
@@ -23,6 +23,7 @@ from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.node.status.clocks import duration
 from bloomish.runtime.node.status.health import Statuses, health, newest_backup
 from bloomish.runtime.operate.cluster.statuses import (
+    PATIENCE,
     escrow_rights,
     led_services,
     state_of,
@@ -36,6 +37,11 @@ COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "di
 @click.command()
 @CLUSTER_FILE
 @FORMAT
+@click.option(
+    "--patience",
+    type=Seconds(0.001),
+    help=f"Wait this many seconds for each node, also while it starts; by default {PATIENCE:g}.",
+)
 @click.option(
     "--web",
     is_flag=False,
@@ -55,6 +61,7 @@ COLUMNS = ("node", "state", "slot", "behind", "rejected", "queued", "store", "di
 def status(
     cluster_file: str,
     form: str,
+    patience: float | None,
     web: str | None,
     web_writes: bool,
     web_cert: str | None,
@@ -86,7 +93,7 @@ def status(
         raise click.UsageError(
             "--web-writes, --web-cert, --web-cert-key and --web-authorize need --web."
         )
-    statuses = asyncio.run(statuses_of(file))
+    statuses = asyncio.run(statuses_of(file, patience=patience))
     found = health(statuses)
     problems = found.problems
     if form == "json":

@@ -23,13 +23,21 @@ from bloomish.runtime.client.client import LEAVE, NodeUnavailable, RemoteNode, R
 from bloomish.runtime.client.copies import UnknownRequest, request
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.network.directory import HostPort, role_name
+from bloomish.runtime.network.reachability import accepts
 from bloomish.runtime.node.replica.learners import INVITE
 from bloomish.runtime.node.status.health import foreign_disk_cure, snapshot_text, stale_disk_cure
 from bloomish.runtime.operate.cluster.statuses import as_operator
+from bloomish.runtime.operate.cluster.time_limits import OWN_DELAY, time_for_answer
 
 POLL = 0.1
 """Seconds between two polls of the members."""
+
+GLANCE = 3.0
+"""Seconds that a member may take to answer, if another one answers."""
+
+LOADING = 3600.0
+"""For at most this many seconds, a silent node counts as loading the snapshot that it has got."""
 
 START = 5.0
 """Seconds that a node may take to start, before the operator is asked whether it is running."""
@@ -88,19 +96,48 @@ class RunningLog:
 
 
 async def find_logs(
-    file: ClusterFile, stack: AsyncExitStack, leave_out: str, say: Callable[[str], None]
+    file: ClusterFile,
+    stack: AsyncExitStack,
+    leave_out: str,
+    say: Callable[[str], None],
+    patience: float,
 ) -> list[RunningLog]:
-    """Return each log once, with a member that answers and is not the node to change."""
+    """Return each log once, with a member that answers and is not the node to change.
+
+    If no member answers at once, the silent nodes get `patience` seconds.
+    """
+    nodes: dict[str, RemoteNode] = {}
+
+    async def ask(name: str) -> None:
+        with suppress(RequestFailed, TimeoutError):  # try another member instead
+            async with time_for_answer(seconds := max(patience, GLANCE)):
+                longest = seconds + 2 * OWN_DELAY
+                opening = as_operator(name, cluster=file.path, timeout=longest, wait=False)
+                nodes[name] = await stack.enter_async_context(opening)
+
+    asking = {asyncio.create_task(ask(name)) for name in file.nodes if name != leave_out}
+    try:
+        with suppress(TimeoutError):
+            async with time_for_answer(GLANCE):
+                await asyncio.shield(asyncio.gather(*asking, return_exceptions=True))
+        while True:
+            silent = {task for task in asking if not task.done()}
+            for task in asking - silent:
+                task.result()
+            if (logs := await _logs_at(file, nodes, leave_out, say)) or not silent:
+                return logs
+            say("waiting for a replica to answer")
+            await asyncio.wait(silent, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in asking:
+            task.cancel()
+
+
+async def _logs_at(
+    file: ClusterFile, nodes: Mapping[str, RemoteNode], leave_out: str, say: Callable[[str], None]
+) -> list[RunningLog]:
     found: dict[tuple[str, str, str], RunningLog] = {}
-    for name in file.nodes:
-        if name == leave_out:
-            continue
-        try:
-            node = await stack.enter_async_context(
-                as_operator(name, cluster=file.path, timeout=3.0, wait=False)
-            )
-        except RequestFailed:
-            continue  # try another member instead
+    for name, node in [(name, nodes[name]) for name in file.nodes if name in nodes]:
         group = role_name(name) if f"{SERVING}.groups" in node.collections else ""
         if group and leave_out and group != role_name(leave_out):
             continue
@@ -176,7 +213,7 @@ async def _drain(file: ClusterFile, log: RunningLog, name: str) -> None:
 async def add_member(
     file: ClusterFile, log: RunningLog, name: str, replaces: bool, advances: Callable[[], None]
 ) -> None:
-    """Give a node its vote.  `advances` is called whenever its snapshot makes progress."""
+    """Give a node its vote.  `advances` is called while it takes, checks or loads a snapshot."""
     async with AsyncExitStack() as stack:
         node = await _connected(file, name, log.say)
         stack.push_async_callback(node.close)
@@ -190,7 +227,10 @@ async def add_member(
             )
         if before.get(name) != disk:
             await _check_newcomer(file, log, name, before.keys() - {name})
-            await _catch_up(log, node, name, [] if name in before else [*before], advances)
+            progress = _Progress(file.nodes[name], advances)
+            stack.callback(asyncio.create_task(progress.watch()).cancel)
+            await _catch_up(log, node, name, [] if name in before else [*before], progress)
+            progress.note(None)
             await log.change(ADD, (name, disk), lambda now: now.get(name) == disk)
 
         async def waits_for() -> str:
@@ -207,8 +247,40 @@ async def add_member(
             )
 
 
+@dataclass
+class _Progress:
+    """Calls `advances` while a node gets a snapshot, checks it, or loads it."""
+
+    address: HostPort
+    advances: Callable[[], None]
+    furthest: int = 0
+    last_word: float | None = None
+    """When the node has last reported a snapshot.  None if it has answered without one since."""
+
+    def note(self, snapshot: Mapping[str, Any] | None) -> None:
+        """Take the snapshot that the node's status reports."""
+        self.last_word = time.monotonic() if snapshot else None
+        done, total = (snapshot["done"], snapshot["total"]) if snapshot else (0, 0)
+        if done > self.furthest or 0 < done == total:
+            self.furthest = done
+            self.advances()
+
+    async def watch(self) -> None:
+        """Report progress while the node is silent after a snapshot, and its port is open."""
+        is_open, probed = False, -START
+        while True:
+            await asyncio.sleep(POLL)
+            silence = time.monotonic() - self.last_word if self.last_word else 0.0
+            if 3 * POLL < silence < LOADING:
+                # Probe rarely, because each probe waits in the node's backlog.
+                if time.monotonic() > probed + START:
+                    is_open, probed = await accepts(*self.address, START), time.monotonic()
+                if is_open:
+                    self.advances()
+
+
 async def _catch_up(
-    log: RunningLog, node: RemoteNode, name: str, teachers: list[str], advances: Callable[[], None]
+    log: RunningLog, node: RemoteNode, name: str, teachers: list[str], progress: _Progress
 ) -> None:
     """Wait until a node has caught up with the log, before it counts towards the majority.
 
@@ -216,10 +288,10 @@ async def _catch_up(
     node of an earlier release cannot follow without being a member, and neither can one with
     another version of the program.
     """
-    goal, since, furthest = (await log.state())["slot"], time.monotonic(), 0
+    goal, since = (await log.state())["slot"], time.monotonic()
 
     async def waits_for() -> str:
-        nonlocal goal, since, furthest
+        nonlocal goal, since
         theirs = await log.state()
         try:
             can_learn = await request(node, "learning", log.path + INVITE, [*zip(teachers)])
@@ -231,10 +303,8 @@ async def _catch_up(
         own = next(one for one in status["logs"] if one["path"] == theirs["path"])
         if not can_learn or own["version"] != theirs["version"]:
             return ""
-        if snapshot := status["snapshot"]:
-            if snapshot["done"] > furthest:
-                furthest = snapshot["done"]
-                advances()
+        progress.note(snapshot := status["snapshot"])
+        if snapshot:
             return f"{name}, which {snapshot_text(snapshot)}"
         if own["slot"] >= goal:
             if own["slot"] >= theirs["slot"] or time.monotonic() - since < CLOSE:

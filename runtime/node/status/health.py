@@ -106,6 +106,7 @@ class Health:
 
 def health(statuses: Statuses) -> Health:
     """Return what is wrong with a cluster."""
+    statuses = believed(statuses)
     up = {name: one for name, one in statuses.items() if not isinstance(one, str)}
     of_logs, spare = _of_logs(statuses)
     found = [
@@ -128,6 +129,32 @@ def health(statuses: Statuses) -> Health:
     found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in wrong_clocks(up))
     found += (Finding(text, cure, "", not harms) for harms, text, cure in times_ahead(up))
     return Health(found)
+
+
+def believed(statuses: Statuses) -> dict[str, dict[str, Any] | str]:
+    """Return the statuses without the claims of replicas that are cut off.
+
+    A deposed leader believes that it leads until it hears of its successor.  So only a replica with
+    a quorum counts as the leader, and of several such replicas the furthest one.  A replica without
+    a quorum cannot know how far it is behind.
+    """
+    logs = logs_in(statuses)
+
+    def corrected(name: str, log: Status) -> Status:
+        states = logs[role_name(name), log["path"]]
+        claims = (other for other, one in states.items() if one["leads"] and one["quorum"])
+        leader = max(claims, key=lambda other: states[other]["slot"], default="")
+        if log["quorum"] and log["leads"] == (name == leader):
+            return log
+        behind = max(log["behind"], *(one["slot"] - log["slot"] for one in states.values()))
+        return {**log, "leads": False, "leader": leader, "behind": behind}
+
+    return {
+        name: one
+        if isinstance(one, str)
+        else {**one, "logs": [corrected(name, log) for log in one["logs"]]}
+        for name, one in statuses.items()
+    }
 
 
 def _with_word(name: str, statuses: Statuses) -> Status | str:

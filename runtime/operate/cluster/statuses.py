@@ -18,11 +18,13 @@ from bloomish.runtime.node.status.health import (
     NoAnswer,
     Status,
     Statuses,
+    believed,
     has_votes,
     is_unknown,
     logs_in,
     members_in,
 )
+from bloomish.runtime.operate.cluster.time_limits import OWN_DELAY, Overloaded, time_for_answer
 
 Notice = Callable[[Mapping[str, CollectionInfo]], None]
 
@@ -30,7 +32,8 @@ PATIENCE = 3.0
 """Seconds that a node may take to answer."""
 SLOW = (
     "look at the load, the memory and the disk of its machine. A long call ends at its time "
-    "limit. If the node stays silent, restart it"
+    "limit, and a large store takes long to load: `--patience` waits longer. If the node stays "
+    "silent, restart it"
 )
 ASK_AGAIN = "ask again. If that does not help, look at the node's log"
 
@@ -44,20 +47,25 @@ class as_operator(connect):
 
 
 async def statuses_of(
-    file: ClusterFile, traffic: bool = False, notice: Notice = lambda _: None
+    file: ClusterFile,
+    traffic: bool = False,
+    notice: Notice = lambda _: None,
+    patience: float | None = None,
 ) -> dict[str, dict[str, Any] | str]:
     """Return the status of each node, or a `NoAnswer`.
 
     With `traffic`, a status also has the node's counts, and the `seconds` that the answer took.
-    `notice` gets the collections of each node that answers.
+    `notice` gets the collections of each node that answers.  `patience` replaces `PATIENCE`.
     """
+    seconds = PATIENCE if patience is None else patience
 
     async def ask(name: str) -> dict[str, Any] | str:
         why = ""
         try:
-            async with asyncio.timeout(PATIENCE):
+            async with time_for_answer(seconds):
+                longest = seconds + 2 * OWN_DELAY
                 async with as_operator(
-                    name, cluster=file.directory, tls=file.tls, wait=False
+                    name, cluster=file.directory, tls=file.tls, timeout=longest, wait=False
                 ) as node:
                     if node.identity is None:  # it may not have begun, and then has no status
                         why = await node.why_not_ready()
@@ -74,14 +82,18 @@ async def statuses_of(
                         with suppress(RequestFailed):  # an older release has no traffic counters
                             status["traffic"] = await node.traffic()
                     return status
+        except Overloaded:
+            cure = "ask from another machine, or lower the load of this one"
+            return NoAnswer("no answer, but the machine that asks is too slow to tell why", cure)
         except TimeoutError:
-            return _as_told(why, SLOW) if why else await _diagnosis(*file.nodes[name])
+            return _as_told(why, SLOW) if why else await _diagnosis(*file.nodes[name], seconds)
         except (RequestFailed, OSError) as fault:
             if isinstance(fault.__cause__, ConnectionRefusedError):
                 return NoAnswer(f"cannot reach {host_port_text(file.nodes[name])}: nothing listens")
             return _as_told(str(fault), ASK_AGAIN)
 
-    return dict(zip(file.nodes, await asyncio.gather(*map(ask, file.nodes)), strict=True))
+    answers = await asyncio.gather(*map(ask, file.nodes))
+    return believed(dict(zip(file.nodes, answers, strict=True)))
 
 
 async def answering(file: ClusterFile) -> dict[str, dict[str, Any]]:
@@ -112,11 +124,11 @@ def _as_told(message: str, cure: str) -> NoAnswer:
     return NoAnswer(why, own or cure)
 
 
-async def _diagnosis(host: str, port: int) -> NoAnswer:
+async def _diagnosis(host: str, port: int, seconds: float) -> NoAnswer:
     """Tell a slow node from a dead one. The kernel accepts connections for a busy process."""
-    late = f"no answer within {PATIENCE:g} s"
+    late = f"no answer within {seconds:g} s"
     try:
-        async with asyncio.timeout(1):
+        async with time_for_answer(1):
             _, writer = await asyncio.open_connection(host, port)
     except OSError:
         cure = "look at its machine, and at the network to it"

@@ -2,17 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import socket
+import time
 from dataclasses import asdict
 from itertools import product
 from types import SimpleNamespace
 
+import pytest
+
 from bloomish.cli.main import run
 from bloomish.runtime.evaluate.evaluator import LeftOut
 from bloomish.runtime.node.replica.logs import LogState
-from bloomish.runtime.node.status.health import HELP, NoAnswer, health
+from bloomish.runtime.node.status.health import HELP, NoAnswer, believed, health
 from bloomish.runtime.node.status.service_status import service_status
+from bloomish.runtime.operate.cluster import time_limits
+from bloomish.runtime.operate.cluster.statuses import state_of
+from bloomish.runtime.operate.members import _Progress
 from tests.runtime.node.replicas import free_port
 
 A, B, C, D = (f"replica-{number}" for number in range(4))
@@ -69,16 +76,57 @@ def test_a_new_machine_with_another_version_is_named() -> None:
     assert problem.startswith(f"{C}: has no vote, and runs version old") and "run new" in problem
 
 
-def test_a_slow_node_is_told_from_a_dead_one(tmp_path, capsys, monkeypatch) -> None:
-    monkeypatch.setattr("bloomish.runtime.operate.cluster.statuses.PATIENCE", 0.2)
+def test_a_slow_node_is_told_from_a_dead_one(tmp_path, capsys) -> None:
     file = tmp_path / "cluster.toml"
     with socket.create_server(("127.0.0.1", 0)) as mute:
         ports = {A: mute.getsockname()[1], B: free_port()}
         file.write_text("[nodes]\n" + "".join(f'{n} = "127.0.0.1:{p}"\n' for n, p in ports.items()))
-        assert run(["status", "--cluster", str(file), "--format", "json"]) == 1
+        assert run(["status", "--cluster", str(file), "--format=json", "--patience=0.2"]) == 1
     slow, dead = json.loads(capsys.readouterr().out)["problems"]
     assert "it is slow" in slow and "help: look at the load" in slow
     assert "cannot reach" in dead and "help: start it again" in dead
+
+
+def test_a_leader_that_is_cut_off_is_not_believed() -> None:
+    service = {"still_due": {}, "pending": 0}
+    for has_noticed in (True, False):
+        three = {name: status(name, silent=(A,), unreachable=[A]) for name in (B, C)}
+        three[A] = status(A, silent=(B, C), unreachable=[B, C], service=service)
+        three[A]["logs"][0]["quorum"] = not has_noticed
+        three[B]["logs"][0] |= {"leads": True, "slot": 21}
+        shown = believed(three)
+        assert [name for name, one in shown.items() if state_of(one) == "leads"] == [B]
+        assert shown[A]["logs"][0]["behind"] == 20
+        assert not any("cure the problem of" in one.cure for one in health(three).findings)
+
+
+def test_the_command_s_own_slowness_does_not_count_against_a_node(monkeypatch) -> None:
+    async def slowly(steps: int) -> None:
+        async with time_limits.time_for_answer(0.1):
+            for _ in range(steps):
+                time.sleep(0.11)
+                await asyncio.sleep(0)
+
+    asyncio.run(slowly(4))
+    monkeypatch.setattr(time_limits, "OWN_DELAY", 0.1)
+    with pytest.raises(time_limits.Overloaded):
+        asyncio.run(slowly(100))
+
+
+def test_checking_and_loading_a_snapshot_count_as_progress() -> None:
+    async def main(address: tuple[str, int]) -> None:
+        advanced = asyncio.Event()
+        progress = _Progress(address, advanced.set)
+        for done, advances in ((5, True), (5, False), (9, True), (9, True)):
+            progress.note({"done": done, "total": 9})
+            assert advanced.is_set() == advances
+            advanced.clear()
+        watching = asyncio.create_task(progress.watch())
+        await asyncio.wait_for(advanced.wait(), 60)
+        watching.cancel()
+
+    with socket.create_server(("127.0.0.1", 0)) as loading:
+        asyncio.run(main(loading.getsockname()))
 
 
 def test_no_missing_answer_makes_a_statement_false_or_a_cure_harmful() -> None:
