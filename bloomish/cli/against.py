@@ -30,7 +30,7 @@ def check_against(target: TargetSpec, old: str, form: str, accepted: Sequence[st
 
 def _lines(found: Preview) -> Iterator[str]:
     fix = "help: put back the old function, and give the new one another name"
-    finish = "help: let this work finish first, or leave its `due` rows as they are"
+    finish = "help: leave its `due` rows as they are, or make sure that none is due at the switch"
     retire = (
         "help: keep each in the source. If these rules are right for the migrated rows, write "
         f"`retire_migrations({', '.join(map(json.dumps, found.missing_migrations))})`"

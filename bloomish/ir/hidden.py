@@ -15,6 +15,9 @@ HIDDEN_SHAPES, HIDDEN_ROWS = f"{SERVING}.hidden_shape", f"{SERVING}.hidden_row"
 A row of `HIDDEN_ROWS` has four values: the name of a table, a key, a tuple with the other cells of
 each row that has this key, and the number of a block.
 """
+ANEW = "anew"
+"""An edit lists under `TABLE anew` the rows that it deletes and inserts again.  They lose their
+hidden values."""
 
 
 class HiddenPart(NamedTuple):

@@ -37,6 +37,7 @@ from bloomish.runtime.node.replica.versions import OURS, Version, version_of, wi
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import ANSWER
 from bloomish.runtime.operate.backup_files import SQLITE, ZIP, copied_store, without_warnings
+from bloomish.runtime.operate.task_keys import rekeyed_tasks
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.history import misread_rows, missing_migrations
 from bloomish.runtime.store.migrations import Tables, migrated
@@ -76,7 +77,7 @@ class Preview:
     clients: list[str] = field(default_factory=list)
     """Why old clients would break."""
     tasks: list[str] = field(default_factory=list)
-    """The tasks whose due work would get another key."""
+    """The tasks whose due work would get another key, now or at the switch."""
     accepted: list[str] = field(default_factory=list)
     """Findings that the user has accepted."""
     notes: list[str] = field(default_factory=list)
@@ -226,6 +227,7 @@ def _compare(found: Preview, old: ir.Program, version: Version, tables: Tables |
     _extend(found.classes, changed_classes(old, new))
     _extend(found.migrations, (one.name for one in new_migrations(old, new)))
     _extend(found.clients, broken_clients(old, new))
+    _extend(found.tasks, rekeyed_tasks(old, new))
     _extend(found.functions, _changed_functions(old, version, is_source, goes_back))
     for name, change in changed_signatures(old, new, goes_back):
         clients = "releases before 0.7.0" if change.kept != change.before else "release 0.5.0"

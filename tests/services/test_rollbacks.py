@@ -64,6 +64,31 @@ def ask(bank, *call, **options):
     return bank.site.nodes[min(bank.site.nodes)].ask(*call, timeout=60, **options)
 
 
+@pytest.mark.slow
+def test_a_row_that_one_exec_deletes_and_inserts_again_gets_the_defaults(tmp_path):
+    edits = [
+        ["DELETE FROM paid WHERE ref = 'other'; INSERT INTO paid VALUES ('other', 9)"],
+        ["DELETE FROM paid WHERE ref = 'same'", "INSERT INTO paid VALUES ('same', 2)"],
+        ['paid <+- [("replaced", 9)]'],
+        ["DELETE FROM paid WHERE ref = 'taken'; UPDATE paid SET ref = 'taken' WHERE ref = 'x'"],
+        ["UPDATE paid SET ref = ref, cents = 9 WHERE ref = 'updated'"],
+        ['paid("set").set(cents=9) <+ paid("set", _)'],
+    ]
+    with bank_of(tmp_path, FIRST) as bank:
+        bank.install(SECOND)
+        for ref in ("other", "same", "replaced", "taken", "x", "updated", "set"):
+            ask(bank, "pay", ref, 2, "secret")
+        bank.install(FIRST)
+        for statements in edits:
+            status, said = bank.site.run("exec", *statements, "--yes")
+            assert status == 0 and "done" in said, said
+        bank.install(SECOND)
+        assert bank.site.rows("paid") == [
+            *(("other", 9, ""), ("replaced", 9, ""), ("same", 2, "")),
+            *(("set", 9, "secret"), ("taken", 2, ""), ("updated", 9, "secret")),
+        ]
+
+
 @pytest.mark.slow(quick=1)
 def test_what_the_old_version_does_not_know_is_hidden_and_comes_back(tmp_path, capsys):
     with bank_of(tmp_path, FIRST) as bank:

@@ -27,6 +27,7 @@ from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.states import Changes, apply
 from bloomish.analysis.services.compiler.writes import LARGEST, beyond
 from bloomish.checks.partition import UNSPLIT
+from bloomish.ir.hidden import ANEW
 from bloomish.ir.service import Written
 from bloomish.ir.walk import atoms_of
 from bloomish.programs.serving.records import CHANGED, EDIT
@@ -95,7 +96,10 @@ def _changes(reader: Reader, table: str, conflict: Scratch) -> Changes:
         too_large = beyond(row[-1], LARGEST)
         out.rule(atom(f"{_LOGGED}.failure", CALL, message), new(CALL, *row), too_large)
     is_deleted = absent(new(CALL, *key, *(WILD for _ in row[size:])))
-    return Changes(found, new, ended=[[found(CALL, *key), is_deleted]])
+    anew = out.per_call(f"{path}.{ANEW}", columns[:size])
+    given = atom(serving("running_change"), CALL, ir.Const(f"{table} {ANEW}"), _ROWS, WILD)
+    out.rule(anew(CALL, *unpacked(_ROW, columns[:size])), given, ir.Each((_ROW,), _ROWS))
+    return Changes(found, new, ended=[[found(CALL, *key), is_deleted], [anew(CALL, *key)]])
 
 
 def early_tables(service: Written, free: Iterable[str]) -> list[str]:

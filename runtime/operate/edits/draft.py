@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from hashlib import blake2b
 
 from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.hidden import ANEW
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Misfit
@@ -28,6 +29,8 @@ class Draft:
         self.editor, self.seconds, self._service = editor, seconds, editor.service
         self.values = editor.source.values()
         self._pairs: dict[str, dict[object, Pair]] = {}
+        self._anew: dict[str, set[object]] = {}
+        """The keys whose rows were deleted and inserted again, in tables with hidden columns."""
 
     def key(self, table: str, row: Sequence[object]) -> object:
         """Return a hashable value that is equal for rows with the same key."""
@@ -117,6 +120,10 @@ class Draft:
         for row in rows:
             if order_key(other := present.get(self.key(table, row), row)) != order_key(row):
                 raise same_key(table, row, other)
+        pairs, keys = self._pairs.get(table, {}), (self.key(table, row) for row in rows)
+        again = {key for key in keys if key not in present and key in pairs and pairs[key][0]}
+        if again and await self.editor.hides_columns(table):
+            self._anew.setdefault(table, set()).update(again)
         self.add(table, (row for row in rows if self.key(table, row) not in present))
 
     # -- the result
@@ -126,8 +133,8 @@ class Draft:
         found = {
             table: [
                 (old, new)
-                for _, (old, new) in sorted(pairs.items())
-                if order_key(old) != order_key(new)
+                for key, (old, new) in sorted(pairs.items())
+                if order_key(old) != order_key(new) or key in self._anew.get(table, ())
             ]
             for table, pairs in sorted(self._pairs.items())
         }
@@ -135,10 +142,15 @@ class Draft:
 
     def changes(self) -> list[TableChange]:
         """Return the changes in the form that the log takes."""
-        return [
-            TableChange(table, *([*filter(None, side)] for side in zip(*pairs, strict=True)))
-            for table, pairs in self.pairs().items()
-        ]
+        changes = []
+        for table, pairs in self.pairs().items():
+            anew = self._anew.get(table, ())
+            differing = [(old, new) for old, new in pairs if order_key(old) != order_key(new)]
+            sides = ([*filter(None, (pair[side] for pair in differing))] for side in (0, 1))
+            changes.append(TableChange(table, *sides))
+            if rows := [old for old, _ in pairs if old and self.key(table, old) in anew]:
+                changes.append(TableChange(f"{table} {ANEW}", rows, []))
+        return changes
 
     def fingerprint(self) -> str:
         """Return a short hash of the changes."""

@@ -15,6 +15,7 @@ from typing import Any, NamedTuple
 import msgpack
 
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.hidden import ANEW, HIDDEN_SHAPES
 from bloomish.ir.service import REPLY, VERSION, Written
 from bloomish.ir.text import row_text
 from bloomish.programs.serving.functions import LARGEST
@@ -132,6 +133,21 @@ class Editor:
                 f"  help: choose one of: {', '.join(tables) or 'none'}"
             )
         return found[0]
+
+    async def hides_columns(self, table: str) -> bool:
+        """Return whether a rollback has hidden columns of a table.
+
+        Raise BloomishError if so, and the replicas cannot give a row its defaults again.
+        """
+        names = self.node.collections
+        shapes = await self.node.contents(HIDDEN_SHAPES) if HIDDEN_SHAPES in names else []
+        is_hidden = any(name == table for name, _ in shapes)
+        if is_hidden and not any(name.endswith(f".{table}.{ANEW}") for name in names):
+            raise BloomishError(
+                f"a new row of {table} would get the hidden values of the row that it replaces\n"
+                "  help: delete the row with one command, and insert the new row with another"
+            )
+        return is_hidden
 
     async def write(self, changes: Sequence[TableChange], note: Note) -> None:
         """Make all these changes, or none.  Raise the same errors as a call of the service."""

@@ -10,6 +10,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from decimal import Decimal
+from itertools import compress
+from operator import not_
 from typing import Any
 
 from sqlglot import exp
@@ -117,10 +119,13 @@ async def _change(draft: Draft, tree: exp.Expr) -> None:
         changed = _cells(draft, table, places, cells)
         new.append(tuple(changed.get(place, one) for place, one in enumerate(read[at])))
     draft.remove(table, (read[at] for at in dict.fromkeys(row[-1] for row in answer)))
-    if all(place >= draft.editor.service.key_size(table) for place in places):
-        draft.add(table, new)
-    else:
-        await draft.insert(table, new)
+    # A row that keeps its key also keeps its hidden columns.
+    stays = [
+        draft.key(table, row) == draft.key(table, read[cells[-1]])
+        for row, cells in zip(new, answer, strict=False)
+    ]
+    draft.add(table, compress(new, stays))
+    await draft.insert(table, [*compress(new, map(not_, stays))])
 
 
 async def _answer(

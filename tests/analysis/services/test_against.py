@@ -122,6 +122,25 @@ def test_due_work_that_a_migration_changes_is_reported(tmp_path):
     source = OLD.replace("# more", GREETING).replace("class Till", fail)
     with started(tmp_path, "greeting.py", source) as node:
         node.ask("add", 1, "ada", 1)
-    for cells, count in (("name, n + 1", 0), ("name + '!', n", 1)):
+    for cells, count in (("name, n + 1", 0), ("name + '!', n", 2)):
         found = report(tmp_path, "# more", TIDY % cells, tmp_path / "till-0.sqlite", source=source)
         assert len(found["tasks"]) == count and found["is_safe"] == (not count)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("due", "cells", "is_named"),
+    [
+        ("guests(name=name)", "name + '!', n", True),
+        ("guests(name=name)", "name, n * 100", False),
+        ("guests(g, name, n) & (n > 0)", "name, n * 100", False),
+        ("guests(g, _, n) & (name == formatted('{}', n))", "name, n * 100", True),
+    ],
+)
+def test_a_task_is_named_although_no_row_is_due(tmp_path, due, cells, is_named):
+    fail = "def fail(key: str, name: str) -> str:\n    raise TimeoutError\nclass Till"
+    source = OLD.replace("# more", GREETING.replace("guests(name=name)", due))
+    (old := tmp_path / "old.py").write_text(source := source.replace("class Till", fail))
+    found = report(tmp_path, "# more", TIDY % cells, old, source=source)
+    assert [one.split()[0] for one in found["tasks"]] == ["greet"] * is_named
+    assert found["is_safe"] != is_named
