@@ -306,6 +306,9 @@ class Evaluator(Protocol):
     def unbuilt_indexes(self) -> int:
         """Estimate the bytes of the indexes that are not built yet, and will be at first use."""
 
+    def visited(self) -> Mapping[str, int]:
+        """Return for each rule how many rows it has read, if this evaluator counts them."""
+
     def hide(self, outputs: Set[str]) -> None:
         """From now on, let ticks report only that these outputs have changed, without rows."""
 

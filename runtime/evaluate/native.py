@@ -8,6 +8,7 @@ reference evaluator, so both evaluators accept the same rows and report the same
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from functools import partial
 
@@ -26,6 +27,7 @@ from bloomish.runtime.evaluate.evaluator import (
     parts_of,
 )
 from bloomish.runtime.evaluate.native_selections import NativeSelections
+from bloomish.runtime.evaluate.plan.chains import PART_OF
 from bloomish.runtime.evaluate.plan.data import Plan
 from bloomish.runtime.evaluate.plan.planner import ARRIVING
 from bloomish.runtime.evaluate.plan.shared import SharedPlans
@@ -170,6 +172,13 @@ class NativeEvaluator:
     def fired(self) -> frozenset[str]:
         """Return the names of the rules that have derived something since this node was made."""
         return frozenset(self.engine.fired()).intersection(r.name for r in self.program.rules)
+
+    def visited(self) -> Counter[str]:
+        """Return for each rule how many rows it has read since this node was made."""
+        found = Counter[str]()
+        for rule, rows in self.engine.visited():
+            found[rule.removeprefix(PART_OF)] += rows
+        return found
 
     def restore(self, snapshot: object) -> None:
         """Go back to a snapshot of this evaluator, or of one created the same way."""

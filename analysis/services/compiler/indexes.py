@@ -234,6 +234,8 @@ def unfolded(service: Written, views: Views, rule: ir.Rule, value: ir.Var) -> ir
 def _is_plain(service: Written, views: Views, literal: ir.Atom) -> bool:
     """Return whether an atom with only variables reads a view that only selects and joins."""
     name = literal.collection
+    if name not in service.collections:  # the window of a query with `first`
+        return False
     if not views.is_view(name) or len(views.rules(name)) != 1 or views.cycle(name):
         return False
     (rule,) = views.rules(name)

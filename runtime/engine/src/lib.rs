@@ -52,6 +52,7 @@ mod plan {
 mod relations {
     pub mod index;
     pub mod lanes;
+    pub mod ordered;
     pub mod relation;
     pub mod select;
     pub mod sorted;
@@ -79,11 +80,14 @@ mod maintenance {
     pub mod aggregate;
     pub mod engine;
     pub mod handover;
+    pub mod keeping;
     pub mod maintain;
+    pub mod matches;
     pub mod selectors;
     pub mod snapshot;
     pub mod stage;
     pub mod state;
+    pub mod summary;
     pub mod tick;
 }
 

@@ -13,6 +13,9 @@ from bloomish import ir
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.data import RelationPlan, RelationRule
 
+PART_OF = "part of "
+"""The prefix of the name of the rule, and of the view, for the first two atoms."""
+
 
 def split_chain(
     rule: RelationRule,
@@ -28,7 +31,7 @@ def split_chain(
     if not needed & third or first & second <= needed:
         return [rule]
     columns = tuple(sorted((one for one in needed if isinstance(one, ir.Var)), key=repr))
-    name, view, arity = f"part of {rule.name}", len(relations), len(columns)
+    name, view, arity = PART_OF + rule.name, len(relations), len(columns)
     relations.append(RelationPlan(name, arity, arity, "view", [("any",)] * arity))
     callbacks.untyped.add(view)
     return [

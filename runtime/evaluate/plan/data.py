@@ -25,6 +25,9 @@ Data = tuple[Any, ...]
 SCAN, PRIMARY, DELTA = -1, -2, -3
 NO_RELATION = -1
 """The relation number of a literal that reads no relation."""
+FEW = 32
+"""Reading this many rows is cheaper than any way around it.  Up to this size of a bucket or a
+group, the engine takes no branch of a plan, and keeps no state for a rule."""
 
 # ------------------------------------------------------------------------ steps
 
@@ -88,7 +91,29 @@ class ValueStep(NamedTuple):
     uses: list[int]
 
 
-Step = AtomStep | EachStep | TestStep | ValueStep
+class OffsetStep(NamedTuple):
+    """Put the int `value + by` into a register, by which a later step finds its rows.
+
+    Those rows are still tested.  So the engine may leave the register unknown, and read all rows.
+    """
+
+    kind: Literal["offset"]
+    register: int
+    value: Data  # a register or constant
+    by: int
+
+
+class ForkStep(NamedTuple):
+    """Let a match take a branch in place of all further steps, if it begins with far fewer rows.
+
+    The next step reads an atom, and so does the first step of each branch.
+    """
+
+    kind: Literal["fork"]
+    branches: list[list[Step]]
+
+
+Step = AtomStep | EachStep | TestStep | ValueStep | OffsetStep | ForkStep
 
 # ------------------------------------------------------------------------ rules
 
@@ -165,6 +190,7 @@ class RulePlan:
     copies: int | None  # the relation whose rows become head rows unchanged
     calls: list[int]  # the literals that begin with the id of a call with a time limit
     lenient: bool  # see `runtime/evaluate/lenient.py`
+    counts_changes: bool  # the deltas tell exactly which matches came and went
 
 
 # -------------------------------------------------------------------- relations
@@ -304,6 +330,7 @@ class Plan:
     contents: list[tuple[str, int]] = field(default_factory=list)
     budget: BudgetPlan = field(default_factory=BudgetPlan)
     last_time: int = 0  # the last tick number that a rule or fact names
+    few: int = field(default_factory=lambda: FEW)
 
 
 # ------------------------------------------------------------ before the planning

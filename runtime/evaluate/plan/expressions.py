@@ -10,6 +10,8 @@ from collections.abc import Callable, Container, Mapping
 from typing import assert_never
 
 from bloomish import ir
+from bloomish.ir.binding import Names
+from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.structure import structure
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable, Function
 from bloomish.runtime.evaluate.plan.data import Data
@@ -34,6 +36,13 @@ UNPACKING = "bloomish.programs.serving.functions.edited_rows"
 def equals_exactly(type_: ir.Type) -> bool:
     """Return whether `==` on values of this type means that they are the same value."""
     return isinstance(type_, ir.Plain) and type_.name not in ("Any", "float") and not type_.of
+
+
+def usable(arg: ir.Expr, bound: Names) -> bool:
+    """Return whether rows can be looked up by an argument."""
+    if isinstance(arg, ir.Var):
+        return arg.name in bound
+    return variables_of(arg) <= bound and not mentions(arg, ir.Wild, ir.Random)
 
 
 def whole_name(function: Function) -> str:

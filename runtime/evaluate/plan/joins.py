@@ -1,12 +1,15 @@
 """The join plans of one rule: the steps that the engine runs.
 
 A rule gets one plan for each way in which it runs: in full, driven by the changes of one literal,
-and backward from its head.  `order` decides which literal comes next.
+and backward from its head.  `order` decides which literal comes next, and where a plan forks.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Sequence
+from copy import copy
 from functools import partial
+from itertools import islice
 from typing import Literal, NamedTuple
 
 from bloomish import ir
@@ -21,19 +24,24 @@ from bloomish.runtime.evaluate.plan.data import (
     BoundPlan,
     Data,
     EachStep,
+    ForkStep,
     HeadValue,
+    OffsetStep,
     Order,
     RelationPlan,
     Step,
     TestStep,
     ValueStep,
 )
-from bloomish.runtime.evaluate.plan.expressions import ANY
-from bloomish.runtime.evaluate.plan.order import bounds, prefer, sought, usable
-from bloomish.runtime.evaluate.plan.rule import PlannedRule
+from bloomish.runtime.evaluate.plan.expressions import ANY, equals_exactly, usable
+from bloomish.runtime.evaluate.plan.offsets import Offset, short_range, solved
+from bloomish.runtime.evaluate.plan.order import bounds, prefer, rivals, sought
+from bloomish.runtime.evaluate.plan.rule import PlannedRule, column_name
 
 WIDEST = 16
 """The most columns that an index may have."""
+BRANCHES = (3, 1)
+"""The most branches of a fork in the main steps of a plan, and of a fork within a branch."""
 
 
 def full_steps(planned: PlannedRule) -> list[Step]:
@@ -79,6 +87,22 @@ def derives_once(planned: PlannedRule) -> bool:
         for atom in planned.literals
         if isinstance(atom, ir.Atom)
         for arg in atom.args
+    )
+
+
+def counts_changes(planned: PlannedRule) -> bool:
+    """Return whether the delta plans tell exactly which matches came and went.
+
+    The plan of a negated atom takes its variables from a changed row.  If an equation assigns such
+    a variable, `==` must mean identical values.  Otherwise 1.0 would seem to block a match with 1.
+    """
+    return not planned.is_recursive and all(
+        arg.name in planned.ranged
+        or (equals_exactly(type_) and planned.rule.types.get(arg.name) == type_)
+        for atom, relation in planned.rule.body
+        if isinstance(atom, ir.Atom) and atom.negated
+        for arg, type_ in zip(atom.args, planned.column_types(atom, relation), strict=True)
+        if isinstance(arg, ir.Var)
     )
 
 
@@ -157,6 +181,8 @@ class _Steps:
         self._steps: list[Step] = []
         self._is_in_loop = False
         """Whether the next step may run several times."""
+        self._reads_ranges = not planned.is_recursive
+        """Whether an atom whose column is bounded from both sides reads an ordered index."""
         self._later: list[tuple[int, ir.Expr, ir.Type | None]] = []
 
     def run(self, driver: int | None = None) -> list[Step]:
@@ -170,11 +196,62 @@ class _Steps:
             # A changed row of a negated atom does not prove that no row matches, so test the atom,
             # too.
             done = () if atom.negated else (driver,)
-        for place in order(planned.literals, partial(prefer, planned), self._bound, done):
+        is_advised = any(isinstance(one, ir.Atom) and one.order for one in planned.literals)
+        return self._finish(done, () if is_advised else BRANCHES)
+
+    def _finish(self, done: Sequence[int], widths: Sequence[int]) -> list[Step]:
+        """Add the literals that are not `done`.  `widths` limits the forks: see `BRANCHES`."""
+        planned = self._planned
+        places = order(planned.literals, partial(prefer, planned), self._bound, done)
+        for number, place in enumerate(places):
             self._compare()
+            before, start = self._copy(), len(self._steps)
             self._literal(place)
+            usual = self._steps[start]
+            if widths and isinstance(usual, AtomStep) and self._may_read_many(usual):
+                joined = (*done, *places[:number])
+                others = before._branches(joined, places[number:], usual, widths[1:])
+                if branches := [*islice(others, widths[0])]:
+                    self._steps.insert(start, ForkStep("fork", branches))
         self._compare(all_rows=True)
         return self._steps
+
+    def _copy(self) -> _Steps:
+        """Return a plan that begins where this one ends."""
+        other = copy(self)
+        other._bound, other._later, other._steps = {*self._bound}, [*self._later], []
+        return other
+
+    def _scans(self, step: AtomStep) -> bool:
+        """Return whether a step reads all rows of a stored relation."""
+        return step.access == SCAN and not self._planned.relations[step.relation].ephemeral
+
+    def _may_read_many(self, step: AtomStep) -> bool:
+        """Return whether a step reads stored rows that another order of the atoms could spare.
+
+        A scan that only starts a view is not worth a fork, because an index reads all rows too.
+        """
+        if step.kind != "rows" or step.order or not step.binds:
+            return False
+        if self._planned.relations[step.relation].ephemeral or step.access == PRIMARY:
+            return False
+        return step.access != SCAN or self._planned.rule.each_tick
+
+    def _branches(
+        self, done: Sequence[int], waiting: Sequence[int], usual: AtomStep, widths: Sequence[int]
+    ) -> Iterator[list[Step]]:
+        """Yield the remaining steps for each atom that could run in place of the `usual` step.
+
+        A scan of stored rows is no rival of a lookup.  It is mostly a table of one row, such as a
+        setting, which narrows nothing and would only cost another index.
+        """
+        for rival in rivals(self._planned, waiting[0], waiting, self._bound):
+            branch = self._copy()
+            branch._reads_ranges = False  # the engine sorts no index for a branch
+            branch._literal(rival)
+            first = branch._steps[0]
+            if isinstance(first, AtomStep) and (usual.access == SCAN or not self._scans(first)):
+                yield branch._finish((*done, rival), widths)
 
     def given(self, variable: ir.Var, register: int) -> None:
         """Take a variable's value from a register; if it is bound already, compare the two."""
@@ -246,14 +323,19 @@ class _Steps:
                     value = sought(planned, arg, types[column], self._bound)
                     if value is not None:
                         known[column] = self._operand(value, types[column])
+                    elif offset := solved(planned, arg, types[column], self._bound):
+                        known[column] = self._offset(offset)
                 binds.append((column, planned.register(arg.name)))
             elif usable(arg, self._bound):
                 known[column] = self._operand(arg, types[column])
             else:
-                register = planned.fresh()
+                first[column_name(place, column)] = column
+                register = planned.register(column_name(place, column))
                 binds.append((column, register))
                 self.compare_later(register, arg, types[column])
-        in_order = None if driven else self._order(atom, spec, known)
+        in_order = None
+        if not driven:
+            in_order = self._order(atom, spec, known) or self._range(atom, relation, known)
         self._bound |= first.keys()
         # Reading the rows of an event once is quicker than building an index for them.
         read_once = planned.rule.each_tick and spec.ephemeral and not self._is_in_loop
@@ -285,6 +367,30 @@ class _Steps:
         )
         start = self._operand(ir.Var(stop.start), ANY) if stop and stop.start else None
         return Order(advice.column, advice.descending, stop.rows if stop else 0, least, most, start)
+
+    def _range(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:
+        """Return how to read only a range of an atom's rows, if other rows bound a column."""
+        planned, spec = self._planned, self._planned.relations[relation]
+        by_key = known.keys() >= set(range(spec.key))
+        if not self._reads_ranges or spec.ephemeral or by_key or len(known) > WIDEST:
+            return None
+        types = planned.column_types(atom, relation)
+        for column, arg in enumerate(atom.args):
+            if column not in known and (
+                ends := short_range(planned, arg, types[column], self._bound)
+            ):
+                least, most = map(self._offset, ends)
+                return Order(column, False, 0, least, most, None)
+        return None
+
+    def _offset(self, offset: Offset) -> Data:
+        """Return a register or constant with the value of an offset."""
+        value = self._operand(offset.known, ANY)
+        if offset.by is None:
+            return value
+        register = self._planned.fresh()
+        self._steps.append(OffsetStep("offset", register, value, offset.by))
+        return ("reg", register)
 
     def _absent(self, place: int, atom: ir.Atom, relation: int) -> None:
         planned = self._planned

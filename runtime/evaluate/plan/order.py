@@ -2,7 +2,11 @@
 
 Atoms without variables come first, because they are tested only once.  Then come assignments,
 atoms with known columns, `each`, and all other atoms.  If an `each` binds the rest of an atom's
-key, it goes before that atom, because a partial key may match many rows.
+key, it goes before that atom, because a partial key may match many rows.  A constant, such as the
+state "open", may match most of a table.  So a lookup by constants alone waits for the events.
+
+Only the data can tell which of several lookups finds the fewest rows.  So the plan has a branch for
+each of the `rivals`, and the engine chooses for each match.
 
 Rows are looked up by any value that is known, even a computed one.  If that computation fails, the
 failure counts only if every other literal matches.  To find that out, the engine scans instead, for
@@ -11,11 +15,22 @@ that one match.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from bloomish import ir
-from bloomish.ir.binding import Names, assigned, assignments, firmness, is_positive, ranged
-from bloomish.ir.walk import conjuncts, mentions, variables_of
+from bloomish.ir.binding import (
+    Names,
+    assigned,
+    assignments,
+    bindings,
+    firmness,
+    is_positive,
+    ranged,
+)
+from bloomish.ir.walk import conjuncts, variables_of
 from bloomish.lattices.structure import is_optional
-from bloomish.runtime.evaluate.plan.expressions import equals_exactly
+from bloomish.runtime.evaluate.plan.expressions import equals_exactly, usable
+from bloomish.runtime.evaluate.plan.offsets import solved
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
 
 _BEFORE_PARTIAL_KEYS = (2, True)
@@ -33,16 +48,27 @@ def prefer(planned: PlannedRule, place: int, bound: Names) -> tuple[int | str, .
         if _is_guard(planned, literal):
             return (4,)
         known = _known_columns(planned, literal, relation, bound)
-        return (2 if known else 0, *_worth(planned, relation, known))
+        return _worth(planned, literal, relation, known, bound)
     pair = assigned(literal, bound)
     return (3, *firmness(pair[1])) if pair is not None and _may_bind(planned, *pair) else (-1,)
 
 
-def usable(arg: ir.Expr, bound: Names) -> bool:
-    """Return whether rows can be looked up by an argument."""
-    if isinstance(arg, ir.Var):
-        return arg.name in bound
-    return variables_of(arg) <= bound and not mentions(arg, ir.Wild, ir.Random)
+def rivals(planned: PlannedRule, place: int, waiting: Sequence[int], bound: Names) -> list[int]:
+    """Return the `waiting` atoms that could run in place of the one at `place`, the best first.
+
+    A rival must be joined to that atom, so that running it first narrows the atom's lookup.
+    """
+    atoms = {one: atom for one in waiting if is_positive(atom := planned.literals[one])}
+    free = {one: ranged(atom) - bound for one, atom in atoms.items()}
+    joined = free.pop(place)
+    while (more := joined.union(*(names for names in free.values() if names & joined))) != joined:
+        joined = more
+    found = [
+        one
+        for one, names in free.items()
+        if names & joined and bindings(atoms[one])[0].needs <= bound
+    ]
+    return sorted(found, key=lambda one: prefer(planned, one, bound), reverse=True)
 
 
 def sought(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> ir.Expr | None:
@@ -102,20 +128,41 @@ def _known_columns(
     return frozenset(
         column
         for column, arg in enumerate(atom.args)
-        if usable(arg, bound) or sought(planned, arg, types[column], bound) is not None
+        if usable(arg, bound)
+        or sought(planned, arg, types[column], bound) is not None
+        or solved(planned, arg, types[column], bound) is not None
     )
 
 
 def _worth(
-    planned: PlannedRule, relation: int, known: frozenset[int]
-) -> tuple[bool, int, bool, bool]:
-    """Rank an atom: prefer a lookup by key, then many known columns, then few rows.
+    planned: PlannedRule, atom: ir.Atom, relation: int, known: frozenset[int], bound: Names
+) -> tuple[int, ...]:
+    """Rank an atom: prefer a lookup by key, then a join, then many known columns, then few rows.
 
     A recursive relation tends to have more rows than the relations that it is derived from.
     """
     spec = planned.relations[relation]
     by_key = spec.key > 0 and known.issuperset(range(spec.key))
-    return by_key, len(known), spec.ephemeral, relation not in planned.stratum
+    joins = bool(known) and (spec.ephemeral or any(_varies(planned, atom.args[n]) for n in known))
+    is_early = bool(known) and (by_key or joins or not _awaits_event(planned, bound))
+    is_call = spec.ephemeral and not known
+    is_below = relation not in planned.stratum
+    return 2 * is_early, by_key, joins, is_call, len(known), spec.ephemeral, is_below
+
+
+def _varies(planned: PlannedRule, arg: ir.Expr) -> bool:
+    return not variables_of(arg) <= planned.constants
+
+
+def _awaits_event(planned: PlannedRule, bound: Names) -> bool:
+    """Return whether an event could run now, and would bind a variable."""
+    return any(
+        is_positive(literal)
+        and planned.relations[relation].ephemeral
+        and bindings(literal)[0].needs <= bound
+        and not ranged(literal) <= bound
+        for literal, relation in planned.rule.body
+    )
 
 
 def _may_bind(planned: PlannedRule, name: str, expr: ir.Expr) -> bool:

@@ -53,6 +53,7 @@ from bloomish.runtime.evaluate.plan.data import (
 )
 from bloomish.runtime.evaluate.plan.joins import (
     bound_plan,
+    counts_changes,
     delta_steps,
     derives_once,
     full_steps,
@@ -519,6 +520,7 @@ class _Planner:
         aggregate = None
         if rule.grouping is not None:
             aggregate = aggregate_plan(rule, rule.grouping, self._places[rule.name])
+        is_lenient = rule.name in lenient_rules(self._program)
         return RulePlan(
             name=rule.name,
             head=rule.head,
@@ -533,7 +535,8 @@ class _Planner:
             reads=[relation for literal, relation in rule.body if is_positive(literal)],
             copies=rule.body[0][1] if rule.copy else None,
             calls=_calls(rule),
-            lenient=rule.name in lenient_rules(self._program),
+            lenient=is_lenient,
+            counts_changes=bound is not None and not is_lenient and counts_changes(planned),
         )
 
     def _identifying(self, rule: RelationRule) -> int:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cached_property
 
 from bloomish import ir
-from bloomish.ir.binding import is_positive, ranged
+from bloomish.ir.binding import assigned, is_positive, ranged
 from bloomish.ir.stops import stopping_place
 from bloomish.ir.walk import mentions, variables_of
 from bloomish.lattices.values import Misfit, Values
@@ -13,6 +14,11 @@ from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.data import Data, RelationPlan, RelationRule
 from bloomish.runtime.evaluate.plan.expressions import ANY, Compiler
 from bloomish.runtime.evaluate.plan.types import type_data
+
+
+def column_name(literal: int, column: int) -> str:
+    """Return the variable for the value in a column, if the atom has an expression there."""
+    return f"${literal}.{column}"
 
 
 class PlannedRule:
@@ -56,6 +62,35 @@ class PlannedRule:
         self._values = values
         self._named: dict[str, int] = {}
         self._row_values: dict[tuple[int, int], int] = {}
+
+    @cached_property
+    def constants(self) -> frozenset[str]:
+        """The variables that have the same value in all matches, as after `state == "open"`."""
+        found: set[str] = set()
+        while pairs := [*filter(None, (assigned(one, found) for one in self.literals))]:
+            found.update(name for name, _ in pairs)
+        return frozenset(found)
+
+    @cached_property
+    def comparisons(self) -> list[tuple[str, ir.Expr, ir.Expr]]:
+        """The operator and the sides of each comparison that every match passes.
+
+        An argument such as `at + 1` counts as equal to the variable that `column_name` names.
+        """
+        found: list[tuple[str, ir.Expr, ir.Expr]] = []
+        for place, literal in enumerate(self.literals):
+            match literal:
+                case ir.Condition(ir.Binary("==" | "<" | "<=" | ">" | ">=" as op, left, right)):
+                    found.append((op, left, right))
+                case ir.Atom(args=args):
+                    sums = ((n, arg) for n, arg in enumerate(args) if isinstance(arg, ir.Binary))
+                    found += (("==", ir.Var(column_name(place, n)), arg) for n, arg in sums)
+        return found
+
+    @cached_property
+    def is_recursive(self) -> bool:
+        """Whether the rule reads a relation that is computed together with its head."""
+        return any(relation in self.stratum for _, relation in self.rule.body)
 
     # ------------------------------------------------------------ registers
 

@@ -1,7 +1,8 @@
 """A plan as text, for `bloomish show TARGET --format plan`.
 
 Each rule is shown once for each way in which it runs.  Steps run from top to bottom, and each step
-continues with every match of the steps above it.
+continues with every match of the steps above it.  A match takes the steps under "or, if" in place
+of all further ones.
 """
 
 from __future__ import annotations
@@ -17,6 +18,8 @@ from bloomish.runtime.evaluate.plan.data import (
     AtomStep,
     Data,
     EachStep,
+    ForkStep,
+    OffsetStep,
     Plan,
     RelationPlan,
     RulePlan,
@@ -89,10 +92,18 @@ class _Text:
 
     def _steps(self, occasion: str, steps: list[Step]) -> Iterator[str]:
         yield f"    {occasion}"
-        for step in steps:
-            yield f"      {self._step(step)}"
+        yield from self._path(steps, "      ")
 
-    def _step(self, step: Step) -> str:
+    def _path(self, steps: list[Step], margin: str) -> Iterator[str]:
+        for step in steps:
+            if isinstance(step, ForkStep):
+                for branch in step.branches:
+                    yield f"{margin}or, if this begins with far fewer rows than the next step:"
+                    yield from self._path(branch, f"{margin}  ")
+            else:
+                yield f"{margin}{self._step(step)}"
+
+    def _step(self, step: AtomStep | EachStep | TestStep | ValueStep | OffsetStep) -> str:
         match step:
             case AtomStep():
                 return self._atom(step)
@@ -109,6 +120,9 @@ class _Text:
                 return f"let {self._register(step.register)} = {self._expr(step.value)}"
             case ValueStep():
                 return f"test {self._register(step.register)} is {self._expr(step.value)}"
+            case OffsetStep():
+                total = f"({self._expr(step.value)} + {step.by})"
+                return f"let {self._register(step.register)} = {total}"
             case _:
                 assert_never(step)
 
@@ -132,6 +146,9 @@ class _Text:
                 verb, by = "find", " by key"
             case _:
                 verb, by = "find", f" by {_columns(step.columns)}"
+        if step.order is not None and step.order.least and step.order.most:
+            ends = " to ".join(map(self._expr, (step.order.least, step.order.most)))
+            by += f", with {_columns([step.order.column])} from {ends}"
         return f"{'no' if step.kind == 'absent' else verb} {atom}{by}"
 
     # ---------------------------------------------------------- expressions

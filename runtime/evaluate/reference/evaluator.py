@@ -316,6 +316,9 @@ class ReferenceEvaluator:
     def unbuilt_indexes(self) -> int:
         return 0  # it makes no estimate
 
+    def visited(self) -> Mapping[str, int]:
+        return {}
+
     def hide(self, outputs: Set[str]) -> None:
         self._hidden = outputs
 

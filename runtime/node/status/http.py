@@ -119,6 +119,10 @@ class HttpServer:
             queued.add_metric([peer], size)
             down.add_metric([peer], peer in status["unreachable"])
         yield from (queued, down)
+        visited = CounterMetricFamily("bloomish_rule_rows_read", "Rows read", labels=["rule"])
+        for rule, rows in self._in_loop(self._node.evaluator.visited).items():
+            visited.add_metric([rule], rows)
+        yield visited
         for name, text in {
             "slot": "The slot of the log that is applied next",
             "behind": "How many slots other replicas are ahead",

@@ -2,7 +2,7 @@
 
 use crate::execution::batch::{Batch, Found, Registers, Trail};
 use crate::execution::exec::{Delta, Exec, Mode, Run, ALL};
-use crate::plan::steps::{Access, Atom, Operand, Order};
+use crate::plan::steps::{Access, Atom, Branch, Operand, Order};
 use crate::relations::lanes::{Lanes, LANES};
 use crate::relations::relation::Relation;
 use crate::relations::sorted;
@@ -117,6 +117,26 @@ impl Search<'_> {
 }
 
 impl Atom {
+    /// Return the most rows that the atom reads for any match.
+    #[inline(always)]
+    pub fn most_rows(&self, relations: &[Relation]) -> usize {
+        match self.access {
+            Access::Index(slot) => relations[self.relation].longest(slot),
+            Access::Scan => relations[self.relation].live(),
+            Access::Primary | Access::Delta => 1,
+        }
+    }
+
+    /// Return how many rows the atom reads for one match.
+    fn rows_for(&self, relations: &[Relation], regs: Registers) -> usize {
+        let Access::Index(slot) = self.access else {
+            return self.most_rows(relations);
+        };
+        let mut room = [0; WIDEST];
+        room.iter_mut().zip(&self.key[..]).for_each(|(word, &part)| *word = regs.operand(part));
+        relations[self.relation].rows_of(slot, &room[..self.key.len()]).len()
+    }
+
     /// Return the lanes that match `row`, and bind the row's values in these lanes.
     #[inline(always)]
     pub fn take_row(&self, row: &[Word], batch: &mut Batch) -> Lanes {
@@ -149,6 +169,48 @@ impl<'a> Exec<'a, '_> {
             Mode::Lost | Mode::Between => !relation.touched(),
         };
         (is_seen && job.caps.get(at).is_none_or(|&cap| id < cap)).then(|| relation.row(id))
+    }
+
+    /// Run each branch with the matches for which it begins with far fewer rows than the next step.
+    /// Return the lanes of the other matches, or `None` if the run is over.
+    #[inline(never)]
+    pub fn fork(
+        &mut self,
+        at: usize,
+        branches: &[Branch],
+        batch: &mut Batch,
+    ) -> Run<Option<Lanes>> {
+        let (steps, relations, few) = (self.job.steps, self.relations, self.env.few);
+        let (usual, mut staying) = (steps.atom(at + 1), batch.lanes);
+        let needs_one_row = usual.binds.is_empty() && !self.job.counts;
+        if needs_one_row || usual.most_rows(relations) <= few {
+            return Ok(Some(staying));
+        }
+        // A bucket may have grown since the run began. The branches then lack their indexes.
+        let mut indexes = branches.iter().flat_map(|branch| &branch.indexes);
+        if !indexes.all(|index| relations[index.relation].has_index(index.slot, None)) {
+            return Ok(Some(staying));
+        }
+        let mut chosen = [usize::MAX; LANES];
+        for lane in batch.lanes {
+            let regs = batch.lane(lane);
+            let rows = usual.rows_for(relations, regs);
+            if rows > few {
+                let sizes =
+                    branches.iter().map(|one| steps.atom(one.start).rows_for(relations, regs));
+                let best = sizes.zip(0..).min().filter(|&(least, _)| 2 * least < rows);
+                chosen[lane] = best.map_or(usize::MAX, |(_, number)| number);
+            }
+        }
+        for (number, branch) in branches.iter().enumerate() {
+            let mut lanes = Lanes::default();
+            staying.for_each(|lane| lanes.add_if(chosen[lane] == number, lane));
+            if !lanes.is_empty() && self.go(branch.start, batch.part(lanes))? {
+                return Ok(None);
+            }
+            staying = staying.without(lanes);
+        }
+        Ok(Some(staying))
     }
 
     /// Run the next steps with the rows that match an atom. Return true if the run is over.
@@ -220,6 +282,7 @@ impl<'a> Exec<'a, '_> {
                 while let Some((rank, id)) = row.filter(|_| found.count < wanted.min(LANES)) {
                     let fits = search.is_visible(id) && search.passes(batch.lane(lane), id);
                     found.push_if(fits, lane, id);
+                    self.env.visited += 1;
                     (last, row) = (Some(rank), next());
                 }
                 if found.count > 0 && self.take(at, search, &mut batch, &found)? {
@@ -237,7 +300,14 @@ impl<'a> Exec<'a, '_> {
     #[inline(never)]
     pub fn absent(&mut self, at: usize, atom: &Atom, batch: &mut Batch) -> Run<Lanes> {
         let relation = &self.relations[atom.relation];
-        let seen = if self.job.mode == Mode::Lost { Seen::Kept } else { Seen::Alive };
+        let seen = match (self.job.mode, self.job.driver) {
+            (Mode::Lost, _) => Seen::Kept,
+            (Mode::Between, Some(driver)) if atom.literal > driver => Seen::AtStart,
+            (Mode::Between, Some(driver)) if atom.literal == driver && self.job.loses => {
+                Seen::AtStart
+            }
+            _ => Seen::Alive,
+        };
         let search = Search { atom, relation, seen, cap: ALL, single: true };
         let mut found = Found::new();
         self.search(at, &search, batch, &mut found)?;
@@ -259,6 +329,7 @@ impl<'a> Exec<'a, '_> {
         search.read_ahead(batch);
         if search.is_by_key() {
             search.by_key(batch, found);
+            self.env.visited += batch.lanes.size();
             return Ok(false);
         }
         let takes_all = search.takes_all_alive();
@@ -342,6 +413,7 @@ impl Gathering<'_, '_, '_, '_> {
         while !ids.is_empty() {
             let end = ids.end.min(ids.start + (full - self.found.count) as u32);
             self.found.extend(self.lane, ids.start..end);
+            self.exec.env.visited += (end - ids.start) as usize;
             ids.start = end;
             if self.found.count == full && self.pass_on()? {
                 return Ok(true);
@@ -353,6 +425,18 @@ impl Gathering<'_, '_, '_, '_> {
     /// Gather each row in `ids` for which `fits` holds. Return true if the run is over.
     #[inline(always)]
     fn among(
+        &mut self,
+        ids: impl Iterator<Item = u32>,
+        fits: impl Fn(Registers, u32) -> bool,
+    ) -> Run<bool> {
+        let mut visited = 0;
+        let over = self.gather(ids.inspect(|_| visited += 1), fits);
+        self.exec.env.visited += visited;
+        over
+    }
+
+    #[inline(always)]
+    fn gather(
         &mut self,
         mut ids: impl Iterator<Item = u32>,
         fits: impl Fn(Registers, u32) -> bool,

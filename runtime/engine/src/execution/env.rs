@@ -61,6 +61,10 @@ pub struct Env<'a> {
     pub allowed: usize,
     /// How many of the derived values count towards the budget of a service's calls.
     pub metered: usize,
+    /// How many rows the current run has read.
+    pub visited: usize,
+    /// See `Plan::few`.
+    pub few: usize,
     pub memory: Memory,
     pub stopwatch: Stopwatch,
     /// Set while a rule runs that counts towards the time limit of its call.

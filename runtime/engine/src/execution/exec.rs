@@ -76,6 +76,8 @@ pub struct Job<'a> {
     pub delta: Delta<'a>,
     /// The literal whose changed rows drive the run.
     pub driver: Option<u16>,
+    /// Set if a run in the mode `Between` looks for the matches that went.
+    pub loses: bool,
     /// For each step: the run sees only ids below this limit. Empty means no limits.
     pub caps: &'a [u32],
     /// Atoms marked `ordered` match only rows whose rank is below this.
@@ -88,6 +90,8 @@ pub struct Job<'a> {
     pub preset: (usize, &'a [Word]),
     pub calls: &'a [u16],
     pub lenient: bool,
+    /// The run fails soon after it has derived more words than this.
+    pub most: usize,
 }
 
 impl<'a> Job<'a> {
@@ -100,6 +104,8 @@ impl<'a> Job<'a> {
             mode: Mode::Now,
             delta: Delta::None,
             driver: None,
+            loses: false,
+            most: usize::MAX,
             caps: &[],
             rank: u64::MAX,
             exists: false,
@@ -142,7 +148,7 @@ pub fn run(
     columns: &mut Vec<Column>,
     out: &mut Vec<Word>,
 ) -> Run<bool> {
-    let needed = job.registers * (job.steps.len() + 1);
+    let needed = job.registers * (job.steps.depth + 1);
     if columns.len() < needed {
         columns.resize(needed, [NONE; LANES]);
     }
@@ -179,12 +185,16 @@ impl Exec<'_, '_> {
                     None => return self.rows(at, atom, batch),
                 },
                 Step::Each(each) => return self.each(at, each, batch),
-                Step::Absent(atom)
-                    if self.relations[atom.relation].is_empty()
-                        || job.mode == Mode::Lost && job.driver == Some(atom.literal) =>
-                {
-                    continue
-                }
+                Step::End => break,
+                Step::Fork(branches) => match self.fork(at, branches, &mut batch)? {
+                    Some(lanes) => lanes,
+                    None => return Ok(true),
+                },
+                &Step::Offset { reg, of, by } => match self.offset(reg, of, by, &mut batch) {
+                    Some(()) => continue,
+                    None => return self.skip(at, &[reg], batch),
+                },
+                Step::Absent(atom) if self.blocks_nothing(atom) => continue,
                 Step::Absent(atom) => match self.lone_row(at, atom) {
                     Some(row) => batch.lanes.without(atom.take_row(row, &mut batch)),
                     None => self.absent(at, atom, &mut batch)?,
@@ -218,6 +228,33 @@ impl Exec<'_, '_> {
             }
         }
         self.emit(batch)
+    }
+
+    /// Can no row of a negated atom block a match of this run?
+    #[inline(always)]
+    fn blocks_nothing(&self, atom: &Atom) -> bool {
+        let relation = &self.relations[atom.relation];
+        match self.job.mode {
+            Mode::Now => relation.is_empty(),
+            Mode::Lost => relation.is_empty() || self.job.driver == Some(atom.literal),
+            Mode::Between => relation.is_empty() && relation.was_empty(),
+        }
+    }
+
+    /// Set a register to `of + by`. Return `None` if a lookup by that value might miss a row.
+    ///
+    /// That is so if some int is near an overflow: its row fails the tick, whatever `of` is.
+    fn offset(&mut self, reg: u16, of: Operand, by: i64, batch: &mut Batch) -> Option<()> {
+        if self.env.interner.has_extreme_ints {
+            return None;
+        }
+        for lane in batch.lanes {
+            let Value::Int(int) = self.env.interner.value(batch.lane(lane).operand(of)) else {
+                return None;
+            };
+            batch.set(reg, lane, self.env.interner.int(int.checked_add(by)?));
+        }
+        Some(())
     }
 
     /// Return the lanes that pass a step. `binds` lists the registers that the step sets.
@@ -373,7 +410,8 @@ impl Exec<'_, '_> {
         if self.env.memory.role != Role::None && !self.env.has_memory(bytes) {
             return Err(Fail::beyond(self.job.rule, &self.env.externals.limits.too_little_memory));
         }
-        if self.env.allows(values, self.relations) && self.out.try_reserve_exact(more).is_ok() {
+        let is_allowed = values <= self.job.most && self.env.allows(values, self.relations);
+        if is_allowed && self.out.try_reserve_exact(more).is_ok() {
             return Ok(());
         }
         Err(Fail::beyond(self.job.rule, &self.env.externals.limits.too_many_rows))
@@ -508,6 +546,8 @@ impl Exec<'_, '_> {
             | Step::Same { uses, .. }
             | Step::Let { uses, .. }
             | Step::Each(Each { uses, .. }) => uses.iter().any(|reg| self.unknown.contains(reg)),
+            Step::Offset { of, .. } => self.is_unknown(*of),
+            Step::Fork(_) | Step::End => false,
         }
     }
 

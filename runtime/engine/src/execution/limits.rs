@@ -138,7 +138,7 @@ pub fn unbuilt_indexes(plan: &Plan, relations: &[Relation]) -> usize {
         let of_changes = deltas.chain(rule.bound.iter().map(|bound| &bound.steps));
         let used = of_changes.filter(|_| !rule.each_tick);
         let used = used.chain(rule.each_tick.then_some(&rule.full));
-        for index in used.flat_map(|steps| &steps.indexes) {
+        for index in used.flat_map(|steps| &steps.main.indexes) {
             let orders = [None, index.order].into_iter();
             let lacking =
                 orders.filter(|&order| !relations[index.relation].has_index(index.slot, order));

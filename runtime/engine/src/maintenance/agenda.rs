@@ -9,6 +9,7 @@
 
 use crate::execution::batch::Column;
 use crate::execution::limits::{Followers, Role};
+use crate::maintenance::matches::Matches;
 use crate::maintenance::selectors::{bit_of, selected, shared_selectors, Selector};
 use crate::plan::program::{Kind, Plan, RulePlan, StratumPlan};
 use crate::relations::relation::Relation;
@@ -202,6 +203,10 @@ pub struct Work {
     pub fired: Vec<bool>,
     /// For each output: has its view ever had rows? A snapshot does not include this either.
     pub shown: Vec<bool>,
+    /// For each rule: how many rows it has read so far, and the matches that are kept for it. A
+    /// snapshot includes neither.
+    pub visited: Vec<usize>,
+    pub matches: Vec<Option<Box<Matches>>>,
 }
 
 impl Work {
@@ -220,6 +225,8 @@ impl Work {
             hi: vec![0; plan.relations.len()],
             fired: vec![false; plan.rules.len()],
             shown: vec![false; plan.outputs.len()],
+            visited: vec![0; plan.rules.len()],
+            matches: plan.rules.iter().map(|_| None).collect(),
             found: vec![0; agenda.selectors.len()],
         }
     }

@@ -1,12 +1,19 @@
 //! Rules with aggregates: gather the matches by group, and derive the rows of each group.
 //!
-//! Such a rule fills a relation of its own. When rows of its body change, the engine recomputes
-//! only the groups that gained or lost a match. It finds their matches with queries that are bound
-//! to the group. If every match uses a new row, it computes all groups from those rows.
+//! Such a rule fills a relation of its own. When rows of its body change, the engine updates only
+//! the groups that gained or lost a match, in the first of these ways that works:
+//!
+//! 1. From the old result and the changed matches alone, as for `count()`: see `Tallies`.
+//! 2. From the summary that a large group has: see `summary.rs`.
+//! 3. From all matches of the group, which a query finds that is bound to the group.
+//!
+//! If every match uses a new row, the engine computes all groups from those rows.
 
 use crate::execution::env::Env;
 use crate::execution::exec::{Fail, Mode, Run};
 use crate::maintenance::maintain::{Fixpoint, Source, CHUNK};
+use crate::maintenance::matches::Group;
+use crate::maintenance::summary::Summary;
 use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan};
 use crate::plan::program::{BoundPlan, DeltaPlan, RULES};
 use crate::plan::steps::Steps;
@@ -60,24 +67,38 @@ impl Fixpoint<'_, '_> {
         };
         if !self.has_all(spec, None) {
             self.relations[spec.head].remove_all();
+            self.forget(rule);
             return Ok(());
         }
         if let Some(delta) = self.all_new(spec) {
             let relation = &self.relations[delta.relation];
             let source = Source::Range(relation.start(), relation.len());
             self.relations[spec.head].remove_all();
+            self.forget(rule);
             return self.count(rule, &delta.steps, Some(delta.literal), source);
         }
-        // Several rows of a negated relation can block the same match. So the changes of that
-        // relation do not tell how many matches came or went.
         let denies = |delta: &DeltaPlan| delta.negated && self.work.has_changed(delta.relation);
-        if aggregate.running && !spec.deltas.iter().any(denies) {
-            return self.carry_on(rule, aggregate, bound).or_else(|_| {
-                // `carry_on` joins old rows with new ones. Such a match may fail, although no match
-                // of the old state or of the new state fails.
-                self.relations[spec.head].remove_all();
-                self.recount(rule)
+        let has_denied = spec.deltas.iter().any(denies);
+        if spec.counts_changes || aggregate.running && !has_denied {
+            let mut tallies = Tallies::new(aggregate);
+            let width = spec.args.len();
+            let counted = self.each_change(rule, |this, found, sign| {
+                tallies.expect(aggregate, found.len() / width);
+                for found in found.chunks_exact(width) {
+                    tallies.take(this.env.interner, aggregate, found, sign);
+                }
             });
+            if counted.is_ok() {
+                // With several deltas, a match may come and go within the tick.
+                let positive = spec.deltas.iter().filter(|delta| !delta.negated).count();
+                return self.carry_on(
+                    rule,
+                    aggregate,
+                    bound,
+                    &tallies,
+                    positive == 1 && !has_denied,
+                );
+            }
         }
         let mut affected = Relation::new(aggregate.group, aggregate.group, false, false, 0);
         let width = spec.args.len();
@@ -99,72 +120,102 @@ impl Fixpoint<'_, '_> {
                 }
             }
         }
-        let mut rows = Vec::new();
         for group in affected.rows() {
-            rows.clear();
-            self.group_anew(rule, aggregate, bound, group, &mut rows)?;
-            self.replace_group(spec.head, aggregate, group, &rows);
+            self.group_anew(rule, aggregate, bound, group, 0)?;
         }
         Ok(())
     }
 
     /// Update the results of groups from the matches that they gained and lost.
-    fn carry_on(&mut self, rule: usize, aggregate: &AggregatePlan, bound: &BoundPlan) -> Run<()> {
-        let plan = self.plan;
-        let spec = &plan.rules[rule];
-        let width = spec.args.len();
-        let mut tallies = Tallies::new(aggregate);
-        for delta in &spec.deltas {
-            if !self.work.has_changed(delta.relation) {
-                continue;
-            }
-            let relation = &self.relations[delta.relation];
-            let came: Vec<u32> = relation.added().collect();
-            let left: Vec<u32> = relation.removed().collect();
-            for (ids, sign) in in_chunks(&came, 1).chain(in_chunks(&left, -1)) {
-                let driver = Some(delta.literal);
-                let source = Source::Ids(ids);
-                let mode = Mode::Between;
-                let found = self.collect(rule, &delta.steps, driver, source, mode, (0, &[]))?;
-                tallies.expect(aggregate, found.len() / width);
-                for found in found.chunks_exact(width) {
-                    tallies.take(self.env.interner, aggregate, found, sign);
-                }
-                self.work.give_back(found);
-            }
-        }
-        // With several deltas, a match may come and go within the tick.
-        let once = spec.deltas.iter().filter(|delta| !delta.negated).count() == 1;
-        let mut rows = Vec::new();
+    fn carry_on(
+        &mut self,
+        rule: usize,
+        aggregate: &AggregatePlan,
+        bound: &BoundPlan,
+        tallies: &Tallies,
+        once: bool,
+    ) -> Run<()> {
+        let (head, mut row) = (self.plan.rules[rule].head, Vec::new());
         for id in tallies.groups.ids() {
-            rows.clear();
+            row.clear();
             let group = tallies.groups.row(id);
-            let old = self.relations[spec.head].find(group);
-            let old = old.map(|id| self.relations[spec.head].row(id));
-            if tallies.result(&mut self.env, aggregate, id, old, once, &mut rows).is_none() {
-                rows.clear();
-                self.group_anew(rule, aggregate, bound, group, &mut rows)?;
+            let is_known = aggregate.running && {
+                let old = self.relations[head].find(group).map(|id| self.relations[head].row(id));
+                tallies.result(&mut self.env, aggregate, id, old, once, &mut row).is_some()
+            };
+            if is_known {
+                self.replace_group(head, aggregate, group, &row);
+            } else {
+                let Tally { gained, count, .. } = tallies.counts[id as usize];
+                self.group_anew(rule, aggregate, bound, group, (2 * gained - count) as usize)?;
             }
-            self.replace_group(spec.head, aggregate, group, &rows);
         }
         Ok(())
     }
 
-    /// Compute the rows of one group from all its matches.
+    /// Compute the rows of one group from its summary, or else from all its matches. Give the group
+    /// a summary if it is much larger than its `changes`.
     fn group_anew(
         &mut self,
         rule: usize,
         aggregate: &AggregatePlan,
         bound: &BoundPlan,
         group: &[Word],
-        rows: &mut Vec<Word>,
+        changes: usize,
     ) -> Run<()> {
-        let preset = (bound.register, group);
-        let found = self.collect(rule, &bound.steps, None, Source::All, Mode::Now, preset)?;
-        let matches: Vec<&[Word]> = found.chunks_exact(self.plan.rules[rule].args.len()).collect();
-        group_rows(&mut self.env, rule, aggregate, &matches, rows)?;
+        if self.update_by_summary(rule, aggregate, group).is_some() {
+            return Ok(());
+        }
+        let plan = self.plan;
+        let spec = &plan.rules[rule];
+        let found = self.group_matches(rule, bound, group)?;
+        let matches: Vec<&[Word]> = found.chunks_exact(spec.args.len()).collect();
+        let mut rows = self.work.buffer();
+        group_rows(&mut self.env, rule, aggregate, &matches, &mut rows)?;
+        self.replace_group(spec.head, aggregate, group, &rows);
+        let is_large = matches.len() > plan.few.saturating_mul(1 + changes / 8);
+        let summary = (is_large && spec.counts_changes)
+            .then(|| Summary::of(&mut self.env, aggregate, &matches));
+        if let Some(mut summary) = summary.flatten() {
+            if let Summary::Ranks(ranks) = &mut summary {
+                ranks.renumber(self.env.interner, group); // the relation has these rows already
+            }
+            self.kept(rule).groups.insert(group.into(), Group::summarised(matches.len(), summary));
+        }
+        self.work.give_back(rows);
         self.work.give_back(found);
         Ok(())
+    }
+
+    /// Update the rows of a group. Return `None` if it has no summary that can tell them.
+    fn update_by_summary(
+        &mut self,
+        rule: usize,
+        aggregate: &AggregatePlan,
+        group: &[Word],
+    ) -> Option<()> {
+        let head = self.plan.rules[rule].head;
+        let kept = self.work.matches[rule].as_mut()?.groups.get_mut(group)?;
+        match kept.summary.as_mut()? {
+            Summary::Row(states) => {
+                let mut row = group.to_vec();
+                for (state, column) in states.iter().zip(&aggregate.columns) {
+                    row.push(state.result(&mut self.env, column.name, kept.count)?);
+                }
+                row.extend(aggregate.running.then(|| self.env.interner.int(kept.count)));
+                self.replace_group(head, aggregate, group, &row);
+            }
+            Summary::Ranks(ranks) => {
+                let [lost, gained] = ranks.renumber(self.env.interner, group);
+                let relation = &mut self.relations[head];
+                for row in lost.chunks_exact(relation.arity) {
+                    relation.find_exact(row).into_iter().for_each(|id| relation.remove(id));
+                }
+                relation.insert_all(&gained, self.round, RULES);
+                self.work.visited[rule] += gained.len() / relation.arity;
+            }
+        }
+        Some(())
     }
 
     /// Evaluate the rule in full, and apply the difference.

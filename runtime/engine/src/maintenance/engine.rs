@@ -265,6 +265,16 @@ impl Engine {
         self.tables = (0..self.pending.len()).filter(is_busy).collect();
     }
 
+    /// Drop the matches that are kept for rules, because the rows of relations were replaced.
+    pub fn forget_matches(&mut self) {
+        self.work.matches.fill_with(|| None);
+    }
+
+    /// Return the name of each rule, and how many rows it has read so far.
+    pub fn visited(&self) -> impl Iterator<Item = (&str, usize)> {
+        self.plan.rules.iter().map(|rule| rule.name.as_str()).zip(self.work.visited.iter().copied())
+    }
+
     /// Is every relation committed, and does every list of waiting words hold only whole rows?
     fn is_between_ticks(&self) -> bool {
         let whole = |words: &[Word], relation: usize| {
@@ -400,6 +410,9 @@ impl Engine {
             rest = &rest[size..];
         }
         recycle(&mut self.lapsed);
+        for matches in &mut self.work.matches {
+            matches.take_if(|matches| matches.tick > self.number);
+        }
         self.take_stock();
     }
 
@@ -461,6 +474,8 @@ impl Engine {
                 derived: 0,
                 allowed,
                 metered: 0,
+                visited: 0,
+                few: plan.few,
                 memory: Memory::default(),
                 stopwatch: Stopwatch::default(),
                 timed: false,
@@ -573,6 +588,7 @@ impl Engine {
             }
         }
         self.work.buffers.clear();
+        self.forget_matches();
         let tables = self.plan.tables.iter().zip(&mut self.pending);
         for (table, change) in tables.filter(|(table, _)| kept.contains(&table.relation)) {
             let (relation, change) = (&mut self.relations[table.relation], std::mem::take(change));
@@ -647,6 +663,7 @@ impl Engine {
         for words in self.selections.iter().filter_map(Weak::upgrade) {
             self.interner.mark(&words);
         }
+        self.work.matches.iter().flatten().for_each(|matches| matches.mark(&mut self.interner));
         self.mark_snapshots();
         self.interner.forget_unmarked();
         self.long.forget_unmarked(&self.interner);

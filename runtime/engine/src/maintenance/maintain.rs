@@ -14,7 +14,8 @@
 //!
 //! Step 1 visits only the rows that lost every older support, and their immediate successors. The
 //! usual algorithm, delete-and-rederive, visits everything that can be reached from a deletion. The
-//! engine keeps no support counts, so insertions pay nothing for deletions.
+//! engine keeps no support counts, so insertions pay nothing for deletions. Only a rule whose
+//! backward queries have turned out to be slow keeps its matches: see `matches.rs`.
 //!
 //! The backward query begins outside the recursion if it has the choice, because recursive views
 //! tend to be the larger ones. A view without recursion needs no ages: any other derivation will do.
@@ -28,9 +29,9 @@ use crate::execution::exec::{self, Delta, Fail, Job, Mode, Run, ALL};
 use crate::execution::limits::Role;
 use crate::maintenance::agenda::{Agenda, Work};
 use crate::plan::program::{
-    origin_name, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
+    origin_name, BoundPlan, DeltaPlan, Kind, Plan, RulePlan, StratumPlan, RULES, TABLE,
 };
-use crate::plan::steps::{Access, Step, Steps};
+use crate::plan::steps::{Access, Branch, Step, Steps};
 use crate::relations::relation::Relation;
 use crate::relations::sorted;
 use crate::values::lattice::{Lattice, Type};
@@ -106,6 +107,7 @@ impl Fixpoint<'_, '_> {
                 return Ok(());
             }
         }
+        rules.iter().for_each(|&rule| self.follow(rule));
         let lost = self.loses(stratum, first);
         let fragile = stratum.recursive && stratum.rules.iter().any(|&r| self.is_fragile(r));
         let rebuild = self.first || fragile && lost;
@@ -251,8 +253,13 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Build the indexes that a plan reads. If `lone` is set, skip relations with at most one row.
-    fn prepare(&mut self, steps: &Steps, lone: bool) {
-        for index in &steps.indexes {
+    pub fn prepare(&mut self, steps: &Steps, lone: bool) {
+        self.prepare_branch(steps, &steps.main, lone);
+    }
+
+    /// Build the indexes of a branch, and of its own branches if a match could take them.
+    fn prepare_branch(&mut self, steps: &Steps, branch: &Branch, lone: bool) {
+        for index in &branch.indexes {
             let relation = &self.relations[index.relation];
             if lone && (relation.is_empty() || relation.lone().is_some()) {
                 continue;
@@ -261,6 +268,12 @@ impl Fixpoint<'_, '_> {
             if let Some(column) = index.order {
                 let rank = |word| sorted::rank(self.env.interner, word).unwrap_or(u64::MAX);
                 self.relations[index.relation].sort(index.slot, column, rank);
+            }
+        }
+        for &at in &branch.forks {
+            let may_divert = steps.atom(at + 1).most_rows(self.relations) > self.plan.few;
+            if let (Step::Fork(branches), true) = (&steps[at], may_divert) {
+                branches.iter().for_each(|branch| self.prepare_branch(steps, branch, false));
             }
         }
     }
@@ -293,7 +306,9 @@ impl Fixpoint<'_, '_> {
 
     fn exec(&mut self, job: &Job<'_>, out: &mut Vec<Word>) -> Run<bool> {
         self.env.memory.role = self.agenda.roles[job.rule];
-        exec::run(job, self.relations, &mut self.env, &mut self.work.columns, out)
+        let done = exec::run(job, self.relations, &mut self.env, &mut self.work.columns, out);
+        self.work.visited[job.rule] += std::mem::take(&mut self.env.visited);
+        done
     }
 
     /// Run a plan, and insert the derived rows into the head of the rule.
@@ -406,14 +421,19 @@ impl Fixpoint<'_, '_> {
     ) -> Run<Vec<Word>> {
         self.prepare(steps, mode == Mode::Now);
         let plan = self.plan;
-        let mut buffer = self.work.buffer();
         let delta = match source {
             Source::All => Delta::None,
             Source::Ids(ids) => Delta::Ids(ids),
             Source::Range(from, to) => Delta::Range(from, to),
         };
         let job = Job { driver, mode, delta, preset, ..Job::new(rule, &plan.rules[rule], steps) };
-        let done = self.exec(&job, &mut buffer);
+        self.matches_of(&job)
+    }
+
+    /// Run a job whose indexes are built, and return the derived rows.
+    pub fn matches_of(&mut self, job: &Job<'_>) -> Run<Vec<Word>> {
+        let (plan, rule, mut buffer) = (self.plan, job.rule, self.work.buffer());
+        let done = self.exec(job, &mut buffer);
         let spec = &plan.rules[rule];
         if spec.aggregate.is_some() && plan.relations[spec.head].metered {
             self.afford(rule, buffer.len() / spec.args.len() * 3)?;
@@ -773,10 +793,19 @@ impl Fixpoint<'_, '_> {
             if !self.has_all(spec, None) {
                 continue;
             }
+            if let Some(matches) = self.all_kept(rule) {
+                match matches.groups.contains_key(row) {
+                    true => return Ok(true),
+                    false => continue,
+                }
+            }
             self.prepare(&bound.steps, rank == u64::MAX);
             let preset = (bound.register, &row[..bound.width]);
             let job = Job { preset, rank, exists: true, ..Job::new(rule, spec, &bound.steps) };
-            if self.exec(&job, &mut Vec::new())? {
+            let before = self.work.visited[rule];
+            let is_derived = self.exec(&job, &mut Vec::new())?;
+            self.note_search(rule, before, 0);
+            if is_derived {
                 return Ok(true);
             }
         }
@@ -817,6 +846,28 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
+    /// Return the matches that begin with the values of `group`.
+    pub fn group_matches(
+        &mut self,
+        rule: usize,
+        bound: &BoundPlan,
+        group: &[Word],
+    ) -> Run<Vec<Word>> {
+        let width = self.plan.rules[rule].args.len();
+        if let Some(matches) = self.all_kept(rule) {
+            let listed =
+                matches.groups.get_mut(group).map_or(Some(&[][..]), |one| one.listed(width));
+            if let Some(found) = listed.map(<[Word]>::to_vec) {
+                self.work.visited[rule] += found.len() / width;
+                return Ok(found);
+            }
+        }
+        let (before, preset) = (self.work.visited[rule], (bound.register, group));
+        let found = self.collect(rule, &bound.steps, None, Source::All, Mode::Now, preset)?;
+        self.note_search(rule, before, found.len() / width);
+        Ok(found)
+    }
+
     /// Derive all rows for the key of this row, and merge them.
     fn compute_key(&mut self, rules: &[usize], head: usize, row: &[Word]) -> Run<()> {
         let plan = self.plan;
@@ -825,9 +876,7 @@ impl Fixpoint<'_, '_> {
             let Some(bound) = spec.bound.as_ref().filter(|_| spec.head == head) else {
                 continue;
             };
-            let preset = (bound.register, &row[..bound.width]);
-            let mut rows =
-                self.collect(rule, &bound.steps, None, Source::All, Mode::Now, preset)?;
+            let mut rows = self.group_matches(rule, bound, &row[..bound.width])?;
             self.flush(rule, &mut rows)?;
             self.work.give_back(rows);
         }

@@ -60,6 +60,7 @@ impl Engine {
         self.number = snapshot.number;
         self.round = snapshot.round;
         self.loaded = snapshot.loaded;
+        self.forget_matches();
         self.take_stock();
     }
 
@@ -88,6 +89,7 @@ impl Engine {
         self.number = snapshot.number;
         self.round = snapshot.round;
         self.loaded = snapshot.loaded;
+        self.forget_matches();
         self.take_stock();
     }
 

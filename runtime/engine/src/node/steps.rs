@@ -274,7 +274,7 @@ impl Steps<'_> {
         done.rows_out += series.rows_out + std::mem::take(&mut self.state.rows_early);
         done.seconds.push(seconds);
         done.work += seconds;
-        done.has_news |= series.again || !series.shown.is_empty();
+        done.has_news |= !series.shown.is_empty();
     }
 
     fn has_slow_disk(&self) -> bool {

@@ -118,6 +118,8 @@ pub struct RulePlan {
     pub each_tick: bool,
     /// Set if a match that cannot be computed is skipped, instead of failing the tick.
     pub lenient: bool,
+    /// Set if the delta plans tell exactly which matches came and went.
+    pub counts_changes: bool,
     pub aggregate: Option<Box<AggregatePlan>>,
     /// The relations of the positive literals. If one is empty, there is no match.
     pub reads: Box<[usize]>,
@@ -240,6 +242,8 @@ pub struct Plan {
     pub budget: BudgetPlan,
     /// The last tick number that a rule or fact names.
     pub last_time: i64,
+    /// Reading this many rows is cheaper than any way around it.
+    pub few: usize,
 }
 
 pub fn origin_name(plan: &Plan, origin: u32) -> &str {

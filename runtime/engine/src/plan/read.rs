@@ -5,7 +5,7 @@ use crate::plan::program::{
     AggregateColumn, AggregateName, AggregatePlan, BoundPlan, DeltaPlan, FactsPlan, Kind, Plan,
     RelationPlan, RulePlan,
 };
-use crate::plan::steps::{Access, Atom, Each, Head, HeadArg, Operand, Order, Step, Steps};
+use crate::plan::steps::{Access, Atom, Branch, Each, Head, HeadArg, Operand, Order, Step, Steps};
 use crate::values::convert::from_python;
 use crate::values::interner::Interner;
 use crate::values::lattice::{Lattice, Type};
@@ -265,6 +265,12 @@ fn read_step(step: Any<'_, '_>, interner: &mut Interner) -> PyResult<Step> {
             test: read_expr(&field!(step, "test")?, interner)?,
             uses: numbers(&field!(step, "uses")?)?,
         },
+        "fork" => Step::Fork(Vec::new()),
+        "offset" => Step::Offset {
+            reg: field!(step, "register")?.extract()?,
+            of: read_operand(&field!(step, "value")?, interner)?,
+            by: field!(step, "by")?.extract()?,
+        },
         "same" | "let" => {
             let reg = field!(step, "register")?.extract()?;
             let value = read_expr(&field!(step, "value")?, interner)?;
@@ -280,9 +286,30 @@ fn read_step(step: Any<'_, '_>, interner: &mut Interner) -> PyResult<Step> {
 }
 
 fn read_steps(value: Any<'_, '_>, head: &[HeadArg], interner: &mut Interner) -> PyResult<Steps> {
-    let steps =
-        list(value)?.iter().map(|step| read_step(step, interner)).collect::<PyResult<_>>()?;
+    let mut steps = Vec::new();
+    read_path(value, &mut steps, interner)?;
     Ok(Steps::new(steps, head))
+}
+
+/// Append a list of steps to `steps`, and after it the branches of its forks.
+fn read_path(value: Any<'_, '_>, steps: &mut Vec<Step>, interner: &mut Interner) -> PyResult<()> {
+    let (first, path) = (steps.len(), list(value)?);
+    for step in &path {
+        steps.push(read_step(step, interner)?);
+    }
+    for (step, at) in path.iter().zip(first..) {
+        if matches!(steps[at], Step::Fork(_)) {
+            let mut branches = Vec::new();
+            for branch in list(&field!(step, "branches")?)? {
+                steps.push(Step::End);
+                let start = steps.len();
+                read_path(&branch, steps, interner)?;
+                branches.push(Branch::new(steps, start));
+            }
+            steps[at] = Step::Fork(branches);
+        }
+    }
+    Ok(())
 }
 
 fn read_relation(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RelationPlan> {
@@ -392,6 +419,7 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
         copies: field!(value, "copies")?.extract()?,
         calls: numbers(&field!(value, "calls")?)?,
         lenient: field!(value, "lenient")?.extract()?,
+        counts_changes: field!(value, "counts_changes").map_or(Ok(false), |one| one.extract())?,
         args: head,
     })
 }
@@ -441,5 +469,6 @@ pub fn read_plan(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Plan> 
         contents: field!(value, "contents")?.extract()?,
         budget: field!(value, "budget")?.extract()?,
         last_time: field!(value, "last_time")?.extract()?,
+        few: field!(value, "few").map_or(Ok(usize::MAX), |one| one.extract())?,
     })
 }

@@ -79,6 +79,27 @@ pub enum Step {
         uses: Box<[u16]>,
     },
     Each(Each),
+    /// Set a register to the int `of + by`, by which a later step finds its rows. Those rows are
+    /// still tested. So the register may stay unknown, and that step then reads all rows.
+    Offset {
+        reg: u16,
+        of: Operand,
+        by: i64,
+    },
+    /// The next step reads an atom. A match takes one of these branches instead, if the first atom
+    /// of that branch has far fewer rows for it. All branches find the same matches.
+    Fork(Vec<Branch>),
+    /// The match is complete. The steps after this one belong to a branch.
+    End,
+}
+
+/// The steps from `start` to the next `End`.
+#[derive(Clone, Debug)]
+pub struct Branch {
+    pub start: usize,
+    pub indexes: Vec<UsedIndex>,
+    /// The places of its own forks.
+    pub forks: Vec<usize>,
 }
 
 /// The elements of a set or a tuple. Each of them has `count` parts.
@@ -117,6 +138,7 @@ pub struct Head {
 }
 
 /// An index that a plan reads.
+#[derive(Clone, Debug)]
 pub struct UsedIndex {
     pub relation: usize,
     pub slot: usize,
@@ -128,7 +150,10 @@ pub struct UsedIndex {
 /// A join plan.
 pub struct Steps {
     steps: Vec<Step>,
-    pub indexes: Vec<UsedIndex>,
+    /// The first steps, which all matches take that no fork diverts.
+    pub main: Branch,
+    /// The most steps that one match can take.
+    pub depth: usize,
     /// Set if the plan reads relations of its own stratum.
     pub recursive: bool,
     /// Set if the head can have newly computed values, which occur in no row of the body.
@@ -146,33 +171,64 @@ impl std::ops::Deref for Steps {
 impl Steps {
     pub fn new(mut steps: Vec<Step>, head: &[HeadArg]) -> Steps {
         keep_needed_registers(&mut steps, head);
-        let mut indexes = Vec::new();
-        let mut recursive = false;
-        for step in &steps {
-            let (Step::Rows(atom) | Step::Absent(atom)) = step else {
-                continue;
-            };
-            if let Access::Index(slot) = atom.access {
-                let columns = atom.columns.clone();
-                let order = atom.order.as_ref().map(|order| order.column);
-                indexes.push(UsedIndex { relation: atom.relation, slot, columns, order });
-            }
-            let rows = matches!(step, Step::Rows(_));
-            recursive |= rows && atom.same && atom.access != Access::Delta;
-        }
+        let recursive = path(&steps, 0).any(
+            |step| matches!(step, Step::Rows(atom) if atom.same && atom.access != Access::Delta),
+        );
         let is_given =
             |arg: &HeadArg| matches!(arg.value, Expr::Reg(_) | Expr::Here | Expr::Const(_));
         let computes = !head.iter().all(is_given)
-            || steps.iter().any(|step| matches!(step, Step::Let { .. } | Step::Each(_)));
-        Steps { steps, indexes, recursive, computes }
+            || path(&steps, 0).any(|step| matches!(step, Step::Let { .. } | Step::Each(_)));
+        let (main, depth) = (Branch::new(&steps, 0), depth(&steps, 0));
+        Steps { steps, main, depth, recursive, computes }
     }
+
+    /// Return the atom with which a branch begins, or which follows a fork.
+    pub fn atom(&self, at: usize) -> &Atom {
+        match &self.steps[at] {
+            Step::Rows(atom) => atom,
+            _ => unreachable!("the planner forks only between atoms"),
+        }
+    }
+}
+
+impl Branch {
+    pub fn new(steps: &[Step], start: usize) -> Branch {
+        let mut branch = Branch { start, indexes: Vec::new(), forks: Vec::new() };
+        for (step, at) in path(steps, start).zip(start..) {
+            match step {
+                Step::Fork(_) => branch.forks.push(at),
+                Step::Rows(atom) | Step::Absent(atom) => branch.indexes.extend(atom.index()),
+                _ => {}
+            }
+        }
+        branch
+    }
+}
+
+/// Return the steps from `start` on, for a match that takes no further branch.
+fn path(steps: &[Step], start: usize) -> impl Iterator<Item = &Step> {
+    steps[start..].iter().take_while(|step| !matches!(step, Step::End))
+}
+
+/// Return the most steps that a match can take from `start` on.
+fn depth(steps: &[Step], start: usize) -> usize {
+    let through = |(before, step): (usize, &Step)| match step {
+        Step::Fork(branches) => {
+            before + branches.iter().map(|one| depth(steps, one.start)).max().unwrap_or(0)
+        }
+        _ => before + 1,
+    };
+    path(steps, start).enumerate().map(through).max().unwrap_or(0)
 }
 
 /// Drop the bindings that no later step reads, and note which registers each step must pass on.
 fn keep_needed_registers(steps: &mut [Step], head: &[HeadArg]) {
-    let mut needed = Vec::new();
-    head.iter().for_each(|arg| arg.value.reads(&mut needed));
-    for step in steps.iter_mut().rev() {
+    let mut of_head = Vec::new();
+    head.iter().for_each(|arg| arg.value.reads(&mut of_head));
+    let mut needed = of_head.clone();
+    // For each branch: where it starts, and which registers it needs.
+    let mut of_branches = Vec::new();
+    for (at, step) in steps.iter_mut().enumerate().rev() {
         if let Step::Rows(atom) = step {
             atom.binds =
                 atom.binds.iter().filter(|bind| needed.contains(&bind.1)).copied().collect();
@@ -200,6 +256,15 @@ fn keep_needed_registers(steps: &mut [Step], head: &[HeadArg]) {
                 value.reads(&mut needed);
             }
             Step::Test { test: value, .. } | Step::Let { value, .. } => value.reads(&mut needed),
+            Step::Offset { of, .. } => needed.extend(of.register()),
+            Step::End => {
+                of_branches.push((at + 1, std::mem::replace(&mut needed, of_head.clone())))
+            }
+            Step::Fork(branches) => {
+                let is_own = |start: usize| branches.iter().any(|branch| branch.start == start);
+                let own = of_branches.iter().filter(|(start, _)| is_own(*start));
+                needed.extend(own.flat_map(|(_, registers)| registers));
+            }
         }
     }
 }
@@ -214,6 +279,14 @@ impl Operand {
 }
 
 impl Atom {
+    fn index(&self) -> Option<UsedIndex> {
+        let Access::Index(slot) = self.access else {
+            return None;
+        };
+        let order = self.order.as_ref().map(|order| order.column);
+        Some(UsedIndex { relation: self.relation, slot, columns: self.columns.clone(), order })
+    }
+
     /// Return the values that the atom's rows must have.
     pub fn operands(&self) -> impl Iterator<Item = Operand> + '_ {
         self.key.iter().copied().chain(self.checks.iter().map(|check| check.1))
@@ -226,8 +299,9 @@ impl Step {
         match self {
             Step::Rows(atom) => atom.binds.iter().map(|bind| bind.1).collect(),
             Step::Each(each) => each.binds.iter().map(|bind| bind.1).collect(),
-            Step::Let { reg, .. } => vec![*reg],
+            Step::Let { reg, .. } | Step::Offset { reg, .. } => vec![*reg],
             Step::Absent(_) | Step::Test { .. } | Step::Same { .. } => Vec::new(),
+            Step::Fork(_) | Step::End => Vec::new(),
         }
     }
 }

@@ -590,6 +590,11 @@ impl Node {
         unbuilt_indexes(&self.engine.plan, &self.engine.relations)
     }
 
+    fn visited(&self) -> Vec<(String, usize)> {
+        let visited = self.engine.visited().filter(|&(_, rows)| rows > 0);
+        visited.map(|(rule, rows)| (rule.to_owned(), rows)).collect()
+    }
+
     fn keep_to_itself(&mut self) {
         self.engine.keep_to_itself();
     }

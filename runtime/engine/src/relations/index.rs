@@ -35,6 +35,8 @@ pub struct Index {
     places: Vec<u32>,
     /// The same rows in the order of a column, for each column that plans ask for.
     orders: Vec<Sorted>,
+    /// No bucket has more rows than this.
+    pub longest: u32,
 }
 
 impl Index {
@@ -48,6 +50,7 @@ impl Index {
             free: Vec::new(),
             places: Vec::new(),
             orders: Vec::new(),
+            longest: 1,
         }
     }
 
@@ -62,6 +65,7 @@ impl Index {
         self.ids.clear();
         self.free.iter_mut().for_each(Vec::clear);
         self.places.clear();
+        self.longest = 1;
         self.orders.iter_mut().for_each(|order| *order = Sorted::new(order.column));
     }
 
@@ -161,6 +165,7 @@ impl Index {
         self.ids[(bucket.start + bucket.len) as usize] = id;
         self.places[at] = bucket.len;
         bucket.len += 1;
+        self.longest = self.longest.max(bucket.len);
         self.buckets[number as usize] = bucket;
     }
 

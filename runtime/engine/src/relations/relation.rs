@@ -742,6 +742,11 @@ impl Relation {
         index.is_some_and(|index| order.is_none_or(|column| index.order(column).is_some()))
     }
 
+    /// Return a number of rows that no bucket of the index in `slot` exceeds.
+    pub fn longest(&self, slot: usize) -> usize {
+        self.indexes[slot].as_ref().map_or(0, |index| index.longest as usize)
+    }
+
     /// Build the index in `slot`, if it does not exist yet.
     pub fn ensure_index(&mut self, slot: usize, columns: &[u16]) {
         if self.indexes[slot].is_some() {

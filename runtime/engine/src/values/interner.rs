@@ -92,6 +92,8 @@ struct Entry {
     hash: u64,
 }
 
+/// The largest constant in a sum such as `at + 1` that the planner solves for its variable.
+const LARGEST_OFFSET: u64 = 1 << 48;
 /// About how many words a small value takes.
 const WORDS_PER_VALUE: usize = 16;
 /// No sweep begins until at least this many new values have been added.
@@ -108,6 +110,8 @@ const UNWRAPPED: u32 = u32::MAX;
 
 #[derive(Clone, Default)]
 pub struct Interner {
+    /// Set once an int has occurred that is within `LARGEST_OFFSET` of an overflow.
+    pub has_extreme_ints: bool,
     entries: Vec<Entry>,
     free: Vec<u32>,
     /// The handles of the values, by hash. Most lookups are for new values, and this kind of table
@@ -293,6 +297,7 @@ impl Interner {
     #[inline(always)]
     pub fn int(&mut self, value: i64) -> Word {
         small_int(value).unwrap_or_else(|| {
+            self.has_extreme_ints |= value.unsigned_abs() >= (1 << 63) - LARGEST_OFFSET;
             let hash = mix(mix(value as u64) ^ 1);
             self.intern(hash, |obj| *obj == Obj::Int(value), || Obj::Int(value))
         })

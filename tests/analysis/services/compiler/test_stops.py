@@ -44,6 +44,36 @@ def test_a_rule_that_stops_sees_all_rows_of_a_scratch(tmp_path):
         assert seats(node, "second") == seats(node, "best") == [7]
 
 
+HISTOGRAM = """
+from bloomish import *
+from bloomish import _
+
+day, since = variables("day since")
+
+class Orders(Service):
+    orders = table(id=Key(int), day=int)
+    order = operation(id=int, day=int)
+    bars = query(since=int).returns(day=int, orders=int).first(2, by="day")
+
+    orders <+ order
+    bars.answer(day, count()) <= bars(since) & orders(_, day) & (day >= since)
+
+cluster = Cluster(shop=Orders)
+"""
+
+
+@pytest.mark.slow
+def test_the_first_groups_of_a_range_are_counted(tmp_path):
+    (tmp_path / "histogram.py").write_text(HISTOGRAM)
+    with site_of(tmp_path, str(tmp_path / "histogram.py"), "shop-0") as site:
+        node = site.nodes["shop-0"]
+        for number, day in enumerate([5, 1, 3, 3, 7, 5, 3]):
+            node.ask("order", number, day)
+        page = node.ask("bars", 2, latest=True)
+        assert page.rows == [(3, 3), (5, 2)]
+        assert node.ask("bars", 2, cursor=page.cursor).rows == [(7, 1)]
+
+
 def test_no_helper_stops_and_a_scratch_without_a_join_needs_none(office):
     rules = office.program.rules
     stopping = {rule.head for rule in rules if rule.stop_after}

@@ -1,0 +1,159 @@
+//! Finds exactly which matches a rule has gained and lost, and updates the matches that are kept.
+//!
+//! `matches.rs` says which rules keep their matches, and why.
+
+use crate::execution::exec::{Delta, Job, Mode, Run};
+use crate::maintenance::maintain::{Fixpoint, CHUNK};
+use crate::maintenance::matches::Matches;
+use crate::plan::program::{DeltaPlan, RulePlan};
+use crate::plan::steps::Step;
+use crate::relations::relation::Relation;
+use crate::values::word::Word;
+
+/// All groups of a rule are kept only if it has at most this many matches for each row it reads.
+const MATCHES_PER_ROW: usize = 4;
+
+impl Fixpoint<'_, '_> {
+    /// Find each match that came or went in this tick, and update the kept matches. Also pass the
+    /// matches to `take`, in batches, with the sign 1 if they came and -1 if they went.
+    ///
+    /// This joins old rows with new ones. Such a match may fail, although no match of the old state
+    /// or of the new state fails. After a failure, the rule keeps no matches.
+    pub fn each_change(
+        &mut self,
+        rule: usize,
+        mut take: impl FnMut(&mut Self, &[Word], i64),
+    ) -> Run<()> {
+        let plan = self.plan;
+        let spec = &plan.rules[rule];
+        for delta in &spec.deltas {
+            if !self.work.has_changed(delta.relation) {
+                continue;
+            }
+            self.prepare(&delta.steps, false);
+            for (ids, sign) in drivers(&self.relations[delta.relation], delta) {
+                // Chunks, so that the matches of a large change are never held all at once.
+                for ids in ids.chunks(CHUNK as usize) {
+                    let job = Job {
+                        driver: Some(delta.literal),
+                        mode: Mode::Between,
+                        delta: Delta::Ids(ids),
+                        loses: sign < 0,
+                        counts: true,
+                        ..Job::new(rule, spec, &delta.steps)
+                    };
+                    let found = self.matches_of(&job).inspect_err(|_| self.forget(rule))?;
+                    take(self, &found, sign);
+                    self.keep(rule, &found, sign);
+                    self.work.give_back(found);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn keep(&mut self, rule: usize, found: &[Word], sign: i64) {
+        let spec = &self.plan.rules[rule];
+        let (Some(matches), Some(bound)) = (&mut self.work.matches[rule], &spec.bound) else {
+            return;
+        };
+        if !matches.is_whole && matches.groups.is_empty() {
+            return;
+        }
+        matches.tick = self.env.tick;
+        let aggregate = spec.aggregate.as_deref();
+        let take = |one| matches.take(&mut self.env, aggregate, (one, bound.width), sign);
+        if found.chunks_exact(spec.args.len()).try_for_each(take).is_none() {
+            self.forget(rule);
+        }
+    }
+
+    pub fn forget(&mut self, rule: usize) {
+        self.work.matches[rule] = None;
+    }
+
+    /// Return the kept matches of a rule, which may be none so far.
+    pub fn kept(&mut self, rule: usize) -> &mut Matches {
+        let matches = self.work.matches[rule].get_or_insert_default();
+        matches.tick = self.env.tick;
+        matches
+    }
+
+    /// Return the kept matches of a rule, if they are all of its matches.
+    pub fn all_kept(&mut self, rule: usize) -> Option<&mut Matches> {
+        let matches = self.work.matches[rule].as_deref_mut().filter(|one| one.is_whole)?;
+        matches.upkeep = 0;
+        Some(matches)
+    }
+
+    /// Update the kept matches of a rule without aggregates. Drop them if nothing has read them for
+    /// so long that finding them again would be cheaper.
+    pub fn follow(&mut self, rule: usize) {
+        if !self.work.matches[rule].as_ref().is_some_and(|matches| matches.is_whole) {
+            return;
+        }
+        let (before, rows) = (self.work.visited[rule], self.rows_read(&self.plan.rules[rule]));
+        if self.each_change(rule, |_, _, _| ()).is_err() {
+            return; // if the failure is real, the rule itself reports it
+        }
+        if let Some(matches) = &mut self.work.matches[rule] {
+            matches.upkeep += self.work.visited[rule] - before;
+            if matches.upkeep > 4 * MATCHES_PER_ROW * rows {
+                self.forget(rule);
+            }
+        }
+    }
+
+    fn rows_read(&self, spec: &RulePlan) -> usize {
+        spec.reads.iter().map(|&read| self.relations[read].live()).sum()
+    }
+
+    /// Note the work of a backward query that has found `found` matches. `before` is the rule's
+    /// count of visited rows before that query. Keep all groups once that pays.
+    pub fn note_search(&mut self, rule: usize, before: usize, found: usize) {
+        let plan = self.plan;
+        let spec = &plan.rules[rule];
+        let usual = plan.few.saturating_mul(1 + found / 4);
+        let waste = (self.work.visited[rule] - before).saturating_sub(usual);
+        if waste == 0 || !spec.counts_changes {
+            return;
+        }
+        let rows = self.rows_read(spec);
+        let matches = self.kept(rule);
+        matches.waste += waste as i64;
+        if matches.is_whole || 2 * matches.waste < rows as i64 {
+            return;
+        }
+        self.prepare(&spec.full, true);
+        let most = (MATCHES_PER_ROW * rows + plan.few) * spec.args.len();
+        let all = self.matches_of(&Job { counts: true, most, ..Job::new(rule, spec, &spec.full) });
+        *self.kept(rule) = match all {
+            Ok(_) => Matches { is_whole: true, ..Matches::default() },
+            Err(_) => Matches { waste: -4 * (MATCHES_PER_ROW * rows) as i64, ..Matches::default() },
+        };
+        self.kept(rule).tick = self.env.tick;
+        self.keep(rule, &all.unwrap_or_default(), 1);
+    }
+}
+
+/// Return the changed rows with which a literal gains matches, and those with which it loses some.
+fn drivers(relation: &Relation, delta: &DeltaPlan) -> [(Vec<u32>, i64); 2] {
+    let (mut came, mut left): (Vec<u32>, Vec<u32>) =
+        (relation.added().collect(), relation.removed().collect());
+    let absent = delta.steps.iter().find_map(|step| match step {
+        Step::Absent(atom) if atom.literal == delta.literal => Some(atom),
+        _ => None,
+    });
+    let Some(atom) = absent else {
+        return [(came, 1), (left, -1)];
+    };
+    // Rows that differ only where the negated atom has `_` block the same matches. One of them
+    // stands for all.
+    let columns = || atom.columns.iter().chain(atom.checks.iter().map(|check| &check.0));
+    let tested = |id: u32| columns().map(move |&column| relation.row(id)[usize::from(column)]);
+    for ids in [&mut came, &mut left] {
+        ids.sort_unstable_by(|&a, &b| tested(a).cmp(tested(b)));
+        ids.dedup_by(|a, b| tested(*a).eq(tested(*b)));
+    }
+    [(left, 1), (came, -1)]
+}

@@ -1,0 +1,269 @@
+//! The state of one large group of an aggregate, from which its results follow after any change.
+//!
+//! A change costs the logarithm of the group. `collect` must then still write its whole tuple, and
+//! `index` the ranks that have moved.
+//!
+//! A summary never reports an error. If it meets a value that it cannot handle, or a result that
+//! fails, it returns `None`. The group is then computed from its matches, as a small group is.
+
+use crate::execution::env::Env;
+use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan};
+use crate::relations::ordered::{Entry, Ordered, Pair, UNRANKED};
+use crate::values::interner::Interner;
+use crate::values::operators::Arith;
+use crate::values::scalar::Scalar;
+use crate::values::word::{Value, Word, NONE};
+
+/// No sum of floats below this can overflow.
+const LARGEST_FLOAT: f64 = 1e290;
+
+pub enum Summary {
+    /// The group has one row. There is a state for each of its aggregates.
+    Row(Vec<State>),
+    Ranks(Box<Ranks>),
+}
+
+pub enum State {
+    Count,
+    Sum(Sum),
+    Values(Ordered),
+}
+
+impl Summary {
+    /// Return the summary of a group's matches, of which there is at least one.
+    pub fn of(env: &mut Env, aggregate: &AggregatePlan, matches: &[&[Word]]) -> Option<Summary> {
+        let state = |column: &AggregateColumn| match column.name {
+            AggregateName::Count => State::Count,
+            AggregateName::Sum | AggregateName::Avg => State::Sum(Sum::default()),
+            _ => State::Values(Ordered::default()),
+        };
+        let mut summary = match &aggregate.columns[..] {
+            columns if !aggregate.ranks => Summary::Row(columns.iter().map(state).collect()),
+            [index] => Summary::Ranks(Box::new(Ranks::new(matches[0][index.by]))),
+            _ => return None,
+        };
+        matches.iter().try_for_each(|found| summary.take(env, aggregate, found, 1))?;
+        Some(summary)
+    }
+
+    /// Add a match if `sign` is 1, and remove it if `sign` is -1.
+    pub fn take(
+        &mut self,
+        env: &mut Env,
+        aggregate: &AggregatePlan,
+        found: &[Word],
+        sign: i64,
+    ) -> Option<()> {
+        let states = match self {
+            Summary::Row(states) => states,
+            Summary::Ranks(ranks) => return ranks.take(env.interner, aggregate, found, sign),
+        };
+        for (state, column) in states.iter_mut().zip(&aggregate.columns) {
+            let value = found[column.value];
+            let values = match state {
+                State::Count => continue,
+                State::Sum(sum) => {
+                    sum.take(env.interner, value, sign)?;
+                    continue;
+                }
+                State::Values(values) => values,
+            };
+            let pair = match column.name {
+                AggregateName::Min | AggregateName::Max if value == NONE => continue,
+                AggregateName::ArgMin | AggregateName::ArgMax => [found[column.by], value],
+                AggregateName::Choose => {
+                    let group: Vec<Word> = aggregate.plain.iter().map(|&at| found[at]).collect();
+                    let priority = env.priority(aggregate.rule, &group, value).ok()?;
+                    [env.interner.bytes(&priority), value]
+                }
+                _ => [value, value],
+            };
+            match sign > 0 {
+                true => values.add(env.interner, pair),
+                false => drop(values.remove(env.interner, pair)?),
+            }
+        }
+        Some(())
+    }
+
+    /// Keep the values of the summary from being freed.
+    pub fn mark(&self, interner: &mut Interner) {
+        let mut mark = |values: &Ordered| values.entries().for_each(|one| interner.mark(&one.pair));
+        match self {
+            Summary::Row(states) => states.iter().for_each(|state| {
+                if let State::Values(values) = state {
+                    mark(values);
+                }
+            }),
+            Summary::Ranks(ranks) => {
+                mark(&ranks.members);
+                interner.mark(&[ranks.per]);
+            }
+        }
+    }
+}
+
+impl State {
+    /// Return the result of one aggregate, for a group with `matches` matches.
+    pub fn result(&self, env: &mut Env, name: AggregateName, matches: i64) -> Option<Word> {
+        let values = match self {
+            State::Count => return Some(env.interner.int(matches)),
+            State::Sum(sum) => return sum.result(env, name == AggregateName::Avg),
+            State::Values(values) => values,
+        };
+        let mut all = values.entries().map(|entry| entry.pair[1]);
+        Some(match name {
+            AggregateName::CountDistinct => env.interner.int(values.distinct() as i64),
+            AggregateName::Collect => env.interner.tuple(&all.collect::<Vec<_>>()),
+            AggregateName::Max | AggregateName::ArgMax => all.next_back().unwrap_or(NONE),
+            _ => all.next().unwrap_or(NONE),
+        })
+    }
+}
+
+/// An exact sum, so that removing a value leaves no trace of it.
+#[derive(Default)]
+pub struct Sum {
+    /// How many values of each kind there are.
+    ints: i64,
+    floats: i64,
+    scalars: i64,
+    of_ints: i128,
+    /// Floats that do not overlap, and add up to the exact sum of all ints and floats. See
+    /// Shewchuk, "Adaptive Precision Floating-Point Arithmetic", 1997.
+    partials: Vec<f64>,
+    of_scalars: Option<Scalar>,
+}
+
+impl Sum {
+    fn take(&mut self, interner: &Interner, word: Word, sign: i64) -> Option<()> {
+        match interner.value(word) {
+            Value::None => {}
+            Value::Int(int) => {
+                self.ints += sign;
+                self.of_ints += i128::from(int) * i128::from(sign);
+                self.add_float(int as f64 * sign as f64);
+            }
+            Value::Float(float) if float.abs() < LARGEST_FLOAT => {
+                self.floats += sign;
+                self.add_float(float * sign as f64);
+            }
+            Value::Scalar(_) => {
+                let value = Some(interner.scalar(word)).filter(|value| value.adds_up())?;
+                let op = if sign > 0 { Arith::Add } else { Arith::Sub };
+                self.scalars += sign;
+                self.of_scalars = match self.of_scalars {
+                    _ if self.scalars == 0 => None,
+                    Some(total) => Some(total.compute(op, value, (false, false))?),
+                    None => Some(value),
+                };
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    fn add_float(&mut self, mut value: f64) {
+        self.partials.retain_mut(|partial| {
+            let (large, small) =
+                if value.abs() < partial.abs() { (*partial, value) } else { (value, *partial) };
+            value = large + small;
+            *partial = small - (value - large);
+            *partial != 0.0
+        });
+        if value != 0.0 {
+            self.partials.push(value);
+        }
+    }
+
+    fn result(&self, env: &mut Env, mean: bool) -> Option<Word> {
+        let count = self.ints + self.floats + self.scalars;
+        match self.of_scalars {
+            _ if count == 0 => Some(NONE),
+            Some(_) if self.scalars < count => None,
+            Some(total) if mean => {
+                let operands = [env.interner.scalar_word(total), env.interner.int(count)];
+                env.with_scalars("computed", "/", &operands).ok()
+            }
+            Some(total) => Some(env.interner.scalar_word(total)),
+            None if self.floats > 0 => {
+                let total = env.exact_sum(&self.partials).ok()?;
+                Some(env.interner.float(if mean { total / count as f64 } else { total }))
+            }
+            None if mean => env.python_mean(self.of_ints, count as usize).ok(),
+            None => Some(env.interner.int(self.of_ints.try_into().ok()?)),
+        }
+    }
+}
+
+/// The rows of a group whose only aggregate is `index`.
+pub struct Ranks {
+    /// For each row: the ranked value, and a tuple of the plain columns outside the group.
+    members: Ordered,
+    /// The value of `per`, which all matches must share.
+    per: Word,
+    /// The least and the greatest value that came or left since the last `renumber`.
+    changed: Option<Pair>,
+    /// The entries that have left since then.
+    gone: Vec<Entry>,
+}
+
+impl Ranks {
+    fn new(per: Word) -> Ranks {
+        Ranks { members: Ordered::default(), per, changed: None, gone: Vec::new() }
+    }
+
+    fn take(
+        &mut self,
+        interner: &mut Interner,
+        aggregate: &AggregatePlan,
+        found: &[Word],
+        sign: i64,
+    ) -> Option<()> {
+        let column = &aggregate.columns[0];
+        if found[column.by] != self.per {
+            return None;
+        }
+        let value = found[column.value];
+        let pair = [value, interner.tuple(&found[aggregate.group..aggregate.plain.len()])];
+        if sign > 0 {
+            self.members.add(interner, pair);
+        } else {
+            let entry = self.members.remove(interner, pair)?;
+            self.gone.extend(Some(entry).filter(|one| one.count == 0 && one.rank != UNRANKED));
+        }
+        let [least, most] = self.changed.get_or_insert([value, value]);
+        *least = std::cmp::min_by(*least, value, |&a, &b| interner.cmp(a, b));
+        *most = std::cmp::max_by(*most, value, |&a, &b| interner.cmp(a, b));
+        Some(())
+    }
+
+    /// Bring the ranks up to date. Return the rows that the group loses, and those that it gains.
+    pub fn renumber(&mut self, interner: &mut Interner, group: &[Word]) -> [Vec<Word>; 2] {
+        let (mut lost, mut gained) = (std::mem::take(&mut self.gone), Vec::new());
+        if let Some([least, most]) = self.changed.take() {
+            let (mut last, entries) = self.members.split_at(interner, least);
+            for entry in entries {
+                let after = |last: Entry| last.rank + u32::from(last.pair[0] != entry.pair[0]);
+                let rank = last.map_or(0, after);
+                if rank != entry.rank {
+                    lost.extend(Some(*entry).filter(|old| old.rank != UNRANKED));
+                    entry.rank = rank;
+                    gained.push(*entry);
+                } else if interner.cmp(entry.pair[0], most).is_gt() {
+                    break; // no later rank moves, either
+                }
+                last = Some(*entry);
+            }
+        }
+        [lost, gained].map(|entries| {
+            let mut rows = Vec::new();
+            for entry in entries {
+                rows.extend_from_slice(group);
+                rows.extend_from_slice(interner.tuple_items(entry.pair[1]));
+                rows.push(interner.int(entry.rank.into()));
+            }
+            rows
+        })
+    }
+}
