@@ -63,7 +63,8 @@ def analyse(
 def _impure(source: Loaded, system: System) -> Iterator[str]:
     """Yield a warning for each function behind a log whose result may differ between replicas."""
     for role, (program, externals) in zip(system.roles, source.programs, strict=False):
-        commands = [system.id(role, name) for guard in program.guards for name in guard.ordered]
+        guards = system.program(role).guards
+        commands = [system.id(role, name) for guard in guards for name in guard.ordered]
         if commands and (externals := externals or find_externals(program)):
             rules = (unit.rule for unit in rules_behind(system, role, commands))
             yield from impure_warnings(program, externals, rules)

@@ -1,4 +1,4 @@
-"""Modules that close the windows of an endless stream, and the rounds of an iteration.
+"""Modules that close the windows and the rounds of a stream, wait for rest, and sort by time.
 
 `coordinate` embeds them, and adds the rules that connect them to a program.
 
@@ -16,12 +16,13 @@ System" (SOSP 2013); Malewicz et al., "Pregel" (SIGMOD 2010).
 """
 
 from bloomish import (
-    Address, Any, Key, Program, _, channel, const, here, max_, min_, notin, scratch, table,
+    Address, Any, Key, Program, _, channel, const, here, index, max_, min_, notin, scratch, table,
     variables,
 )
+from bloomish.programs.log.rounds import InRounds
 
-name, node, old, rows, stamp, step, time, window = variables(
-    "name node old rows stamp step time window"
+command, key, name, node, old, rank, rows, stamp, step, time, window = variables(
+    "command key name node old rank rows stamp step time window"
 )
 
 FIRST, LAST, NEVER = -(1 << 60), 1 << 60, 1 << 61
@@ -172,3 +173,74 @@ class Rounds(Program):
     reports(step, node, stamp) <- (
         closing(_) & following(_) & current(_, step, _) & reports(step, node, stamp)
     )
+
+
+class Resting(Rounds):
+    """Closes a stamp again and again, until a whole wave of reports says that nothing has stirred.
+
+    Whatever a node has sent before one report arrives before the next wave ends. So after a wave
+    without a stir, each node is idle, and each channel is empty.
+    """
+
+    stirred = scratch(yes=bool)     # a row arrives in this tick, or a stamp's rules fire
+    unreported = table(yes=bool, durable=True)
+
+    stirred(True) <= Rounds.closing(stamp) & notin(Rounds.current(_, _, stamp))
+    # A stir in the tick of a report counts for the next report, too: it may have staged a row.
+    unreported(True) <+ stirred(_)
+    unreported(True) <- Rounds.closing(_) & Rounds.following(_)
+    Rounds.later(stamp) <= Rounds.closing(stamp) & stirred(_)
+    Rounds.later(stamp) <= Rounds.closing(stamp) & unreported(_)
+
+
+class InTimeOrder(InRounds):
+    """Delivers commands in their order, once the `frontier` has passed their times.
+
+    A command is a tuple that begins with its time. Each tick delivers the least command of each
+    key. As in any log, a command whose tick fails is skipped.
+
+    The queue works towards one frontier, its `goal`. It sorts the commands below the goal into a
+    `line` for each key, and takes the next goal when all lines are empty. A timer is a command that
+    a delivered command has caused. It joins no line, because it may lie before the goal.
+    """
+
+    frontier = scratch(time=Any)
+    submit = scratch(key=Any, time=Any, command=Any)
+    set_timer = scratch(key=Any, time=Any, command=Any)
+    passed = scratch(time=Any)      # all commands before this time have been delivered
+    never = const(yes=bool)         # keeps the channel of a timer from being open to clients
+
+    held = table(key=Any, time=Any, command=Any, durable=True)
+    timers = table(key=Any, time=Any, command=Any, durable=True)
+    goal = table(one=Key(int), time=Any, durable=True)
+    line = table(key=Any, rank=int, before=int, command=Any, durable=True)
+
+    begins = scratch(time=Any)
+    ranked = scratch(key=Any, rank=int, command=Any)
+    front = scratch(key=Any, rank=int, command=Any)
+    soonest = scratch(key=Key(Any), timer=(Any, Any))
+    ripe = scratch(key=Any, command=Any)
+    chosen = scratch(key=Key(Any), command=Any)
+
+    held <+ submit
+    timers <+ set_timer
+
+    begins(time) <= frontier(time) & notin(goal(_, _))
+    begins(time) <= frontier(time) & passed(old) & (time > old)
+    goal(0, time) <+- begins(time)
+    ranked(key, index(command, per=key), command) <= (
+        begins(stamp) & held(key, time, command) & (time < stamp)
+    )
+    held(key, time, command) <- begins(stamp) & held(key, time, command) & (time < stamp)
+    line(key, rank, rank - 1, command) <+ ranked(key, rank, command)
+
+    front(key, rank, command) <= line(key, rank, old, command) & notin(line(key, old, _, _))
+    soonest(key, min_((time, command))) <= timers(key, time, command)
+    ripe(key, command) <= front(key, _, command)
+    ripe(key, command) <= soonest(key, (time, command)) & goal(_, stamp) & (time < stamp)
+    chosen(key, min_(command)) <= ripe(key, command)
+    passed(time) <= goal(_, time) & notin(ripe(_, _))
+
+    InRounds.due(0, command) <= chosen(_, command)
+    line(key, rank, rank - 1, command) <- chosen(key, command) & front(key, rank, command)
+    timers(key, time, command) <- chosen(key, command) & soonest(key, (time, command))

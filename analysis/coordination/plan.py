@@ -13,6 +13,8 @@ Mechanism = OneOf[
     "delivery",
     "watermark",
     "rounds",
+    "rest",
+    "time order",
     "seal",
     "local order",
     "consensus",

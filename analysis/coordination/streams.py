@@ -1,28 +1,36 @@
 """Chooses the waits for windows and rounds, and says in a plan what they do.
 
 `analysis/streams` inserts them.  A program with a watermark always gets its waits, before any other
-mechanism.  Rounds wait for the end of all input.  So rounds replace a log, whose results depend on
+mechanism, and the order of time before the order of arrival.
+
+Rounds wait for the end of all input.  So rounds replace a log, whose results depend on
 timing, only if the program has no input or says when its input ends.  Otherwise rounds are a last
-resort.
+resort.  So is rest, for a final output that no seal and no rounds can settle.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from functools import partial
 
-from bloomish.analysis.coordination.plan import Insertion, Price, Proposal
+from bloomish.analysis.coordination.plan import Insertion, Price, Proposal, Refusal
 from bloomish.analysis.coordination.search import Analysed, Attempt, Request, analysed
 from bloomish.analysis.coordination.splice import new_rules
 from bloomish.analysis.graph import System
 from bloomish.analysis.streams.checked_keys import with_checked_keys
 from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.guards import Guarded
+from bloomish.analysis.streams.ordered import ordering_rules
+from bloomish.analysis.streams.rest import with_rest
 from bloomish.analysis.streams.rounds import END, with_rounds
 from bloomish.analysis.streams.splice import Waiting
-from bloomish.analysis.streams.survey import Column, Survey, Wait
-from bloomish.analysis.streams.watermarks import survey_of, with_watermarks
-from bloomish.checks.watermarks import is_time
+from bloomish.analysis.streams.survey import Column, Queue, Survey, Untimed, Wait
+from bloomish.analysis.streams.time_order import keys_of
+from bloomish.analysis.streams.watermarks import marked_columns, survey_of, with_watermarks
+from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.analysis.wiring import Unit
+from bloomish.checks.watermarks import is_time, watermarks
 from bloomish.ir.text import expr_text, type_text
 from bloomish.ir.waits import inserted_paths
 from bloomish.notation.cluster import CompiledCluster
@@ -37,9 +45,18 @@ LIVE = (
     "a live view shows each window while it fills, so the rows that it reads are never deleted. "
     "With `final=True`, it gets each window once, and these rows can go"
 )
+PER_MARK = "2 * producers * consumers per mark; the rows themselves are acknowledged"
+ARRIVAL = "rows are taken in the order of arrival, so the results are not final: runs may differ"
+GIVE_A_TIME = (
+    ". Give it a time column, and insert it where the watermark is. If it only asks for rows, "
+    "show these in an output instead"
+)
+NO_ORDER = "Its rows cannot have the order of time"
+NO_REST = "It cannot wait for the cluster to rest"
 ENDLESS = (
     "it reads all earlier rows, so these are never deleted. Give the condition a second bound, as "
-    "in `time - 86400 <= since`"
+    "in `time - 86400 <= since`. Or keep one row for each key, and replace it with `<+-` when a "
+    "row of the stream arrives: such rules get their rows in the order of time"
 )
 
 
@@ -53,18 +70,67 @@ def with_streams(
     roles = start.deployed.deployment.roles
     if any(inserted_paths(role.program) for role in roles):
         return search(start, request)  # the program already has its waits
-    best: Attempt | None = None
-    for waiting, keys in _forms(start, partial(with_watermarks, is_narrow=is_narrow)):
-        attempt = _after(start, waiting, request, search, keys)
-        best = attempt if best is None or _left(attempt) < _left(best) else best
-        if not best.result.whole.status:
-            break
-    if best is None:
-        best = search(start, request)
-        if request.mechanism is None and (best.result.whole.status or _orders(best)):
-            best = _or_rounds(best, start, request, search, is_narrow)
-        best.insertions = [_with_warning(one, start) for one in best.insertions]
+    if any(watermarks(role.program) for role in roles):
+        return _with_watermarks(start, request, search, is_narrow)
+    best = search(start, request)
+    if request.mechanism is None and (best.result.whole.status or _orders(best)):
+        best = _or_rounds(best, start, request, search, is_narrow)
+    if request.mechanism is None and not is_narrow and _open_finals(best.result):
+        best = _or_rest(best, start, request, search)
+    best.insertions = [_with_warning(one, start) for one in best.insertions]
     return best
+
+
+def _with_watermarks(start: Analysed, request: Request, search: Search, is_narrow: bool) -> Attempt:
+    """Return the best attempt for a program with a watermark.  The order of time comes first."""
+    flow, unordered = Flow(start.deployed.deployment), dict[str, str]()
+    stream = flow.downstream(one.of for one in marked_columns(flow))
+
+    def best_with(ordered: Sequence[str]) -> Attempt:
+        attempts = []
+        insert = partial(with_watermarks, is_narrow=is_narrow, ordered=ordered)
+        for waiting, keys in _forms(start, insert):
+            unordered.update(waiting.unordered)
+            attempts.append(_after(start, waiting, request, search, keys))
+            if not attempts[-1].result.whole.status:
+                break
+        return min(attempts, key=_left)
+
+    flagged = {(one.role, one.rule) for one in start.report.unguarded}
+    roles = [] if is_narrow or request.mechanism else _needing_order(flow, stream, flagged)
+    best = best_with(roles)
+    if best.result.whole.status and len(unordered) < len(roles):
+        if _left(plain := best_with(())) < _left(best) and not _open_finals(plain.result):
+            left = "; ".join(f"{one.rule}: {one.why}" for one in best.all_refusals())
+            best, unordered = plain, dict.fromkeys(roles, left) | unordered
+    ids = {flow.ids[name] for name in stream}
+    for place, one in enumerate(best.insertions):
+        if one.mechanism in ORDERS and not ids.isdisjoint(one.entries):
+            timeless = ", ".join(entry for entry in one.entries if entry not in ids)
+            why = f"{timeless} has no time" if timeless else unordered.get(one.role, "")
+            warning = ARRIVAL + (f". They cannot have the order of time: {why}" if why else "")
+            best.insertions[place] = replace(one, warning=warning + GIVE_A_TIME * bool(timeless))
+    _explain(best, {role: f"{NO_ORDER}: {why}" for role, why in unordered.items()})
+    return best
+
+
+def _explain(attempt: Attempt, reasons: Mapping[str, str]) -> None:
+    """Add a reason to each refusal of these roles."""
+    roles = {point.id: point.role for point in attempt.unguarded}
+    for one in attempt.all_refusals():
+        if (role := roles[one.point]) in reasons:
+            attempt.refusals[role, one.rule] = replace(one, why=f"{one.why}. {reasons[role]}")
+
+
+def _needing_order(flow: Flow, stream: Set[Name], flagged: Set[tuple[str, str]]) -> list[str]:
+    """Return the roles whose rules depend on order, if a flagged rule shows that this matters."""
+
+    def matters(one: Unit) -> bool:
+        near = flow.downstream([flow.head(one)]) | {*flow.reads(one)}
+        rules = (x for x in flow.rules if x.role == one.role and flow.head(x) in near)
+        return any((x.role, x.rule.name) in flagged for x in rules)
+
+    return [*dict.fromkeys(one.role for one in ordering_rules(flow, stream) if matters(one))]
 
 
 def _or_rounds(
@@ -84,6 +150,45 @@ def _or_rounds(
         if not (best.result.whole.status or _orders(best)):
             break
     return best
+
+
+def _open_finals(result: Analysed) -> list[str]:
+    """Return the final outputs that may hand out a wrong row."""
+    nodes = result.inference.system.nodes
+    flagged = (one.collection for one in result.whole.verdicts if one.word == FLAGGED)
+    return [id for id in flagged if id in nodes and nodes[id].collection.final]
+
+
+def _or_rest(best: Attempt, start: Analysed, request: Request, search: Search) -> Attempt:
+    """Return an attempt that waits for rest if it is better than `best`; otherwise `best`."""
+    roles = start.deployed.deployment.roles
+    if any(one.kind == "ends" and one.key for role in roles for one in role.program.assumptions):
+        return best  # the input ends job by job, and rest comes only once
+    start = replace(start, deployed=_with_same_ends(start.deployed, best.result.deployed))
+    try:
+        for waiting, keys in _forms(start, with_rest):
+            rest = _after(start, waiting, request, search, keys)
+            best = rest if (*_left(rest), _orders(rest)) <= (*_left(best), _orders(best)) else best
+            if not best.result.whole.status:
+                break
+    except Untimed as why:
+        _explain(best, {role.name: f"{NO_REST}: {why}" for role in roles})
+    return best
+
+
+def _with_same_ends(deployed: CompiledCluster, sealed: CompiledCluster) -> CompiledCluster:
+    """Declare the inputs with which clients would end the streams of a seal.
+
+    So a client ends its input in the same way, whichever of the two mechanisms is inserted.
+    """
+    splice = Guarded(deployed, Flow(deployed.deployment))
+    for role in sealed.deployment.roles:
+        declared = {one.name: one for one in role.program.collections}
+        for one in role.program.assumptions:
+            if one.kind == "ends" and not one.key and not splice.has(role.name, one.collection):
+                splice.declare(role.name, declared[one.collection])
+                splice.state(role.name, assumptions=(one,))
+    return splice.deployed
 
 
 def _orders(attempt: Attempt) -> int:
@@ -119,18 +224,53 @@ def _after(
     keys: list[Name],
 ) -> Attempt:
     """Return the best attempt that starts from the program with the waits of `waiting`."""
-    feeding = (*waiting.feeding, *(wait.stated for wait in waiting.waits))
+    ordered = (one for queue in waiting.queues for one in queue.rules)
+    feeding = (*waiting.feeding, *ordered, *(wait.stated for wait in waiting.waits))
     refused = {(one.role, one.rule.name): "" for one in feeding}
     refused |= {(one.role, one.rule.name): why for one, why in waiting.hindrances.items()}
-    waits = analysed(waiting.deployed) if waiting.waits else start
+    waits = analysed(waiting.deployed) if waiting.waits or waiting.queues else start
     best = search(waits, replace(request, refused=refused))
-    best.insertions[:0] = [_insertion(start, waiting, keys)] if waiting.waits else []
-    flow = Flow(start.deployed.deployment)
-    views = () if waiting.is_rounds else waiting.live_views
-    best.proposals += (Proposal("", one.rule.name, LIVE) for x in views for one in flow.makers[x])
-    endless = () if waiting.is_rounds else (one for one in waiting.waits if one.is_endless)
-    best.proposals += (Proposal("", one.stated.rule.name, ENDLESS) for one in endless)
+    own = [_insertion(start, waiting, keys)] if waiting.waits else []
+    best.insertions[:0] = [*(_queue(start, waiting, one) for one in waiting.queues), *own]
+    for point in best.unguarded:
+        if why := refused.get(at := (point.role, point.rule)):
+            best.refusals[at] = Refusal(point.id, point.rule, point.span, why)
+    if waiting.mechanism == "watermark":
+        flow = Flow(start.deployed.deployment)
+        live = (one for view in waiting.live_views for one in flow.makers[view])
+        endless = (one.stated for one in waiting.waits if one.is_endless)
+        best.proposals += (Proposal("", one.rule.name, LIVE) for one in live)
+        best.proposals += (Proposal("", one.rule.name, ENDLESS) for one in endless)
     return best
+
+
+def _queue(start: Analysed, waiting: Waiting, queue: Queue) -> Insertion:
+    """Describe a queue in the order of time."""
+    flow, role = Flow(start.deployed.deployment), queue.role
+    rules = [one.rule.name for one in flow.rules if one in queue.rules]
+    points = [one for one in start.report.unguarded if one.role == role and one.rule in rules]
+    entries = [flow.local(role, name) for name in queue.entries]
+    times = (
+        f"{x.name}.{x.columns[queue.times[n]].name}"
+        for x, n in zip(entries, queue.entries, strict=True)
+    )
+    keys = keys_of(flow, queue)
+    arriving = (name for name in queue.entries if not name.role and name not in queue.timers)
+    pairs = sum(_pairs(start.inference.system, flow, channel) for channel in arriving)
+    stops = "all later rows, while a producer is down or inserts no watermark"
+    is_alone = not waiting.waits and queue == waiting.queues[-1]
+    return Insertion(
+        "time order",
+        role,
+        tuple(one.id for one in points),
+        tuple(dict.fromkeys(one.rule for one in points)),
+        tuple(flow.ids[name] for name in queue.entries),
+        tuple(dict.fromkeys(one.columns[keys[one.name]].name for one in entries if keys)),
+        f"each row waits for the watermark, and is delivered by its time: {', then '.join(times)}",
+        Price(2.0 * pairs, PER_MARK, 0.5 * bool(pairs), stops),
+        tuple(dict.fromkeys(new_rules(start.deployed, waiting.deployed))) if is_alone else (),
+        growing=tuple(flow.ids[name] for name in waiting.growing) if is_alone else (),
+    )
 
 
 def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion:
@@ -145,8 +285,14 @@ def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion
     def named(names: Iterable[Name]) -> tuple[str, ...]:
         return tuple(flow.ids[name] for name in names)
 
-    if waiting.is_rounds:
-        nodes = sum(system.sizes[role] for role in {one.role for one in waiting.feeding})
+    windows = map(_window, waiting.waits if waiting.mechanism == "watermark" else ())
+    nodes = sum(system.sizes[role] for role in {one.role for one in waiting.feeding})
+    if waiting.mechanism == "rest":
+        what = f"{who} until no node has work and no row is on its way"
+        what += f"; first, a client must insert {ends}" if ends else ""
+        formula = "2 * nodes * nodes per wave of reports, until a wave finds all nodes idle"
+        price = Price(2.0 * nodes * nodes, formula, 0.5, "the result, while one node is down")
+    elif waiting.mechanism == "rounds":
         what = f"{who} until all nodes have finished the round before"
         what += f"; the first round waits until a client inserts {ends}" if ends else ""
         formula = "2 * nodes * nodes per round; the rows themselves are acknowledged"
@@ -154,11 +300,10 @@ def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion
     else:
         what = f"{who} until each window is behind {ends} at all nodes"
         pairs = sum(_pairs(system, flow, channel) for channel in waiting.channels)
-        formula = "2 * producers * consumers per mark; the rows themselves are acknowledged"
         stops = "all later windows, while a producer is down or inserts no watermark"
-        price = Price(2.0 * pairs, formula, 0.5 * bool(pairs), stops)
+        price = Price(2.0 * pairs, PER_MARK, 0.5 * bool(pairs), stops)
     return Insertion(
-        "rounds" if waiting.is_rounds else "watermark",
+        waiting.mechanism,
         ", ".join(dict.fromkeys(role for role, _ in stated)),
         tuple(points),
         rules,
@@ -170,7 +315,7 @@ def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion
         reclaimed=named(waiting.reclaimed),
         growing=named(waiting.growing),
         checked_keys=named(keys),
-        windows=() if waiting.is_rounds else tuple(dict.fromkeys(map(_window, waiting.waits))),
+        windows=tuple(dict.fromkeys(windows)),
     )
 
 

@@ -128,7 +128,7 @@ def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
     reasons = {
         point.rule: f": {point.reason if is_unproved else point.why}" for point in own_role_last
     }
-    other = WAITS_TOO if insertion.mechanism in ("watermark", "rounds") else ""
+    other = WAITS_TOO if insertion.mechanism in ("watermark", "rounds", "rest") else ""
     for reason in dict.fromkeys(reasons.get(rule, other) for rule in insertion.rules):
         rules = [rule for rule in insertion.rules if reasons.get(rule, other) == reason]
         yield from _field("rules", ", ".join(rules) + reason)

@@ -7,13 +7,19 @@ from functools import lru_cache
 
 from bloomish import ir
 from bloomish.analysis.streams.flow import Flow
-from bloomish.analysis.streams.watermarks import marked_columns, survey_of
+from bloomish.analysis.streams.ordered import ordering_rules
+from bloomish.analysis.streams.watermarks import marked_columns, with_watermarks
 from bloomish.checks.watermarks import watermarks
+from bloomish.ir.externals import Externals
 from bloomish.ir.waits import inserted_paths
+from bloomish.notation.cluster import CompiledCluster
 
 WAITS = (
     "run it with `--coordinate`: the rule then emits each window once, when the watermarks of all "
     "producers have passed that window"
+)
+IN_ORDER = (
+    "run it with `--coordinate`: the rule then gets its rows one by one, in the order of time"
 )
 CANNOT = "`--coordinate` cannot make the rule wait for its windows"
 
@@ -27,9 +33,13 @@ def advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
 def _advice(roles: tuple[ir.Role, ...]) -> Mapping[tuple[str, str], str]:
     if any(inserted_paths(role.program) for role in roles):
         return {}
-    flow = Flow(ir.Deployment("", roles))
-    survey = survey_of(flow, marked_columns(flow))
-    found = {(one.role, one.rule.name): WAITS for one in survey.sinks}
-    for one, why in survey.hindrances():
-        found[one.role, one.rule.name] = f"{CANNOT}: {why}"
-    return found
+    deployed = CompiledCluster(ir.Deployment("", roles), {one.name: Externals() for one in roles})
+    flow = Flow(deployed.deployment)
+    stream = flow.downstream(one.of for one in marked_columns(flow))
+    ordered = [*dict.fromkeys(one.role for one in ordering_rules(flow, stream))]
+    waiting = with_watermarks(deployed, ordered=ordered)
+    assert waiting is not None
+    found = {one: IN_ORDER for queue in waiting.queues for one in queue.rules}
+    found |= {wait.stated: WAITS for wait in waiting.waits}
+    found |= {one: f"{CANNOT}: {why}" for one, why in waiting.hindrances.items()}
+    return {(one.role, one.rule.name): text for one, text in found.items()}

@@ -9,6 +9,8 @@ form* of a program says just that:
 - By an assumption "final", that input is the same in all runs if the final rows of `open` are.
 - An assumption "reclaimed" names each collection from which the real program deletes the rows of
   closed windows.
+- The rules behind a queue in time order are a function of the set of the queue's rows.  So what
+  they store, send and show comes from such inputs, too.
 
 The waits are not taken on trust.  They are taken out, inserted anew, and compared with what was
 there.  A program that differs, such as an edited file of `coordinate -o`, is judged as it is.
@@ -17,21 +19,34 @@ there.  A program that differs, such as an edited file of `coordinate -o`, is ju
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import lru_cache
+from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.streams.flow import Flow
 from bloomish.analysis.streams.guards import Guarded, as_stated, originals
-from bloomish.analysis.streams.rounds import PATH, with_rounds
-from bloomish.analysis.streams.splice import TIMELY, Splice, Waiting, atom, cells, path_of
-from bloomish.analysis.streams.survey import Wait
+from bloomish.analysis.streams.rest import with_rest
+from bloomish.analysis.streams.rounds import with_rounds
+from bloomish.analysis.streams.splice import (
+    BOOL,
+    TIMELY,
+    WILD,
+    Waiting,
+    atom,
+    cells,
+    path_of,
+    unkeyed,
+)
+from bloomish.analysis.streams.survey import Queue, Untimed, Wait
+from bloomish.analysis.streams.time_order import without_queue
 from bloomish.analysis.streams.unguarded import Unguarded
 from bloomish.analysis.streams.watermarks import with_watermarks
 from bloomish.ir.binding import UnboundVariables
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
-from bloomish.ir.waits import MODULES, ORIGIN, inserted_paths, path_in
+from bloomish.ir.waits import MODULES, ORDER, ORIGIN, flat, inserted_paths, path_in
 from bloomish.ir.walk import atoms_of, group_of, mentions
 from bloomish.notation.cluster import CompiledCluster
 
@@ -45,24 +60,39 @@ def as_batch(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
     inserts.
     """
     if isinstance(target, ir.Deployment):
-        sources = {one.source for role in target.roles for one in role.program.modules}
-        if f"{MODULES}:Spans" in sources:
-            return _verified(target, False, Guarded) or _verified(target, True, Guarded) or target
-        if f"{MODULES}:Closing" in sources:
-            return _verified(target, True, Unguarded) or target
+        for insert in _inserters(target):
+            if batch := _verified(target, *insert):
+                return batch
     return target
 
 
+def _inserters(target: ir.Deployment) -> Iterator[tuple[Any, ...]]:
+    """Yield each function that may have inserted a target's waits, with its further arguments."""
+
+    def roles_with(module: str) -> tuple[str, ...]:
+        source = f"{MODULES}:{module}"
+        return tuple(r.name for r in target.roles for x in r.program.modules if x.source == source)
+
+    insert = with_rounds if roles_with("Rounds") else with_watermarks
+    if ordered := roles_with("InTimeOrder"):
+        yield with_watermarks, False, Guarded, ordered
+    elif roles_with("Resting"):
+        yield (with_rest,)
+    elif roles_with("Closing"):
+        yield insert, True, Unguarded
+    elif roles_with("Spans"):
+        yield from ((insert, is_narrow, Guarded) for is_narrow in (False, True))
+
+
 @lru_cache(8)
-def _verified(target: ir.Deployment, is_narrow: bool, splice: type[Splice]) -> ir.Deployment | None:
-    roles = tuple(replace(role, program=without_waits(role.program)) for role in target.roles)
-    bare = replace(target, roles=roles)
-    has_rounds = any(PATH in inserted_paths(role.program) for role in target.roles)
-    insert = with_rounds if has_rounds else with_watermarks
+def _verified(
+    target: ir.Deployment, insert: Callable[..., Waiting | None], *options: object
+) -> ir.Deployment | None:
     try:
-        deployed = CompiledCluster(bare, {role.name: Externals() for role in roles})
-        again = insert(deployed, is_narrow, splice)
-    except (BloomishError, KeyError, UnboundVariables):  # an edited rule needs an inserted one
+        roles = tuple(replace(role, program=without_waits(role.program)) for role in target.roles)
+        bare = replace(target, roles=roles)
+        again = insert(CompiledCluster(bare, {role.name: Externals() for role in roles}), *options)
+    except (BloomishError, KeyError, UnboundVariables, Untimed):  # the file was edited
         return None
     if again is None or _content(again.deployed.deployment) != _content(target):
         return None
@@ -84,6 +114,7 @@ def _content(deployment: ir.Deployment) -> list[object]:
 def without_waits(program: ir.Program) -> ir.Program:
     """Return the rules that the user wrote."""
     paths = inserted_paths(program)
+    program = without_queue(program) if ORDER in paths else program
 
     def is_own(name: str) -> bool:
         return path_in(name) not in paths
@@ -120,6 +151,8 @@ def _batch_of(bare: ir.Deployment, waiting: Waiting) -> ir.Deployment:
     programs = dict(flow.programs)
     for wait in waiting.waits:
         programs[wait.stated.role] = _with_results(programs[wait.stated.role], wait, flow)
+    for queue in waiting.queues:
+        programs[queue.role] = _with_ordered_results(programs[queue.role], queue, flow)
     views = flow.downstream(waiting.reclaimed, lambda one: flow.kind(flow.head(one)) == "scratch")
     for role, name in sorted(views):
         stated = (*programs[role].assumptions, ir.Assume("reclaimed", name, ()))
@@ -159,4 +192,69 @@ def _with_results(program: ir.Program, wait: Wait, flow: Flow) -> ir.Program:
         collections=(*program.collections, *added),
         rules=(*others, *rules),
         assumptions=(*program.assumptions, ir.Assume("final", final, (), (opened,))),
+    )
+
+
+def _with_ordered_results(program: ir.Program, queue: Queue, flow: Flow) -> ir.Program:
+    """Replace the rules behind a queue by their results, which depend only on the queue's rows.
+
+    A table whose rows are replaced becomes a view that may lose any row.
+    """
+    added, rules, stated = list[ir.Collection](), list[ir.Rule](), list[ir.Assume]()
+
+    def copy(head: str, op: ir.Operator, source: ir.Collection, *more: ir.Literal) -> None:
+        body = (atom(source.name, *cells(source)), *more)
+        rules.append(
+            ir.Rule(f"{head}_in_order", head, cells(source), op, body, ORIGIN, source.span)
+        )
+
+    def stored(name: str, source: ir.Collection, columns: tuple[ir.Column, ...]) -> ir.Collection:
+        added.append(table := ir.Collection(name, "table", columns, True, span=source.span))
+        copy(name, "<=", source)
+        return table
+
+    def result(name: str, like: ir.Collection) -> ir.Collection:
+        added.append(input := ir.Collection(name, "input", like.columns, span=like.span))
+        stated.append(ir.Assume("final", name, (), tuple(one.name for one in held)))
+        return input
+
+    entries = (flow.local(queue.role, name) for name in queue.entries if name not in queue.timers)
+    held = [stored(f"{ORDER}.held_{flat(x.name)}", x, unkeyed(x.columns)) for x in entries]
+    behind = [one for one in flow.rules if one in queue.rules]
+    replaced = {one.rule.head for one in behind if one.rule.op in ("<-", "<+-")}
+    for name in dict.fromkeys(flow.head(one) for one in behind):
+        head = flow.local(queue.role, name)
+        if head.kind == "scratch" or name in queue.timers:
+            continue
+        final, kept = (
+            result(f"{ORDER}.{FINAL}_{flat(head.name)}", head),
+            f"{ORDER}.kept_{flat(head.name)}",
+        )
+        if head.name in replaced:
+            flag = replace(head, columns=(ir.Column("yes", BOOL),))
+            gone = stored(f"{kept}_gone", result(f"{final.name}_gone", flag), flag.columns)
+            copy(
+                head.name,
+                "<=",
+                stored(kept, final, head.columns),
+                atom(gone.name, WILD, negated=True),
+            )
+        elif head.final:
+            copy(head.name, "<=", stored(kept, final, head.columns))
+        else:
+            copy(head.name, "<~" if head.kind == "channel" else "<=", final)
+    names = {one.rule.name for one in behind}
+    collections = (
+        replace(one, kind="output", durable=False) if one.name in replaced else one
+        for one in program.collections
+    )
+    return replace(
+        program,
+        collections=(*collections, *added),
+        rules=(
+            *(x for x in program.rules if x.name not in names and x.head not in replaced),
+            *rules,
+        ),
+        facts=tuple(one for one in program.facts if one.collection not in replaced),
+        assumptions=(*program.assumptions, *stated),
     )

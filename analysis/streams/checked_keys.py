@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.splice import with_role
+from bloomish.analysis.coordination.splice import replace_rules, with_role
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.splice import (
@@ -35,8 +35,11 @@ def with_checked_keys(
 
     Return the new deployment, and the names of these collections.
     """
+    if waiting.mechanism == "rest":
+        deployed = _without_replacing(deployed, waiting)
     flow = Flow(deployed.deployment)
-    heads = sorted({flow.head(one) for one in waiting.feeding})
+    ordered = {flow.head(one) for queue in waiting.queues for one in queue.rules}
+    heads = sorted({flow.head(one) for one in waiting.feeding} - ordered)
     keyed = [name for name in heads if _can_conflict(flow.declared[name])]
     keyed = [name for name in keyed if not _is_grouped(flow, name)]
     for role, program in flow.programs.items():
@@ -52,6 +55,22 @@ def with_checked_keys(
     for name in (name for name in keyed if name.role):  # the rows of a channel go on into a table
         _check(splice, name)
     return splice.deployed, keyed
+
+
+def _without_replacing(deployed: CompiledCluster, waiting: Waiting) -> CompiledCluster:
+    """Write `<=` for each `<+-` that only stores what one rule has sent at rest.
+
+    That rule sends its rows once, so no later row replaces an earlier one.
+    """
+    flow, waits = Flow(deployed.deployment), {wait.stated for wait in waiting.waits}
+    for one in (one for one in flow.rules if one.rule.op == "<+-" and one in waiting.feeding):
+        read = [name for name in flow.reads(one) if name in flow.changing]
+        senders = [maker for name in read for maker in flow.makers[name]]
+        is_alone = len(read) == len(senders) == len(flow.makers[flow.head(one)]) == 1
+        if is_alone and not read[0].role and senders[0] in waits:
+            changed = {one.rule.name: [replace(one.rule, op="<=")]}
+            deployed = replace_rules(deployed, one.role, changed)
+    return deployed
 
 
 def _can_conflict(collection: ir.Collection) -> bool:

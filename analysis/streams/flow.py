@@ -44,6 +44,10 @@ class Flow:
     def name(self, role: str, collection: str) -> Name:
         return self._names[self._graph.id(role, collection)]
 
+    def local(self, role: str, name: Name) -> ir.Collection:
+        """Return the declaration that a role has of a collection.  Roles name a channel freely."""
+        return next(x for x in self.programs[role].collections if self.name(role, x.name) == name)
+
     def head(self, one: Unit) -> Name:
         return self._names[one.head]
 

@@ -14,7 +14,7 @@ stamp below the stamps of all rounds.  A rule that reads all rounds waits for a 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
 import networkx as nx
@@ -51,7 +51,7 @@ there."""
 
 
 @dataclass(frozen=True)
-class _Stamps:
+class Stamps:
     """Round r of a waiting rule has the stamp r * `width` + its offset."""
 
     width: int
@@ -92,9 +92,7 @@ def _following(survey: Survey, seed: Column) -> set[Column]:
     for column in survey.timed:
         for feeder in survey.feeders(column):
             source = feeder.source
-            sources = (
-                [path.column for path in source.paths] if isinstance(source, Wait) else [source]
-            )
+            sources = [x.column for x in source.paths] if isinstance(source, Wait) else [source]
             graph.add_edges_from((one, column) for one in sources)
     return {seed, *nx.descendants(graph, seed)}
 
@@ -114,8 +112,9 @@ class _Rounds:
         read = (name for one in (*(w.stated for w in counted), *after) for name in flow.reads(one))
         feeding = flow.upstream(read) & flow.changing
         rules = [one for one in flow.rules if flow.head(one) in feeding]
+        barrier = Barrier(splice, survey)
         for one in (*rules, *after):
-            self._check(one)
+            barrier.check(one)
         before = [
             one
             for one in rules
@@ -128,46 +127,17 @@ class _Rounds:
         whole |= {Wait(one, WHOLE): LAST + late[one] for one in after}
         stamps = replace(stamps, offsets={**stamps.offsets, **whole})
         waits = [*stamps.offsets]
-        roles = [*dict.fromkeys(one.role for one in (*rules, *(wait.stated for wait in waits)))]
-        inputs = sorted(name for name in feeding if flow.kind(name) == "input")
         # These stamps are always closed, even without any rows, so that all rows in transit have
         # arrived afterwards.
         always = [FIRST + n for n in range(1, 2 + max(early.values(), default=0))]
         always += (LAST + n for n in range(1, 1 + max(late.values(), default=0)))
-        for role in roles:
-            splice.embed(role, PATH, "Rounds")
-            splice.list_nodes(role, f"{PATH}.peers", roles)
-            splice.state(role, facts=(ir.Facts(f"{PATH}.always", tuple((n,) for n in always)),))
-        ends = [self._begin(role, [one for one in inputs if one.role == role]) for role in roles]
-        for wait in waits:
-            self._wait(wait, stamps)
+        ends = barrier.insert("Rounds", rules, feeding, stamps, always)
         channels = sorted(name for name in feeding if not name.role)
         found = finished(splice, survey, waits, channels)
-        found.ends, found.is_rounds = [one for one in ends if one], True
+        found.ends, found.mechanism = ends, "rounds"
         return found
 
-    def _check(self, one: Unit) -> None:
-        """Raise Untimed unless a rule derives its rows at once, and takes none back."""
-        flow, rule = self._flow, one.rule
-        self._survey.check(one)
-        is_stored = flow.kind(flow.head(one)) == "table" and flow.is_prompted(one)
-        may_stage = self._survey.is_sink(one) or (is_stored and rule.op == "<+")
-        if is_volatile(rule) or rule.op == "<-" or (rule.op in ("<+", "<+-") and not may_stage):
-            raise Untimed(f"{rule.name} delays or deletes rows")
-        if rule.op == "<+-" and one not in self._survey.sinks:
-            raise Untimed(f"{rule.name} replaces rows")
-        for name in flow.reads(one):
-            from_outside = flow.kind(name) == "channel" and not flow.makers[name]
-            if from_outside or flow.kind(name) in ("periodic", "output"):
-                raise Untimed(f"{rule.name} reads {name}, which never ends")
-        if (
-            rule.op == "<~"
-            and flow.is_prompted(one)
-            and not self._survey.stream.isdisjoint(flow.reads(one))
-        ):
-            raise Untimed(f"{rule.name} passes rows on without storing them")
-
-    def _stamps(self, waits: Sequence[Wait]) -> _Stamps:
+    def _stamps(self, waits: Sequence[Wait]) -> Stamps:
         """Return stamps that rise along each dependence between the rules."""
         shifts = [*self._shifts(waits)]
         for width in range(1, len(waits) + 1):
@@ -180,7 +150,7 @@ class _Rounds:
                 for source, wait, shift in shifts:
                     step = shift * width + offsets[wait] - offsets[source]
                     steps[source] = min(step, steps.get(source, step))
-                return _Stamps(width, offsets, steps)
+                return Stamps(width, offsets, steps)
         raise Untimed("a cycle does not count its rounds")
 
     def _shifts(self, waits: Sequence[Wait]) -> Iterator[tuple[Wait, Wait, int]]:
@@ -196,7 +166,7 @@ class _Rounds:
                         queue.append(Path(source, rise))
                     elif rise.shift is None:
                         raise Untimed("a round does not rise by a constant")
-                    else:
+                    elif isinstance(source, Wait):
                         yield source, wait, rise.shift
 
     def _depths(self, sinks: Sequence[Unit], region: set[Name]) -> dict[Unit, int]:
@@ -217,6 +187,61 @@ class _Rounds:
         return {
             one: n for n, part in enumerate(nx.topological_generations(graph), 1) for one in part
         }
+
+
+class Barrier:
+    """Lets all nodes close the same stamps, and each waiting rule emit its rows at its stamps."""
+
+    def __init__(self, splice: Splice, survey: Survey) -> None:
+        self._splice, self._survey, self._flow = splice, survey, survey.flow
+
+    def check(self, one: Unit, may_replace: bool = False) -> None:
+        """Raise Untimed unless a rule derives its rows at once, and takes none back.
+
+        With `may_replace`, any rule may replace the rows of a table.
+        """
+        flow, rule = self._flow, one.rule
+        self._survey.check(one)
+        is_stored = flow.kind(flow.head(one)) == "table" and flow.is_prompted(one)
+        may_stage = self._survey.is_sink(one) or (is_stored and (rule.op == "<+" or may_replace))
+        if is_volatile(rule) or rule.op == "<-" or (rule.op in ("<+", "<+-") and not may_stage):
+            raise Untimed(f"{rule.name} delays or deletes rows")
+        if rule.op == "<+-" and one not in self._survey.sinks and not may_replace:
+            raise Untimed(f"{rule.name} replaces rows")
+        for name in flow.reads(one):
+            from_outside = flow.kind(name) == "channel" and not flow.makers[name]
+            if from_outside or flow.kind(name) in ("periodic", "output"):
+                raise Untimed(f"{rule.name} reads {name}, which never ends")
+        if (
+            rule.op == "<~"
+            and flow.is_prompted(one)
+            and not self._survey.stream.isdisjoint(flow.reads(one))
+        ):
+            raise Untimed(f"{rule.name} passes rows on without storing them")
+
+    def insert(
+        self,
+        module: str,
+        rules: Sequence[Unit],
+        feeding: Set[Name],
+        stamps: Stamps,
+        always: Sequence[int],
+    ) -> list[Name]:
+        """Insert the barrier and the waits.  Return the inputs that say when the input has ended.
+
+        `rules` derive the collections in `feeding`.  The stamps in `always` are closed in any case.
+        """
+        splice, waiting = self._splice, (wait.stated for wait in stamps.offsets)
+        roles = [*dict.fromkeys(one.role for one in (*rules, *waiting))]
+        inputs = sorted(name for name in feeding if self._flow.kind(name) == "input")
+        for role in roles:
+            splice.embed(role, PATH, module)
+            splice.list_nodes(role, f"{PATH}.peers", roles)
+            splice.state(role, facts=(ir.Facts(f"{PATH}.always", tuple((n,) for n in always)),))
+        ends = [self._begin(role, [one for one in inputs if one.role == role]) for role in roles]
+        for wait in stamps.offsets:
+            self._wait(wait, stamps)
+        return [one for one in ends if one]
 
     def _begin(self, role: str, inputs: Sequence[Name]) -> Name | None:
         """Let a node begin when its inputs have ended.  Return the input that says so, if any."""
@@ -243,7 +268,7 @@ class _Rounds:
             splice.refuse_late(input, passed, None)
         return Name(role, end)
 
-    def _wait(self, wait: Wait, stamps: _Stamps) -> None:
+    def _wait(self, wait: Wait, stamps: Stamps) -> None:
         """Let a rule emit each round when its stamp is closed."""
         splice, role, path = self._splice, wait.stated.role, path_of(wait)
         round_, stamp = ir.Var("round"), ir.Var("stamp")

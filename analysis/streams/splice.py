@@ -20,6 +20,7 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 from bloomish import ir
+from bloomish.analysis.coordination.plan import Mechanism
 from bloomish.analysis.coordination.splice import (
     embed,
     reading,
@@ -33,7 +34,7 @@ from bloomish.analysis.coordination.splice import (
 from bloomish.analysis.coordination.template import insert
 from bloomish.analysis.streams.expressions import Rise, choice_names
 from bloomish.analysis.streams.flow import Flow, Name
-from bloomish.analysis.streams.survey import Path, Survey, Wait
+from bloomish.analysis.streams.survey import Path, Queue, Survey, Wait
 from bloomish.analysis.wiring import Unit
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.waits import (
@@ -51,7 +52,7 @@ from bloomish.notation.cluster import CompiledCluster
 
 TIMELY = f"{LATE}.timely_"
 """The name prefix of the view with an input's rows that are not late."""
-ANY, BOOL, INT = ir.Plain("Any"), ir.Plain("bool"), ir.Plain("int")
+BOOL, INT, STR = ir.Plain("bool"), ir.Plain("int"), ir.Plain("str")
 WILD, YES = ir.Wild(), ir.Const(True)
 EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 NEUTRAL: dict[ir.Type, object] = {
@@ -81,7 +82,10 @@ class Waiting:
     hindrances: Mapping[Unit, str] = field(default_factory=dict)
     ends: Sequence[Name] = ()
     """The inputs with which clients say how far their rows have come."""
-    is_rounds: bool = False
+    queues: Sequence[Queue] = ()
+    unordered: Mapping[str, str] = field(default_factory=dict)
+    """For each role that has asked for a queue in vain: the reason."""
+    mechanism: Mechanism = "watermark"
     live_views: Sequence[Name] = ()
     """The outputs that are not final, and so keep the rows of the stream's tables."""
 
@@ -368,13 +372,17 @@ def finished(
     splice.rest_views(waits)
     for table, ways in reclaimed.items():
         splice.reclaim(table, ways)
-    feeding = flow.upstream(name for wait in waits for name in flow.reads(wait.stated))
-    feeding &= flow.changing
-    heads = {flow.head(wait.stated) for wait in waits}
+    last = [*(wait.stated for wait in waits), *(x for q in survey.queues.values() for x in q.rules)]
+    feeding = flow.upstream(name for one in last for name in flow.reads(one)) & flow.changing
+    heads = {flow.head(one) for one in last}
     splice.make_durable(sorted(name for name in feeding | heads if flow.kind(name) == "table"))
     leaving = {name.name for name in heads if flow.kind(name) == "channel"}
     deployed = with_channels(splice.deployed, leaving, lambda one: replace(one, durable=True))
     tables = sorted(name for name in survey.stream if flow.kind(name) == "table")
+    state = {
+        flow.head(x) for q in survey.queues.values() for x in q.rules if x.rule.op in ("<-", "<+-")
+    }
+    tables = [name for name in tables if name not in state]
     finals = sorted(name for name in heads if flow.declared[name].final)
     others = (one for name in tables for one in survey.other_readers(name, waits))
     results = flow.downstream(heads) - feeding

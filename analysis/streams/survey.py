@@ -10,7 +10,7 @@ Rows are held in *bases*: inputs, channels and tables.  Scratches only show the 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence, Set
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import cache, cached_property, partial
@@ -29,6 +29,7 @@ from bloomish.ir.walk import atoms_of, mentions
 
 NO_TIME, MIXES = "there is no time in ", "it mixes windows: "
 """The beginnings of the two least informative reasons why a rule cannot wait."""
+LOOK_UP = "look it up in the rule that takes each row of the stream from its channel or input"
 WHOLE = ir.Const(0)
 """The window of a rule that has only one."""
 
@@ -95,11 +96,28 @@ def _endless_reads(trace: Trace) -> int:
     return sum(read.rise.is_endless for read in trace.reads) + sum(map(_endless_reads, below))
 
 
-class Feeder(NamedTuple):
-    """A source of a column's values: an input, a channel, or the window of a waiting rule."""
+@dataclass(frozen=True)
+class Queue:
+    """Delivers the rows of a role's `entries` in the order of time: see `time_order.py`."""
 
     role: str
-    source: Column | Wait
+    entries: tuple[Name, ...]
+    """The inputs and channels, in the order that their rows have at equal times."""
+    timers: frozenset[Name]
+    """The entries that the rules behind the queue send to their own node."""
+    rules: frozenset[Unit]
+    """The rules that a delivered row triggers, and those that store or send what it changes."""
+    times: Mapping[Name, int] = field(default_factory=dict, compare=False)
+    """The time column of each entry; empty until a first survey has found them."""
+    early: frozenset[Name] = frozenset()
+    """The timers whose rows may have an earlier time than their causes."""
+
+
+class Feeder(NamedTuple):
+    """A source of a column's values: an input, a channel, a rule's window, or a queue."""
+
+    role: str
+    source: Column | Wait | Queue
     rise: Rise
 
 
@@ -123,7 +141,10 @@ class Survey:
         settled: Set[Name] = frozenset(),
         allowed: Set[Column] | None = None,
         is_narrow: bool = False,
+        queues: Sequence[Queue] = (),
     ) -> None:
+        self.queues = {one.role: one for one in queues}
+        self._ordered = {rule for one in queues for rule in one.rules}
         self.flow, self.stream, self._settled = flow, stream, settled
         self._has_watermarks, self._is_narrow = bool(marked), is_narrow
         self._rise = cache(self._find_rise)
@@ -146,7 +167,8 @@ class Survey:
     @cached_property
     def sinks(self) -> list[Unit]:
         """The rules that read a stream's stored rows, and whose results cannot be taken back."""
-        return [one for one in self.flow.rules if self.is_sink(one) and self._reads_stream(one)]
+        rules = (one for one in self.flow.rules if one not in self._ordered)
+        return [one for one in rules if self.is_sink(one) and self._reads_stream(one)]
 
     def is_sink(self, one: Unit) -> bool:
         """Return whether a rule turns state into rows that cannot be taken back."""
@@ -179,6 +201,14 @@ class Survey:
     def _cost(self, wait: Wait) -> tuple[int, float]:
         endless = _endless_reads(wait.trace) if wait.trace else 0
         return endless, delay([self._scale(path, ()) for path in wait.paths])
+
+    def scale(self, column: Column) -> Scale:
+        """Return how a timed column follows the time of the inputs."""
+        return self._scale(Path(column, Rise()), ())
+
+    def why_not(self, name: Name) -> str:
+        """Return why no column of a table or a channel is timed."""
+        return self._why_not.get(name, f"{NO_TIME}its columns")
 
     def _scale(self, path: Path, above: tuple[Column, ...]) -> Scale:
         """Return how a value follows the time of the inputs."""
@@ -225,7 +255,9 @@ class Survey:
             rule, is_sink = one.rule, one in self.sinks
             replaces = rule.op == "<+-" and not (is_sink and declared.columns[column.place].key)
             if rule.op == "<-" or replaces:
-                raise Untimed(f"{rule.name} deletes or replaces rows of {declared.name}")
+                raise Untimed(
+                    f"{rule.name} deletes or replaces rows of {declared.name}, so {LOOK_UP}"
+                )
             value = self._head_value(one, column)
             if is_sink and by_window:
                 wait = self.wait(one)
@@ -287,7 +319,10 @@ class Survey:
             for base, inner in below:
                 outer = rise.bounded if is_kept and base not in above else rise
                 paths.append(Path(base, outer.after(inner)))
-        for atom, fault in faults:
+        is_ordered = one in self._ordered
+        if is_ordered and not (reads or faults):
+            raise Untimed(f"{NO_TIME}{one.rule.name}, which no row triggers")
+        for atom, fault in () if is_ordered and reads else faults:
             if reads and str(fault).startswith((NO_TIME, MIXES)):
                 raise Untimed(
                     f"in {one.rule.name}, it mixes windows: rows of {atom.collection} of any later "
@@ -298,9 +333,12 @@ class Survey:
         return Trace(one, value, tuple(reads), tuple(dict.fromkeys(paths)))
 
     def _stream_atoms(self, one: Unit) -> Iterator[tuple[int, ir.Atom]]:
+        """Yield the atoms whose rows have times.  Behind a queue, only the delivered row counts."""
+        flow = self.flow
         for position, atom in enumerate(one.rule.body):
-            if isinstance(atom, ir.Atom):
-                if self.flow.name(one.role, atom.collection) in self.stream:
+            if isinstance(atom, ir.Atom) and flow.name(one.role, atom.collection) in self.stream:
+                is_delivered = not atom.negated and flow.is_event(one.role, atom)
+                if is_delivered or one not in self._ordered:
                     yield position, atom
 
     def _through(
@@ -308,7 +346,10 @@ class Survey:
     ) -> tuple[Column, Rise, tuple[Trace, ...], list[Path]]:
         """Return the column of an atom that a value follows, the function, and `_paths` of it."""
         reasons, rises, name = [], [], self.flow.name(one.role, atom.collection)
+        queue = self.queues.get(one.role)
         for place, column in enumerate(self.flow.declared[name].columns):
+            if queue and (queue.times.get(name, place) != place or name in queue.early):
+                continue
             if is_time(column.type) and (rise := self._rise(one, value, atom.args[place])):
                 rises.append((Column(name, place), rise))
         for timed, rise in sorted(rises, key=lambda pair: pair[1].is_endless):
@@ -357,6 +398,8 @@ class Survey:
     def check(self, one: Unit) -> None:
         """Raise Untimed if the rows of a rule depend on when other rows arrive."""
         flow, rule = self.flow, one.rule
+        if one in self._ordered:
+            return
         if is_volatile(rule):
             raise Untimed(f"{rule.name} asks for the clock or for chance")
         pairs = zip(atoms_of(rule), flow.reads(one), strict=True)
@@ -364,7 +407,9 @@ class Survey:
         for atom, name in changing:
             if name not in self.stream and name not in self._settled:
                 raise Untimed(
-                    f"{rule.name} reads {atom.collection}, which changes without a watermark"
+                    f"{rule.name} reads {atom.collection}, which changes without a watermark. Make "
+                    "it a const. Or give its input a time, insert it where the watermark is, and "
+                    f"{LOOK_UP}"
                 )
         events = [atom for atom, _ in changing if flow.is_event(one.role, atom)]
         if events and (len(changing) > 1 or events[0].negated or mentions(rule, ir.Aggregate)):

@@ -7,7 +7,9 @@ waiting rule closes the windows below its own bound.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from functools import partial
 
 import networkx as nx
 
@@ -15,6 +17,7 @@ from bloomish import ir
 from bloomish.analysis.streams.expressions import Rise
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.guards import Guarded
+from bloomish.analysis.streams.ordered import queue_of
 from bloomish.analysis.streams.splice import (
     WILD,
     Splice,
@@ -26,9 +29,10 @@ from bloomish.analysis.streams.splice import (
     path_of,
     test,
 )
-from bloomish.analysis.streams.survey import Column, Feeder, Survey, Wait
+from bloomish.analysis.streams.survey import Column, Feeder, Queue, Survey, Untimed, Wait
+from bloomish.analysis.streams.time_order import insert_queue, with_times
 from bloomish.checks.watermarks import watermarks
-from bloomish.ir.waits import PREFIX, flat
+from bloomish.ir.waits import ORDER, PREFIX, flat
 from bloomish.notation.cluster import CompiledCluster
 
 CIRCLE = "its rows come back to it over a channel, so no watermark can pass"
@@ -59,70 +63,138 @@ def survey_of(flow: Flow, marked: Iterable[Column], is_narrow: bool = False) -> 
 
 
 def with_watermarks(
-    deployed: CompiledCluster, is_narrow: bool = False, splice: type[Splice] = Guarded
+    deployed: CompiledCluster,
+    is_narrow: bool = False,
+    splice: type[Splice] = Guarded,
+    ordered: Sequence[str] = (),
 ) -> Waiting | None:
     """Let the rules behind watermarks wait for their windows.  Return None if there is none.
 
-    For `is_narrow`, see `Survey`.
+    The roles in `ordered` get a queue in the order of time, if they can.  For `is_narrow`, see
+    `Survey`.
     """
     if not any(watermarks(role.program) for role in deployed.deployment.roles):
         return None
-    return _Watermarks(splice(deployed, Flow(deployed.deployment)), is_narrow).insert()
+    flow, unordered = Flow(deployed.deployment), dict[str, str]()
+    while True:
+        roles = [role for role in ordered if role not in unordered]
+        try:
+            survey = _with_queues(flow, roles) if roles else None
+            survey = survey or survey_of(flow, marked_columns(flow), is_narrow)
+            return replace(
+                _Watermarks(splice(deployed, flow), survey).insert(), unordered=unordered
+            )
+        except _NoQueue as refusal:
+            unordered[refusal.role] = refusal.why
+
+
+@dataclass
+class _NoQueue(Exception):
+    """A role cannot have its rows in the order of time."""
+
+    role: str
+    why: str
+
+
+def _with_queues(flow: Flow, roles: Sequence[str]) -> Survey:
+    """Return the survey of a stream in which some roles have a queue.  May raise _NoQueue."""
+    marked = {*marked_columns(flow)}
+    stream = flow.downstream(one.of for one in marked)
+
+    def of_role(role: str, find: Callable[[], Queue]) -> Queue:
+        try:
+            return find()
+        except Untimed as fault:
+            raise _NoQueue(role, str(fault)) from fault
+
+    queues = [of_role(role, partial(queue_of, flow, stream, role)) for role in roles]
+    # The first survey finds the time column of each entry.  The second knows these columns.
+    first = Survey(flow, stream, marked, queues=queues)
+    timed = [of_role(one.role, partial(with_times, one, first)) for one in queues]
+    survey = Survey(flow, stream, marked, queues=timed)
+    for queue in timed:
+        for column in (one for one in _arriving(queue) if one not in survey.timed):
+            why = f"{column.of.name} has no time with a watermark: {survey.why_not(column.of)}"
+            raise _NoQueue(queue.role, why)
+    return survey
+
+
+def _arriving(queue: Queue) -> list[Column]:
+    """Return the time columns of the entries that have marks of their own."""
+    return [Column(name, queue.times[name]) for name in queue.entries if name not in queue.timers]
 
 
 class _Watermarks:
-    def __init__(self, splice: Splice, is_narrow: bool) -> None:
-        self._splice, self._flow = splice, splice.flow
+    def __init__(self, splice: Splice, survey: Survey) -> None:
+        self._splice, self._flow, self._survey = splice, splice.flow, survey
         self._marked = marked_columns(self._flow)
-        self._survey = survey_of(self._flow, self._marked, is_narrow)
 
     def insert(self) -> Waiting:
-        """Return the deployment with its waits."""
+        """Return the deployment with its waits and queues."""
         splice, hindrances = self._splice, dict(self._survey.hindrances())
-        waits, needs = self._survey.waits(), self._needs()
+        waits, queues, needs = self._survey.waits(), [*self._survey.queues.values()], self._needs()
         circles = [part for part in nx.strongly_connected_components(needs) if len(part) > 1]
         circling = {one for part in circles for one in part} | {*nx.nodes_with_selfloops(needs)}
-        stuck = [w for w in waits if not circling.isdisjoint({w, *nx.descendants(needs, w)})]
-        hindrances |= {wait.stated: CIRCLE for wait in stuck}
-        waits = [wait for wait in waits if wait not in stuck]
-        below = {one for wait in waits for one in nx.descendants(needs, wait)}
+
+        def is_stuck(one: Wait | Queue) -> bool:
+            return not circling.isdisjoint({one, *nx.descendants(needs, one)})
+
+        for queue in filter(is_stuck, queues):
+            raise _NoQueue(queue.role, CIRCLE)
+        hindrances |= {wait.stated: CIRCLE for wait in filter(is_stuck, waits)}
+        waits = [wait for wait in waits if not is_stuck(wait)]
+        below = {one for last in (*waits, *queues) for one in nx.descendants(needs, last)}
         columns = sorted(one for one in below if isinstance(one, Column))
         for column in columns:
             if column in self._marked:
                 self._refuse_late(column)
             else:
                 self._mark(column)
+        for queue in queues:
+            insert_queue(splice, queue)
+            self._bound(queue.role, f"{ORDER}.frontier", self._feeders(queue))
         for wait in waits:
             splice.wait(wait)
             self._bound(wait.stated.role, f"{path_of(wait)}.given", self._feeders(wait))
         channels = dict.fromkeys(one.of for one in columns if not one.of.role)
         ends = dict.fromkeys(self._marked[one].of for one in columns if one in self._marked)
         found = finished(splice, self._survey, waits, [*channels])
-        found.hindrances, found.ends = hindrances, [*ends]
+        found.hindrances, found.ends, found.queues = hindrances, [*ends], queues
         return found
 
-    def _feeders(self, of: Column | Wait) -> list[Feeder]:
-        """Return the inputs, channels and waiting rules from which a window or a column follows."""
+    def _feeders(self, of: Column | Wait | Queue) -> list[Feeder]:
+        """Return the bounds from which the bound of a column, a window or a queue follows."""
+        if isinstance(of, Queue):
+            return [Feeder(of.role, column, Rise()) for column in _arriving(of)]
         if isinstance(of, Column):
-            return [] if of in self._marked else self._survey.feeders(of)
-        return [
-            Feeder(role, source, path.rise.after(rise))
-            for path in of.paths
-            for role, source, rise in self._survey.feeders(path.column)
-        ]
+            found = [] if of in self._marked else self._survey.feeders(of)
+        else:
+            found = [
+                Feeder(role, source, path.rise.after(rise))
+                for path in of.paths
+                for role, source, rise in self._survey.feeders(path.column)
+            ]
+        return [*map(self._behind_queue, found)]
+
+    def _behind_queue(self, feeder: Feeder) -> Feeder:
+        """Replace an entry by its queue, because rules get the entry's rows only from there."""
+        queue, source = self._survey.queues.get(feeder.role), feeder.source
+        is_entry = queue and isinstance(source, Column) and source.of in queue.entries
+        return feeder._replace(source=queue) if queue and is_entry else feeder
 
     def _needs(self) -> nx.DiGraph:
         """Return a graph with an edge from each bound to the bounds that it is computed from."""
-        queue: list[Column | Wait] = [*self._survey.waits()]
+        bounds: list[Column | Wait | Queue] = [*self._survey.waits(), *self._survey.queues.values()]
         needs = nx.DiGraph()
-        needs.add_nodes_from(queue)
-        for one in queue:
+        needs.add_nodes_from(bounds)
+        for one in bounds:
             for feeder in self._feeders(one):
-                queue += [feeder.source] * (feeder.source not in needs)
+                bounds += [feeder.source] * (feeder.source not in needs)
                 needs.add_edge(one, feeder.source)
         return needs
 
-    def _type(self, of: Column | Wait) -> ir.Type:
+    def _type(self, of: Column | Wait | Queue) -> ir.Type:
+        of = _arriving(of)[0] if isinstance(of, Queue) else of
         if isinstance(of, Wait):
             return self._flow.type_of(of.stated, of.window)
         return self._flow.declared[of.of].columns[of.place].type
@@ -134,8 +206,10 @@ class _Watermarks:
         name = self._flow.declared[column.of].columns[column.place].name
         return f"{PREFIX}marks_{flat(column.of.name)}_{name}"
 
-    def _known(self, of: Column | Wait) -> ir.Atom:
-        """Return the atom whose last column has the bound of a window or a column."""
+    def _known(self, of: Column | Wait | Queue) -> ir.Atom:
+        """Return the atom whose last column has the bound of a column, a window or a queue."""
+        if isinstance(of, Queue):
+            return atom(f"{ORDER}.passed", WILD)
         if isinstance(of, Wait):
             return atom(f"{path_of(of)}.passed", WILD, WILD)
         if of in self._marked:

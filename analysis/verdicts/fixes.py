@@ -11,7 +11,7 @@ from bloomish.analysis.fixes.declarations import with_durability, with_lattices
 from bloomish.analysis.fixes.growth import is_refilled
 from bloomish.analysis.graph import System, Unit, Use
 from bloomish.analysis.result import COSTS, Edit, Fix
-from bloomish.analysis.streams.advice import WAITS, advice
+from bloomish.analysis.streams.advice import CANNOT, advice
 from bloomish.checks.ephemeral import is_ephemeral
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions, variables_of
@@ -23,7 +23,7 @@ def fixes(system: System, finding: Finding, origin: Origin | None) -> tuple[Fix,
     candidates = [*dict.fromkeys(_fixes(system, unit, finding, origin))]
     if text := advice((*system.roles.values(),)).get((unit.role, unit.rule.name)):
         cheaper = (fix for fix in candidates if COSTS.index(fix.cost) < COSTS.index("watermark"))
-        candidates = [Fix("watermark", text), *(() if text == WAITS else cheaper)]
+        candidates = [Fix("watermark", text), *(cheaper if text.startswith(CANNOT) else ())]
     return tuple(sorted(candidates, key=lambda fix: (fix.changes, COSTS.index(fix.cost))))
 
 

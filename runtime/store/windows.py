@@ -12,6 +12,8 @@ from collections.abc import Iterator
 from bloomish import ir
 from bloomish.ir.waits import (
     CHOICES,
+    NEXT,
+    ORDER,
     PREFIX,
     inserted_paths,
     is_inserted,
@@ -20,6 +22,7 @@ from bloomish.ir.waits import (
 )
 from bloomish.ir.walk import atoms_of
 
+GONE = "the rows of closed windows are gone"
 BOUNDS = {"span": "given", "due": "given", "consumers": "least"}
 """A collection by which a module is known, and the collection with its bound.  A bound limits the
 windows that a rule may emit, or what a producer may promise."""
@@ -31,15 +34,19 @@ def changed_windows(old: ir.Program, new: ir.Program) -> Iterator[str]:
     paths = {path for path, _ in after - before} | {*_with_lost_rows(old, new)}
     for path in sorted(paths) if before else ():
         name = path.removeprefix(PREFIX).removeprefix("marks_")
+        problem = f"the windows of {name} are new or have changed, and {GONE}"
+        if path == ORDER:
+            problem = "the rows that come in the order of time have other kinds, columns or keys"
         yield (
-            f"the windows of {name} are new or have changed, and the rows of closed windows are "
-            "gone\n  help: give all nodes of the new version empty data folders, and insert the "
-            "stream again from the beginning of a window"
+            f"{problem}\n  help: give all nodes of the new version empty data folders, and insert "
+            "the stream again from the beginning of a window"
         )
 
 
 def has_same_windows(old: ir.Program, new: ir.Program) -> bool:
-    """Return whether two programs have the same bounds, and need the same rows for them."""
+    """Return whether two programs have the same waits and bounds, and need the same rows."""
+    if inserted_paths(old) != inserted_paths(new):
+        return False
     return _bounds(old) == _bounds(new) and not any(_with_lost_rows(old, new))
 
 
@@ -52,6 +59,9 @@ def _bounds(program: ir.Program) -> set[tuple[str, object]]:
         for sign, bound in BOUNDS.items()
         if f"{path}.{sign}" in names
     }
+    if ORDER in inserted_paths(program):  # the rows in the queue must keep their form and order
+        heads |= {f"{ORDER}.{name}" for name in ("frontier", "submit", "set_timer")}
+        heads |= {name for name in names if name.startswith(NEXT)}
     # In `Closing`, one rule for the bound only makes it depend on `windows`.
     rules = (one for one in program.rules if one.head in heads)
     return {
@@ -68,9 +78,13 @@ def _meaning(program: ir.Program, literal: ir.Literal) -> object:
     name = literal.collection
     if name.partition(".")[2].startswith(CHOICES) and is_inserted(program, name):
         name = next(atoms_of(one)[0].collection for one in program.rules if one.head == name)
-    if is_inserted(program, name):
+    if is_inserted(program, name) or _is_channel(program, name):
         return literal
     return tuple(arg for arg in literal.args if arg != ir.Wild()), _definition(program, name)
+
+
+def _is_channel(program: ir.Program, name: str) -> bool:
+    return any(one.name == name and one.kind == "channel" for one in program.collections)
 
 
 def _definition(program: ir.Program, constant: str) -> frozenset[object]:

@@ -22,8 +22,8 @@ from bloomish.targets.roles import roles
 
 log = logging.getLogger("bloomish.coordination")
 KEPT = (
-    "keeps the windows and the order that its data was written with; a new cluster would close "
-    "some windows sooner, or take its rows in the order of time"
+    "keeps the windows and the order that its data was written with; a new cluster would take a "
+    "shorter window, take rows in the order of time, or wait for rest"
 )
 
 

@@ -35,7 +35,7 @@ from bloomish.checks.ephemeral import SOURCES, VIEWS, ephemeral_collections
 from bloomish.checks.expression_types import COMPARISONS
 from bloomish.checks.late import checks_late
 from bloomish.ir.binding import is_positive
-from bloomish.ir.waits import LATE, inserted_paths, is_inserted, path_in
+from bloomish.ir.waits import LATE, ORDER, PREFIX, inserted_paths, is_inserted, path_in
 from bloomish.ir.walk import variables_of, walk
 from bloomish.programs.log.interface import (
     BUSY,
@@ -60,6 +60,9 @@ HELD, TRIED, SUSPENDED = f"{SCOPE}.held", f"{SCOPE}.tried", f"{SCOPE}.suspended"
 it leaves out."""
 FAILING = f"{SCOPE}.failing"
 """The head of the rules that make a tick fail."""
+BARRIER = f"{PREFIX}rounds.failing"
+"""While this view is suspended, a node reports no progress: see `Rounds` in `programs/streams.py`.
+It is suspended with each rule that stores or sends rows."""
 RETRY = 1.0
 """Seconds between two tries of a suspended view."""
 
@@ -178,6 +181,7 @@ class _Graph:
             self.deriving[rule.head].append(rule)
             for name in _reads(rule):
                 self.reading[name].append(rule)
+        self._barrier = BARRIER if is_inserted(program, BARRIER) else ""
         self._lattices = {one.name for one in program.lattices}
         paths = {guard: f"{guard.scope}." if guard.scope else "" for guard in program.guards}
         self._protocols = sorted(set(paths.values()))
@@ -187,6 +191,8 @@ class _Graph:
         self._parts = {log + PART for log in log_prefixes(program)}
         self._ephemeral = ephemeral_collections(program)
         self._delivered = self._same_tick(n for guard in program.guards for n in guard.ordered)
+        if ORDER in inserted_paths(program):  # a live view of a stream costs no row here either
+            self._delivered &= self._ephemeral
         skipping = [name.removesuffix(SKIP) for name in skip_inputs(program)]
         self.rounds = [one + DUE for one in skipping if one + DUE in self.declared]
         steps = (one + name for one in skipping for name in (BUSY, INSTALLED))
@@ -224,6 +230,9 @@ class _Graph:
             if not self.is_view(rule.head):
                 if self._has_log or self._protocol_of(rule.head) is not None:
                     return None
+                if self._barrier and self._barrier not in found.views:  # the node is not at rest
+                    found.views.add(self._barrier)
+                    work += self.reading[self._barrier]
             elif rule.head not in found.views:
                 found.views.add(rule.head)
                 work += self.reading[rule.head]

@@ -5,6 +5,8 @@ Instead, each original node takes all of its rows in one tick, which is an *atte
 this tick sends, or stores for later, replace the rows from the previous attempt.  Each attempt
 settles one more stage or round, until nothing changes.
 
+The rules behind a queue in the order of time take their rows one by one: see `sorted_run.py`.
+
 This file reads both programs as data.  It knows nothing of windows, marks or frontiers.
 """
 
@@ -18,11 +20,12 @@ from functools import cached_property
 from bloomish import ir
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.ir.externals import Externals
-from bloomish.ir.waits import inserted_paths, reclaimed_tables
+from bloomish.ir.waits import ORDER, inserted_paths, reclaimed_tables
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.simulation.coordinated.original import Promises, has_lattice, wire_of
+from bloomish.runtime.simulation.coordinated.sorted_run import SortedRun
 
 ATTEMPTS = 300
 """A batch that still changes after this many attempts has no known result."""
@@ -84,13 +87,30 @@ class Batch:
         }
 
     @cached_property
+    def _sorted(self) -> dict[str, SortedRun]:
+        """The roles that have a queue in the order of time."""
+        return {
+            role: SortedRun(self.before[role], after, {x for r, x in self._waiting if r == role})
+            for role, after in self.after.items()
+            if ORDER in inserted_paths(after)
+        }
+
+    def _is_sorted(self, role: str, rule: ir.Rule) -> bool:
+        return role in self._sorted and rule.name in self._sorted[role].rules
+
+    def _is_final(self, role: str, rule: ir.Rule) -> bool:
+        is_result = self._is_sorted(role, rule) and rule.head in self._sorted[role].results
+        only_adds = rule.op not in ("<-", "<+-")
+        return (role, rule.name) in self._waiting or (is_result and only_adds)
+
+    @cached_property
     def final(self) -> set[Place]:
-        """The collections that are derived only by rules that wait for a window or a round.
+        """The collections that are derived only by rules that wait, or get their rows by time.
 
         All their rows are final.
         """
         waits = [
-            (self.place(r, one.head), (r, one.name) in self._waiting) for r, one in self._rules
+            (self.place(role, one.head), self._is_final(role, one)) for role, one in self._rules
         ]
         return {head for head, _ in waits} - {head for head, does in waits if not does}
 
@@ -114,7 +134,11 @@ class Batch:
         return _reached([*heads, *self._places(lambda one: one.kind == "periodic")], self._edges)
 
     def _is_timed(self, role: str, rule: ir.Rule) -> bool:
-        replaces = rule.op == "<+-" and (role, rule.name) not in self._waiting
+        if self._is_sorted(role, rule):
+            return is_volatile(rule)
+        # If the key of a table has become an invariant, no row of that table replaces another.
+        only_adds = any((x.name, x.op) == (rule.name, "<=") for x in self.after[role].rules)
+        replaces = rule.op == "<+-" and (role, rule.name) not in self._waiting and not only_adds
         is_delayed = rule.op in ("<+", "<+-") and self.declared[role][rule.head].kind != "table"
         head = self.place(role, rule.head)
         # A table whose changes depend on its own rows depends on its history.  It has the result of
@@ -159,20 +183,35 @@ class Batch:
         unless the collection has a lattice column.
         """
         collections = {one.name: _unkeyed(one) for one in program.collections}
+        results = self._sorted[role].results if role in self._sorted else set()
         rules = []
+
+        def take_in(table: str) -> None:
+            if (stored := STORED + table) not in collections:
+                columns = collections[table].columns
+                row = tuple(ir.Var(f"cell_{n}") for n in range(len(columns)))
+                collections[stored] = ir.Collection(stored, "input", columns)
+                rules.append(ir.Rule(stored, table, row, "<=", (ir.Atom(stored, row),)))
+
+        for name in sorted(name for name in results if collections[name].kind != "channel"):
+            take_in(name)
         for rule in (r for r in program.rules if self.place(role, r.head) not in left_out):
+            if rule.head in results and (role, rule.name) not in self._waiting:
+                continue
             if rule.op not in ("<+", "<+-"):
                 rules.append(rule)
                 continue
-            staged, stored = STAGED + rule.head, STORED + rule.head
+            staged = STAGED + rule.head
             rules.append(replace(rule, head=staged, op="<="))
-            if staged not in collections:
-                columns = collections[rule.head].columns
-                row = tuple(ir.Var(f"cell_{n}") for n in range(len(columns)))
-                collections[staged] = ir.Collection(staged, "scratch", columns)
-                collections[stored] = ir.Collection(stored, "input", columns)
-                rules.append(ir.Rule(stored, rule.head, row, "<=", (ir.Atom(stored, row),)))
-        return replace(program, collections=(*collections.values(),), rules=(*rules,), guards=())
+            collections[staged] = ir.Collection(staged, "scratch", collections[rule.head].columns)
+            take_in(rule.head)
+        return replace(
+            program,
+            collections=(*collections.values(),),
+            rules=(*rules,),
+            facts=tuple(one for one in program.facts if one.collection not in results),
+            guards=(),
+        )
 
     def run(
         self,
@@ -210,16 +249,25 @@ class Batch:
             before, carried = carried, defaultdict(set)
             for node, evaluator in nodes.items():
                 evaluator.restore(fresh[node])
+                arrived = defaultdict[str, set[Row]](set)
                 for (at, name), rows in (*given.items(), *before.items()):
-                    if at == node:
-                        evaluator.insert(name, [*rows])
+                    arrived[name] |= rows if at == node else set()
+                sends: Set[tuple[str, str, Row]] = set()
+                if part := self._sorted.get(role := roles[node]):
+                    found = part.run(make(node, part.program, self._externals[role]), arrived)
+                    if found is None:
+                        return None
+                    arrived |= {STORED + name: rows for name, rows in found[0].items()}
+                    sends = found[1]
+                for name in filter(arrived.get, arrived):
+                    evaluator.insert(name, [*arrived[name]])
                 try:
                     evaluator.tick()
                 except TickFailed as failure:
-                    names, role = failure.rule.split(", "), roles[node]
+                    names = failure.rule.split(", ")
                     rules = (one for one in self.before[role].rules if one.name in names)
                     raise _Fails([self.place(role, one.head) for one in rules]) from failure
-                for target, row in self._leaving(node, evaluator, roles):
+                for target, row in self._leaving(node, evaluator, roles, sends):
                     carried[target].add(row)
             if carried == before:
                 return {
@@ -231,14 +279,21 @@ class Batch:
         return None
 
     def _leaving(
-        self, node: str, evaluator: Evaluator, roles: Mapping[str, str]
+        self,
+        node: str,
+        evaluator: Evaluator,
+        roles: Mapping[str, str],
+        sends: Set[tuple[str, str, Row]],
     ) -> Iterator[tuple[tuple[str, str], Row]]:
-        """Yield ((node, collection), row) for each row that a tick sends or stores for later."""
+        """Yield ((node, collection), row) for each row that a tick sends or stores for later.
+
+        `sends` has what the rules behind a queue have sent.
+        """
         for one in evaluator.program.collections:
             if one.name.startswith(STAGED):
                 stored = (node, STORED + one.name.removeprefix(STAGED))
                 yield from ((stored, row) for row in evaluator.contents(one.name))
-        for receiver, wire, row in evaluator.sends():
+        for receiver, wire, row in (*evaluator.sends(), *sends):
             known: Iterable[ir.Collection] = self.declared.get(roles.get(receiver, ""), {}).values()
             names = (one.name for one in known if one.kind == "channel" and wire_of(one) == wire)
             yield from (((receiver, name), row) for name in names)

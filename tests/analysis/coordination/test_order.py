@@ -773,17 +773,17 @@ def test_without_the_log_they_do_not() -> None:
 def test_a_target_that_cannot_be_coordinated_is_refused_with_the_reason() -> None:
     target = PROGRAMS.parent / "tests" / "programs" / "micro" / "asking.py"
     with pytest.raises(BloomishError, match=r"asking.py:\d+: total_1: .*form a cycle"):
-        load_cluster(TargetSpec(f"{target}:two_channels", coordinate=True))
+        load_cluster(TargetSpec(f"{target}:two_channels", coordinate=True, mechanism="seal"))
 
 
 def test_a_refusal_says_where_and_that_no_file_is_written(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     target = f"{PROGRAMS.parent / 'tests' / 'programs' / 'micro' / 'asking.py'}:two_channels"
-    assert run(["check", target, "--coordinate"]) == 1
+    assert run(["check", target, "--coordinate", "--with", "seal"]) == 1
     assert re.search(r"asking.py:\d+: total_1: nothing inserted: ", capsys.readouterr().err)
     made = tmp_path / "made.py"
-    assert run(["coordinate", target, "--output", str(made)]) == 1
+    assert run(["coordinate", target, "--with", "seal", "--output", str(made)]) == 1
     assert "made.py is not written" in capsys.readouterr().err
     assert not made.exists()
 

@@ -48,9 +48,12 @@ class Generated:
 
 
 def generated(seed):
-    """Return the program of a seed.  One of four is in rounds."""
+    """Return the program of a seed.  One of four is in rounds, or waits for rest."""
     composer = Composer(random.Random(f"streams/{seed}"))
-    composer.rounds() if seed % 4 == 3 else composer.stream()
+    if seed % 12 == 11:
+        composer.rest()
+    else:
+        composer.rounds() if seed % 4 == 3 else composer.stream()
     return composer.program()
 
 
@@ -149,6 +152,42 @@ class Composer:
         made = self.declare(role, "table", like, self.chance.choice(("", ", durable=True")))
         op, test = "<+" if how == "next tick" else "<=", " & (v != 1)" * (how == "filtered")
         role.lines.append(f"{made.name}(k, {window}, v) {op} {read}{test}")
+        return made
+
+    def in_order(self, role, of, others):
+        """Return the events that a table with one row for each key makes of other events."""
+        state, made = self.name("state"), self.declare(role, "scratch", of)
+        like = [one for one in others if one.is_event and one.type == of.type and one.is_fine]
+        a, known = atom(of), f"{state}(k, x)"
+        write = atom(self.chance.choice(like if of.is_fine else [of]))
+        role.lines.append(f"{state} = table(key=Key(int), value=int)")
+        gap, timer = "SPAN[4]" if of.type == "datetime" else "4", self.name("timer")
+        rules = {
+            "latest": [f"{state}(k, v) <+- {write}", f"SELF(k, t, x) <= {a} & {known}"],
+            "first wins": [
+                f"{state}(k, v) <+ {write} & notin({state}(k, _))",
+                f"SELF(k, t, v) <= {a} & notin({state}(k, _))",
+            ],
+            "running total": [
+                f"SELF(k, t, v) <= {a} & notin({state}(k, _))",
+                f"SELF(k, t, (x + v) % 5) <= {a} & {known}",
+                f"{state}(k, v) <+- SELF(k, _, v)",
+            ],
+            "other key": [f"{state}(v, k) <+- {write}", f"SELF(k, t, x) <= {a} & {known}"],
+            "failing row": [
+                f"{state}(k, 6 // v) <+- {write}",
+                f"SELF(k, t, x) <= {a} & {known}",
+            ],
+            "timer": [
+                f"{timer} = channel(to=Address, key=int, time={of.type})",
+                f"{state}(k, v) <+- {a}",
+                f"{timer}(here, k, t + {gap}) <~ {a}",
+                f"SELF(k, t, x) <= {timer}(_, k, t) & {known}",
+                f"{state}(k) <- {timer}(_, k, _)",
+            ],
+        }
+        self.features.add("time order")
+        role.lines += (one.replace("SELF", made.name) for one in rules[self.pick(*rules)])
         return made
 
     def send(self, role, of, to, channel=None):
@@ -321,6 +360,8 @@ class Composer:
                     self.send(sender, one, role, like[0])
                 else:
                     arrived.append(self.send(sender, one, role))
+            if arrived[0].is_event and self.chance.random() < 0.25:
+                arrived[0] = self.in_order(role, arrived[0], arrived)
             passing = [one for one in arrived if one.is_event and self.chance.random() < 0.15]
             self.features |= {"passed on"} if passing else set()
             stored = [self.store(role, one) if one.is_event else one for one in arrived]
@@ -377,6 +418,30 @@ class Composer:
             )
             state = over
         self.end(first, state)
+
+    def rest(self):
+        """Spread a least value through a cycle, and then pass it through some stages."""
+        self.in_rounds, like = True, Relation("", "int")
+        role = self.role()
+        role.lines += ["given = input(key=int, time=int, value=int)"]
+        if self.pick("own end", "no end") == "own end":
+            role.lines += ["done = input(yes=bool)", 'assume("ends", done)']
+        links = self.store(role, self.send(role, Relation("given", "int", is_event=True), role))
+        self.channels.append("offer = channel(to=Address, key=int, least=Min(int))")
+        last, route = self.declare(role, "scratch", like), self.route(role, role)
+        role.lines += [
+            "least = table(key=Key(int), least=Min(int))",
+            f"least(k, t) <= {atom(links)}",
+            "least(k, x) <= Wire.offer(_, k, x)",
+            f"Wire.offer(to, k, x) <~ least(j, x) & {links.name}(j, v, k) & {route}",
+            f"{last.name}(k, x + 0, v) <= least(k, x) & {links.name}(k, _, v)",
+        ]
+        for _ in range(int(self.pick("1 stratum", "2 strata", "3 strata")[0]) - 1):
+            last, to = self.views(role, [last], 2), self.role()
+            role, last = to, self.store(to, self.send(role, last, to))
+        last = self.views(role, [last], 2)
+        made = self.declare(role, "output", last, ", final=True")
+        role.lines.append(f"{atom(made)} <= {atom(last)}")
 
 
 def atom(relation):

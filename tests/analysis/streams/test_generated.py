@@ -28,7 +28,8 @@ FEATURES = {
     *("aggregate", "negation", "window after", "or_zero", "lattice", "closure", "rank", "3 stages"),
     *("two roles", "two watermarks", "same role", "shared channel", "passed on", "stored result"),
     *("events", "live view", "near miss", "facts", "sent input", "2 hops", "over all rounds"),
-    *("all earlier", "as of", "chain", "fails on a part"),
+    *("all earlier", "as of", "chain", "fails on a part", "3 strata"),
+    *("latest", "first wins", "running total", "other key", "failing row", "timer"),
 }
 
 

@@ -38,6 +38,8 @@ GOING_ON = {
     ),
     # The hour 9 is over, but its day is not.
     "hourly": ([(5, 0, 0, 95)], [(0, 0, 1), (0, 1, 1), (1, 3, 1), (1, 4, 1)], True),
+    # The row takes effect although the watermark is behind it.
+    "latest": ([(5, 1, 9, 500)], [(1, 9), (2, 4)], True),
 }
 """For each cluster: more rows, the result after the watermark 100, and whether `status` warns."""
 

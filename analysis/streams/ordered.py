@@ -1,0 +1,157 @@
+"""Finds the rules of a role that depend on the order of a stream's rows, and what they need.
+
+    prices(item, cents) <+- priced(_, item, cents, time)
+    charged(id, cents) <= ordered(_, id, item, time) & prices(item, cents)
+
+Their results are the same in all runs if one queue delivers all their rows, one by one and in a
+fixed order.  For that, nothing else may change what they read: no clock, no timer of the node, no
+input without a time, and no rule that works between two deliveries.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Set
+
+from bloomish import ir
+from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.splice import merges
+from bloomish.analysis.streams.survey import Queue, Untimed
+from bloomish.analysis.wiring import Unit
+from bloomish.checks.ephemeral import SOURCES, is_volatile
+from bloomish.ir.walk import atoms_of, mentions
+
+
+def ordering_rules(flow: Flow, stream: Set[Name]) -> list[Unit]:
+    """Return the rules that overwrite, delete or look up rows when a row of the stream arrives."""
+
+    def depends_on_order(one: Unit) -> bool:
+        pairs = zip(atoms_of(one.rule), flow.reads(one), strict=True)
+        changing = [
+            (name, flow.is_event(one.role, a)) for a, name in pairs if name in flow.changing
+        ]
+        is_prompted = any(is_event and name in stream for name, is_event in changing)
+        looks_up = not all(is_event for _, is_event in changing)
+        return is_prompted and (looks_up or one.rule.op in ("<-", "<+-"))
+
+    return [*filter(depends_on_order, flow.rules)]
+
+
+def queue_of(flow: Flow, stream: Set[Name], role: str) -> Queue:
+    """Return the queue of a role, without its times.  Raise Untimed if no queue would do."""
+    return _Region(flow, stream, role).queue()
+
+
+class _Region:
+    """Collects the rules behind a queue, and all that they read."""
+
+    def __init__(self, flow: Flow, stream: Set[Name], role: str) -> None:
+        self._flow, self._stream, self._role = flow, stream, role
+        self._rules = [one for one in ordering_rules(flow, stream) if one.role == role]
+        self._names: dict[Name, None] = {}
+
+    def queue(self) -> Queue:
+        flow = self._flow
+        for one in self._rules:
+            self._check(one)
+            written = [flow.head(one)] if self._is_overwritten(flow.head(one)) else []
+            for name in (*flow.reads(one), *written):
+                if name in flow.changing and name not in self._names:
+                    self._names[name] = None
+                    self._rules += [x for x in self._with(name) if x not in self._rules]
+            if flow.kind(flow.head(one)) == "scratch" and flow.is_prompted(one):
+                self._rules += [x for x in flow.readers[flow.head(one)] if x not in self._rules]
+        entries = [name for name in self._names if flow.kind(name) in SOURCES]
+        timers = [name for name in entries if self._is_timer(name)]
+        entries.sort(key=lambda name: (name not in timers, self._looks_up(name), name.name))
+        rules = (
+            x for x in self._rules if flow.is_prompted(x) or flow.kind(flow.head(x)) != "scratch"
+        )
+        return Queue(self._role, tuple(entries), frozenset(timers), frozenset(rules))
+
+    def _with(self, name: Name) -> Iterator[Unit]:
+        """Yield the rules that come behind the queue together with a collection."""
+        flow = self._flow
+        if flow.kind(name) in SOURCES:
+            if name not in self._stream or merges(flow.declared[name].columns):
+                raise Untimed(f"{name.name} has no time with a watermark")
+            yield from (one for one in flow.readers[name] if one.role == self._role)
+            yield from flow.makers[name] if self._is_timer(name) else ()
+        elif flow.kind(name) == "output":
+            raise Untimed(f"a rule reads the output {name.name}; derive both from one scratch")
+        else:
+            yield from flow.makers[name]
+        if self._is_overwritten(name):  # what is stored or sent of each state is the same, too
+            views = flow.downstream([name], lambda one: flow.kind(flow.head(one)) == "scratch")
+            readers = (one for view in sorted(views) for one in flow.readers[view])
+            for one in (one for one in readers if not flow.is_prompted(one)):
+                if flow.kind(flow.head(one)) in ("table", "channel") and self._only_joins(one):
+                    yield one
+
+    def _is_overwritten(self, name: Name) -> bool:
+        """Return whether the order of the writes to a table decides which rows it has."""
+        flow = self._flow
+        columns = flow.declared[name].columns
+        has_key = any(one.key for one in columns) and not merges(columns)
+        loses = any(one.rule.op in ("<-", "<+-") for one in flow.makers[name])
+        return flow.kind(name) == "table" and (loses or has_key)
+
+    def _is_timer(self, name: Name) -> bool:
+        """Return whether a channel only carries rows that a node sends to itself, for each row."""
+        flow = self._flow
+        rules = (*flow.makers[name], *flow.readers[name])
+        sends = [
+            one.rule.args[0] == ir.Here() and flow.is_prompted(one) for one in flow.makers[name]
+        ]
+        is_local = all(one.role == self._role for one in rules)
+        return not name.role and is_local and bool(sends) and all(sends)
+
+    def _looks_up(self, entry: Name) -> bool:
+        """Return whether the rules for an entry read a table."""
+        flow = self._flow
+        events = flow.downstream([entry], lambda one: flow.kind(flow.head(one)) == "scratch")
+        rules = (one for name in events for one in flow.readers[name] if one.role == self._role)
+        pairs = (
+            (atom, name)
+            for one in rules
+            for atom, name in zip(atoms_of(one.rule), flow.reads(one), strict=True)
+            if name != flow.head(one)  # a rule may look at the row that it replaces
+        )
+        return any(x in flow.changing and not flow.is_event(self._role, a) for a, x in pairs)
+
+    def _only_joins(self, last: Unit) -> bool:
+        """Return whether a rule and its views neither negate nor aggregate what changes."""
+        flow, rules = self._flow, [last]
+        for one in rules:
+            for atom, name in zip(atoms_of(one.rule), flow.reads(one), strict=True):
+                if name in flow.changing:
+                    is_merged = merges(flow.declared[name].columns)
+                    if atom.negated or is_merged or mentions(one.rule, ir.Aggregate):
+                        return False
+                    makers = flow.makers[name] if flow.kind(name) == "scratch" else ()
+                    rules += [maker for maker in makers if maker not in rules]
+        return last.rule.op in ("<=", "<~")
+
+    def _check(self, one: Unit) -> None:
+        """Raise Untimed if the ticks between two deliveries could change what a rule does."""
+        flow, rule, head = self._flow, one.rule, self._flow.head(one)
+        if is_volatile(rule):
+            raise Untimed(f"{rule.name} asks for the clock or for chance")
+        if flow.kind(head) not in ("table", "channel") and rule.op != "<=":
+            raise Untimed(f"{rule.name} delays its rows by a tick; write `<=`")
+        if flow.is_prompted(one):
+            return
+        if any(flow.is_event(one.role, atom) for atom in atoms_of(rule)):
+            raise Untimed(f"{rule.name} acts in each tick without a row")
+        if flow.kind(head) == "scratch" or self._only_joins(one) or self._sets_a_default(one):
+            return
+        raise Untimed(
+            f"{rule.name} changes {rule.head} between two rows; let a row or a timer trigger it"
+        )
+
+    def _sets_a_default(self, one: Unit) -> bool:
+        """Return whether a rule only adds constant rows in the first tick, for missing keys."""
+        flow, head = self._flow, self._flow.head(one)
+        pairs = zip(atoms_of(one.rule), flow.reads(one), strict=True)
+        others = [x for a, x in pairs if x in flow.changing and not (a.negated and x == head)]
+        is_deleted = any(maker.rule.op == "<-" for maker in flow.makers[head])
+        return one.rule.op == "<+" and not others and not is_deleted

@@ -1,0 +1,125 @@
+"""Lets the rules behind a final output wait until the whole cluster is at rest.
+
+    labels(vertex, label) <= offer(_, vertex, label)                     # a falling `Min`
+    member(master, vertex, label) <~ labels(vertex, label) & ...         # stratum 1
+    sizes(label, count()) <= members(_, label)                           # stratum 2
+
+No seal can count the messages of such a cycle.  But once all inputs have ended, there comes a time
+at which no node has work and no row is on its way.  `Resting` in `programs/streams.py` finds that
+time.  The rules of the first *stratum* then fire, once.  The cluster comes to rest again, the next
+stratum fires, and so on.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+import networkx as nx
+
+from bloomish import ir
+from bloomish.analysis.coordination.splice import replace_rules
+from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.guards import Guarded
+from bloomish.analysis.streams.rounds import FIRST, PATH, Barrier, Stamps
+from bloomish.analysis.streams.splice import YES, Waiting, any_row, finished, merges
+from bloomish.analysis.streams.survey import WHOLE, Survey, Untimed, Wait
+from bloomish.analysis.wiring import Unit
+from bloomish.ir.walk import atoms_of, mentions
+from bloomish.notation.cluster import CompiledCluster
+
+
+def with_rest(deployed: CompiledCluster) -> Waiting:
+    """Let each rule that needs all rows wait for rest, if a final output depends on it.
+
+    Raise Untimed if the rules before these outputs may never come to rest.
+    """
+    deployed = _without_delays_in_cycles(deployed)
+    flow = Flow(deployed.deployment)
+    if any(program.guards for program in flow.programs.values()):
+        raise Untimed("a protocol never comes to rest")
+    region = _behind_finals(flow)
+    survey = Survey(flow, set(), settled=region)
+    sinks = [one for one in flow.rules if flow.head(one) in region and survey.is_sink(one)]
+    strata = _strata(flow, [one for one in sinks if _needs_all_rows(flow, one)])
+    if not strata:
+        raise Untimed("no rule needs all rows")
+    feeding = flow.upstream(name for one in strata for name in flow.reads(one)) & flow.changing
+    rules = [*dict.fromkeys([*(one for one in flow.rules if flow.head(one) in feeding), *strata])]
+    splice = Guarded(deployed, flow)
+    barrier = Barrier(splice, survey)
+    for one in rules:
+        barrier.check(one, may_replace=True)
+        if one.rule.op == "<+-" and not flow.is_prompted(one) and one not in strata:
+            raise Untimed(f"{one.rule.name} replaces rows in a cycle")
+    stamps = Stamps(1, {Wait(one, WHOLE): FIRST + n for one, n in strata.items()}, {})
+    ends = barrier.insert("Resting", rules, feeding, stamps, sorted({*stamps.offsets.values()}))
+    channels = sorted(name for name in feeding if not name.role)
+    for role, program in flow.programs.items():
+        read = {a.collection for one in rules if one.role == role for a in atoms_of(one.rule)}
+        for channel in (one for one in program.collections if one.name in read):
+            if channel.kind == "channel":
+                splice.rule(role, f"{PATH}.stirred", [YES], any_row(channel.name, channel))
+    found = finished(splice, survey, [*stamps.offsets], channels)
+    found.ends, found.mechanism, found.growing = ends, "rest", ()
+    return found
+
+
+def _behind_finals(flow: Flow) -> set[Name]:
+    """Return the final outputs, and all changing collections that feed them."""
+    return flow.upstream(name for name, one in flow.declared.items() if one.final) & flow.changing
+
+
+def _feeds(flow: Flow, one: Unit, other: Unit) -> bool:
+    return not flow.downstream([flow.head(one)]).isdisjoint(flow.reads(other))
+
+
+def _without_delays_in_cycles(deployed: CompiledCluster) -> CompiledCluster:
+    """Write `<=` for each `<+` by which a table feeds itself without a message.
+
+    Such a rule only adds rows, so its end is the same.  And a node then has no work left after a
+    tick in which nothing has arrived.
+    """
+    flow = Flow(deployed.deployment)
+    region = _behind_finals(flow)
+    for one in flow.rules:
+        is_stored = flow.head(one) in region and flow.kind(flow.head(one)) == "table"
+        if is_stored and one.rule.op == "<+" and not flow.is_prompted(one):
+            if _feeds(flow, one, one):
+                if _may_take_back(flow, one, lattices=False):
+                    raise Untimed(f"{one.rule.name} negates or aggregates in a cycle")
+                changed = {one.rule.name: [replace(one.rule, op="<=")]}
+                deployed = replace_rules(deployed, one.role, changed)
+    return deployed
+
+
+def _needs_all_rows(flow: Flow, sink: Unit) -> bool:
+    """Return whether a sink must wait.  A rule in a cycle cannot, because it causes more rows."""
+    if flow.changing.isdisjoint(flow.reads(sink)) or _feeds(flow, sink, sink):
+        return False
+    return sink.rule.op in ("<+", "<+-") or _may_take_back(flow, sink, lattices=True)
+
+
+def _may_take_back(flow: Flow, last: Unit, lattices: bool) -> bool:
+    """Return whether a rule, or a view that it reads, may lose a row when more rows arrive."""
+    rules = [last]
+    for one in rules:
+        for atom, name in zip(atoms_of(one.rule), flow.reads(one), strict=True):
+            if name not in flow.changing:
+                continue
+            is_replaced = any(maker.rule.op in ("<-", "<+-") for maker in flow.makers[name])
+            is_merged = lattices and merges(flow.declared[name].columns)
+            if atom.negated or is_replaced or is_merged or mentions(one.rule, ir.Aggregate):
+                return True
+            if flow.kind(name) == "scratch":
+                rules += [maker for maker in flow.makers[name] if maker not in rules]
+    return False
+
+
+def _strata(flow: Flow, waiting: list[Unit]) -> Mapping[Unit, int]:
+    """Return a number for each rule that is greater than those of the rules that feed it."""
+    graph = nx.DiGraph()
+    graph.add_nodes_from(waiting)
+    graph.add_edges_from((a, b) for a in waiting for b in waiting if _feeds(flow, a, b))
+    numbers = {a: n for n, part in enumerate(nx.topological_generations(graph), 1) for a in part}
+    return {one: numbers[one] for one in waiting}

@@ -1,0 +1,181 @@
+"""Puts the rules that depend on order behind a queue, which delivers rows in the order of time.
+
+    prices(item, cents) <+- priced(_, item, cents, time)
+
+becomes
+
+    stream_order.submit(item, time, (time, 0, "priced", item, cents, time)) <= priced(...)
+    stream_order.next_priced(here, ...) <= stream_order.deliver(_, command) & ...
+    prices(item, cents) <+- stream_order.next_priced(_, item, cents, time)
+
+`InTimeOrder` in `programs/streams.py` holds each row until the frontier has passed it.  Commands
+are ordered as tuples: by time, then by the rank of their entry, then by their values.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Set
+from dataclasses import replace
+from datetime import timedelta
+
+from bloomish import ir
+from bloomish.analysis.coordination.log.shard import key_columns
+from bloomish.analysis.coordination.splice import reading, replace_rules, role_of
+from bloomish.analysis.streams.expressions import TIME, Rise
+from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.splice import (
+    STR,
+    TIMELY,
+    WILD,
+    Splice,
+    atom,
+    cells,
+    test,
+    unkeyed,
+)
+from bloomish.analysis.streams.survey import Column, Queue, Survey, Untimed
+from bloomish.ir.waits import NEXT, ORDER, flat
+from bloomish.ir.walk import atoms_of
+
+LATER, SHOWN = f"{ORDER}.later_", f"{ORDER}.shown_"
+"""The name prefixes of the rows that rules send to a timer, and of the rows of a final output."""
+COMMAND, NEVER = ir.Var("command"), atom(f"{ORDER}.never", WILD)
+
+
+def with_times(queue: Queue, survey: Survey) -> Queue:
+    """Return a queue with the time column of each entry.  Raise Untimed if an entry has none."""
+    flow, times = survey.flow, dict[Name, int]()
+    for name in queue.entries:
+        if timed := sorted(one for one in survey.timed if one.of == name):
+            times[name] = min(timed, key=lambda one: survey.scale(one).step).place
+        elif name not in queue.timers:
+            raise Untimed(f"{name.name} has no time with a watermark: {survey.why_not(name)}")
+    arriving = [Column(name, place) for name, place in times.items() if name not in queue.timers]
+    columns = [flow.declared[one.of].columns[one.place] for one in arriving]
+    units = {(c.type, survey.scale(one).unit) for c, one in zip(columns, arriving, strict=True)}
+    if len(units) != 1:
+        names = " and ".join(one.of.name for one in arriving)
+        raise Untimed(f"the times of {names} have different units")
+    for name in (name for name in queue.entries if name not in times):
+        times[name] = _named_time(flow.declared[name], columns[0])
+    early = (x for x in queue.timers if not _is_later(survey, Column(x, times[x])))
+    return replace(queue, times=times, early=frozenset(early))
+
+
+def _named_time(timer: ir.Collection, like: ir.Column) -> int:
+    """Return the time column of a timer whose times come from tables."""
+    for place, column in enumerate(timer.columns):
+        if column.name in (like.name, "time") and column.type == like.type:
+            return place
+    raise Untimed(f"the timer {timer.name} has no time; give it a column `{like.name}`")
+
+
+def _is_later(survey: Survey, timer: Column) -> bool:
+    """Return whether each row of a timer is at least as late as the row that has caused it."""
+
+    def moves_on(rise: Rise) -> bool:
+        match rise.value:
+            case ir.Binary("+", inner, ir.Const(int() | float() | timedelta() as by)):
+                is_ahead = by >= timedelta() if isinstance(by, timedelta) else by >= 0
+                return is_ahead and moves_on(Rise(inner))
+        return rise.value == TIME
+
+    return timer in survey.timed and all(moves_on(one.rise) for one in survey.feeders(timer))
+
+
+def insert_queue(splice: Splice, queue: Queue) -> None:
+    """Let the rules of a role read its entries from a queue.  The caller derives the `frontier`."""
+    role, flow, keys = queue.role, splice.flow, keys_of(splice.flow, queue)
+    splice.embed(role, ORDER, "InTimeOrder")
+    reads, heads = dict[str, str](), dict[str, str]()
+    for rank, name in enumerate(queue.entries):
+        declared = flow.local(role, name)
+        source = TIMELY + flat(declared.name) if name.role else declared.name
+        reads[source] = delivered = NEXT + flat(declared.name)
+        row, first = cells(declared), 0 if name.role else 1
+        if name in queue.timers:
+            source = heads[declared.name] = LATER + flat(declared.name)
+            splice.scratch(role, source, *unkeyed(declared.columns))
+            splice.rule(role, declared.name, row, NEVER, atom(source, *row), op="<~")
+        label = ir.Const(declared.name)
+        command = ir.TupleExpr((row[queue.times[name]], ir.Const(rank), label, *row[first:]))
+        key = row[keys[declared.name]] if keys else ir.Const(0)
+        head = f"{ORDER}.set_timer" if name in queue.timers else f"{ORDER}.submit"
+        splice.rule(role, head, [key, row[queue.times[name]], command], atom(source, *row))
+        values = [ir.Field(COMMAND, n, c.type) for n, c in enumerate(declared.columns[first:], 3)]
+        splice.scratch(role, delivered, *unkeyed(declared.columns))
+        is_its_own = test(ir.Field(COMMAND, 2, STR), "==", label)
+        body = atom(f"{ORDER}.deliver", WILD, COMMAND), is_its_own
+        splice.rule(role, delivered, values if name.role else [ir.Here(), *values], *body)
+    finals = {x.rule.head: flow.declared[flow.head(x)] for x in flow.rules if x in queue.rules}
+    finals = {name: one for name, one in finals.items() if one.final}
+    heads |= {name: SHOWN + flat(name) for name in finals}
+    behind = {one.rule.name for one in queue.rules}
+    changed = {}
+    for rule in role_of(splice.deployed, role).program.rules:
+        if rule.name in behind:
+            new = reading(rule, reads)
+            changed[rule.name] = [
+                replace(new, head=heads[rule.head], op="<=") if rule.head in heads else new
+            ]
+    splice.deployed = replace_rules(splice.deployed, role, changed)
+    for output, final in finals.items():  # a final output keeps its rows, as it does for windows
+        kept = ir.Collection(heads[output], "table", unkeyed(final.columns), durable=True)
+        splice.declare(role, kept)
+        splice.rule(role, output, cells(final), atom(kept.name, *cells(final)))
+
+
+def keys_of(flow: Flow, queue: Queue) -> Mapping[str, int]:
+    """Return the key column of each entry, if rows with different keys never meet.
+
+    Such rows share a tick.  Only the rules behind the queue, and their views, count for this.
+    """
+    program, role = flow.programs[queue.role], queue.role
+    read: Set[Name] = {name for one in queue.rules for name in flow.reads(one)}
+    while more := {
+        name
+        for view in read
+        for one in (flow.makers[view] if flow.kind(view) == "scratch" else ())
+        for name in flow.reads(one)
+    }.difference(read):
+        read |= more
+    views = (one for name in read if flow.kind(name) == "scratch" for one in flow.makers[name])
+    names = {one.rule.name for one in (*queue.rules, *views)}
+
+    def is_only_filled(one: ir.Collection) -> bool:
+        name = flow.name(role, one.name)
+        only_adds = all(maker.rule.op in ("<=", "<+") for maker in flow.makers[name])
+        has_key = any(column.key for column in one.columns)
+        return one.kind == "table" and name not in read and only_adds and not has_key
+
+    def simplified(one: ir.Collection) -> ir.Collection:
+        if one.kind == "scratch" and flow.name(role, one.name) not in flow.changing:
+            return replace(one, kind="const")
+        return replace(one, kind="output") if is_only_filled(one) else one
+
+    behind = replace(
+        program,
+        collections=tuple(map(simplified, program.collections)),
+        rules=tuple(rule for rule in program.rules if rule.name in names),
+    )
+    return key_columns(behind, [flow.local(role, name).name for name in queue.entries])
+
+
+def without_queue(program: ir.Program) -> ir.Program:
+    """Return a program whose rules read and derive the user's collections again."""
+    own = {flat(one.name): one for one in program.collections}
+
+    def named(prefix: str) -> dict[str, ir.Collection]:
+        names = (one.name for one in program.collections if one.name.startswith(prefix))
+        return {name: own[name.removeprefix(prefix)] for name in names}
+
+    reads = {name: one.name for name, one in named(NEXT).items()}
+    heads, rules = named(LATER) | named(SHOWN), []
+    for rule in (reading(rule, reads) for rule in program.rules):
+        if head := heads.get(rule.head):
+            op: ir.Operator = "<~" if head.kind == "channel" else "<="
+            rules.append(replace(rule, head=head.name, op=op))
+        elif not any(one.collection in heads for one in atoms_of(rule)):
+            rules.append(rule)
+    guards = tuple(one for one in program.guards if one.scope != ORDER)
+    return replace(program, rules=tuple(rules), guards=guards)
