@@ -6,6 +6,7 @@ launch and simulate it.
 
 from __future__ import annotations
 
+import os
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
@@ -326,6 +327,22 @@ _WORDS = {
 _HOMES = _TOOLS | {word: module for module, words in _WORDS.items() for word in words.split()}
 LANGUAGE = frozenset(_HOMES) - _TOOLS.keys()
 """The names that programs are written with."""
+
+
+def _take_memory_in_small_steps() -> None:
+    """Under a `ulimit`, keep the engine's allocator from reserving 128 MB or more at a time.
+
+    Reserved memory counts towards such a limit.  The allocator reads its setting at its start.
+    """
+    try:
+        from resource import RLIMIT_AS, RLIMIT_DATA, getrlimit
+    except ImportError:  # as in a browser
+        return
+    if any(getrlimit(kind)[0] > 0 for kind in (RLIMIT_AS, RLIMIT_DATA)):
+        os.environ.setdefault("MIMALLOC_ARENA_RESERVE", "16MiB")
+
+
+_take_memory_in_small_steps()
 
 
 def __getattr__(name: str) -> Any:

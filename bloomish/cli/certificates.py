@@ -36,7 +36,7 @@ def certificates(folder: Path, names: Sequence[str], cluster: str | None, renew:
     `client`. Without `--renew`, no file is overwritten: run it again after adding a node. Nodes
     read renewed files without a restart.
     """
-    nodes = [*names, *(ClusterFile.read(cluster).nodes if cluster else ())]
+    nodes = [*names, *(_nodes_of(cluster) if cluster else ())]
     if not nodes:
         raise BloomishError("for which nodes?\n  help: name them, or add `--cluster cluster.toml`")
     if AUTHORITY in nodes:
@@ -53,6 +53,17 @@ def certificates(folder: Path, names: Sequence[str], cluster: str | None, renew:
     _check_expiry(folder, [*nodes, "client"])
     if not created:
         click.echo(f"{folder} is complete already")
+
+
+def _nodes_of(cluster: str) -> Sequence[str]:
+    """Return the nodes of a cluster file, or else those that its program declares."""
+    file = ClusterFile.read(cluster, needs_nodes=False)
+    if file.nodes:
+        return [*file.nodes]
+    from bloomish.analysis.load import load_target  # takes long to import
+    from bloomish.targets.roles import roles
+
+    return roles(load_target(file.spec)).nodes
 
 
 def _check_expiry(folder: Path, names: Sequence[str]) -> None:

@@ -53,6 +53,11 @@ from bloomish.version import __version__
     metavar="HOST,...",
     help="For systemd: spread the nodes over these machines, and add them to the cluster file.",
 )
+@click.option(
+    "--memory",
+    metavar="AMOUNT",
+    help="For Kubernetes: the memory that each node gets, and may not exceed, such as 4Gi.",
+)
 @click.option("--insecure", is_flag=True, help="Let the nodes run without TLS.")
 @API_AUTHORIZE
 @API_CALLER
@@ -63,6 +68,7 @@ def export(
     cluster: Path,
     image: str,
     machines: str | None,
+    memory: str | None,
     insecure: bool,
     api_authorize: str | None,
     api_caller: str | None,
@@ -101,11 +107,15 @@ def export(
     api = ApiOptions(api_authorize, api_caller, origins)
     if engine == "systemd" and api != ApiOptions():
         raise BloomishError("the units serve no API\n  help: run `bloomish serve` beside them")
+    if engine == "systemd" and memory is not None:
+        raise BloomishError(
+            "`--memory` is for Kubernetes\n  help: set `MemoryMax=` with `systemctl edit`"
+        )
     before = _exported_nodes(folder) if engine == "kubernetes" else set()
     written = (
         _units(cluster, file, machines)
         if engine == "systemd"
-        else kubernetes_files(file, image, folder, api)
+        else kubernetes_files(file, image, folder, api, memory)
     )
     if any((folder / name).exists() and (folder / name).samefile(cluster) for name in written):
         raise BloomishError(
@@ -132,6 +142,11 @@ def export(
             f"warning: applying this stops {', '.join(gone)} for good\n"
             "  help: first run `bloomish members remove NAME` for each that is a member of a log",
             err=True,
+        )
+    if memory is None:
+        print_warning(
+            "the nodes have no memory limit, so Kubernetes may kill one before it refuses calls\n"
+            "  help: add `--memory 2Gi`, or what your rows need"
         )
     click.echo(f"next: build the image, and run `{APPLY} {shlex.quote(str(folder))}`", err=True)
     if not before:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import datetime, tzinfo
 from itertools import pairwise
@@ -70,7 +70,8 @@ def _seconds(until: str, times: Times) -> float:
 @click.option(
     "--send",
     is_flag=True,
-    help="In place of --data: send the stores to replicas that run with --wait-for-founding.",
+    help="In place of --data: send the stores to replicas that run with --wait-for-founding, "
+    "and with the same version of the program.",
 )
 @click.option(
     "--new-salt",
@@ -144,7 +145,7 @@ def restore(
         raise click.UsageError("Missing option '--cluster'.")
     source, file = _chosen_source(backup, until, before), ClusterFile.read(cluster_file)
     replicas = Replicas.of(file)
-    with _destination(file, replicas.names, data, send) as (stores, deliver):
+    with _destination(file, replicas, data, send) as (stores, deliver):
         try:
             with ProgressLine() as line:
                 identity = restore_backup(source, replicas, stores, new_salt, line)
@@ -164,11 +165,13 @@ def restore(
 
 @contextmanager
 def _destination(
-    file: ClusterFile, names: Sequence[str], data: str | None, send: bool
+    file: ClusterFile, replicas: Replicas, data: str | None, send: bool
 ) -> Iterator[tuple[dict[str, Path], Callable[[str], None]]]:
     """Yield the stores' paths, and a function to call afterwards with the new identity."""
     if send == (data is not None):
         raise click.UsageError("Give either --data or --send.")
+
+    names = replicas.names
 
     def show(identity: str) -> None:
         for name, path in stores.items():
@@ -183,7 +186,8 @@ def _destination(
         yield stores, show
         return
     with ProgressLine() as line:
-        asyncio.run(require_waiting(file, names, PATIENCE, line))
+        versions = {name: one.version.name for one in replicas.groups for name in one.names}
+        asyncio.run(require_waiting(file, versions, PATIENCE, line))
     with TemporaryDirectory() as folder:
         stores = {name: Path(folder, f"{name}.sqlite") for name in names}
         yield stores, deliver

@@ -54,9 +54,13 @@ async def found(file: ClusterFile, roles: Collection[str], patience: float, tell
 
 
 async def require_waiting(
-    file: ClusterFile, names: Collection[str], patience: float, tell: Progress
+    file: ClusterFile, versions: Mapping[str, str], patience: float, tell: Progress
 ) -> None:
-    """Raise BloomishError unless these replicas can take the stores of a restore."""
+    """Raise BloomishError unless some replicas can take the stores of a restore.
+
+    `versions` has the version of the program with which each replica's store will be written.
+    """
+    names = [*versions]
     states = await _states(file, names, patience, tell)
     if others := [name for name in names if states.get(name) != "waiting"]:
         raise BloomishError(
@@ -64,6 +68,20 @@ async def require_waiting(
             "  help: stop all replicas, move their data away, and start them with "
             "`--wait-for-founding`"
         )
+    for name, version in versions.items():
+        running = "an earlier release of bloomish"
+        async with _connect(file, name) as node:
+            try:
+                running = f"version {await request(node, 'beginning', 'version')} of the program"
+            except RequestFailed as fault:
+                if "unknown order" not in str(fault):
+                    raise BloomishError(f"{name}: {fault}") from fault
+        if running != f"version {version} of the program":
+            raise BloomishError(
+                f"{name} runs {running}, and this restore has version {version}; nothing is sent\n"
+                "  help: restore with the files and the release that the replicas run. After a "
+                "`kubectl rollout undo`, put your old files back, export them, and apply"
+            )
 
 
 async def running_replicas(file: ClusterFile, names: Collection[str]) -> list[str]:

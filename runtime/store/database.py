@@ -151,6 +151,8 @@ class Database:
         self._thread = futures.ThreadPoolExecutor(1, "commit")
         self._jobs: set[futures.Future[None]] = set()
         """The jobs that the database's thread has not finished."""
+        self.erasure_problem = ""
+        """Why the last erasure has failed, if it has."""
         self.copies: set[StoreCopy] = set()
         """The open copies.  While there is one, all changes stay in the write-ahead log."""
         self._db: sqlite3.Connection
@@ -431,7 +433,11 @@ class Database:
 
     def start_rewriting(self) -> futures.Future[None]:
         """Let the database's thread rewrite the file: see `erasing.py`."""
-        return self.in_thread(partial(erasing.rewrite, self._db, self.path))
+
+        def rewrite() -> None:
+            self.erasure_problem = erasing.rewrite(self._db, self.path)
+
+        return self.in_thread(rewrite)
 
     def _undo(self) -> None:
         if self._db.in_transaction:

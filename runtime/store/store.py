@@ -395,6 +395,11 @@ class Store:
         """Whether the last `erase` has work left."""
         return self._must_rewrite or (self._is_rewriting and self._is_erasing)
 
+    @property
+    def erasure_problem(self) -> str:
+        """Why the last `erase` has failed, or ""."""
+        return self._database.erasure_problem
+
     def _erase_journals(self) -> None:
         """Take one step of erasing old bytes from the journals.
 

@@ -178,7 +178,7 @@ def grow_and_shrink(site: Site) -> None:
     site.follow("Write the new nodes")
     five = (site.folder / "cluster.toml").read_text()
     # The mistake: pods go, and the log keeps its members.
-    assert "warning" in site.sh("sed -i '/^replica-[34]/d' cluster.toml; apply")
+    assert "for good" in site.sh("sed -i '/^replica-[34]/d' cluster.toml; apply")
     site.until("k logs replica-2", "would take away the majority")
     site.until("k get statefulset replica", "0/3")
     oldest = site.pods()["replica-1"]["metadata"]["uid"]

@@ -136,6 +136,7 @@ class Administration:
             "memory_refusal": self._node.memory.refusal,
             "store_bytes": store.size if store is not None else 0,
             "erasure_bytes": self._upkeep.erasure_bytes,
+            **({"overdue_erasure": overdue} if (overdue := self._upkeep.overdue_erasure) else {}),
             "disk_free_bytes": store.disk_free if store is not None else None,
         }
 
@@ -246,8 +247,8 @@ class Administration:
     def _beginning(self, client: ClientConnection, request: int, order: str, *more: Any) -> None:
         """Answer a request about the founding of a log.
 
-        The order "state" gets the reply "waiting", "founding" or "begun".  Any other order calls
-        the method of that name in `waiting.py`.
+        The order "state" gets the reply "waiting", "founding" or "begun", and "version" gets the
+        version of the program.  Any other order calls the method of that name in `waiting.py`.
         """
         if (founding := self._node.founding) is None:
             return reply(client, request, "")
@@ -255,6 +256,8 @@ class Administration:
         if order == "state":
             state = "begun" if founding.begun else "waiting" if waiting.is_on else "founding"
             return reply(client, request, state)
+        if order == "version":
+            return reply(client, request, founding.version)
         if order not in ("found", "take", "keep", "start"):
             raise RequestError(f"unknown order {order!r}")
 

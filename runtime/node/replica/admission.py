@@ -15,28 +15,32 @@ from bloomish.ir.service import ADD, SERVING, Written, part
 from bloomish.programs.serving.records import Call
 from bloomish.runtime.node.replica.log_rules import INT, WILD, LogRules, compared
 
-SHORTAGE = "-shortage"
-"""An input with the reason why no rows may be added from now on. "" ends the shortage."""
+SHORTAGE, DIRE_SHORTAGE = "-shortage", "-dire_shortage"
+"""Inputs with the reason why no rows may be added from now on. "" ends the shortage.
+
+The first turns away the operations that only add rows, and the second those that also delete some.
+"""
 NO_MEMORY = "no memory"
 """The outcome of a call that is refused for lack of memory.  Clients raise `NodeUnavailable` for
 any outcome that they do not know."""
-_SHORT, _TURNED_AWAY = "-short", "-turned_away"
+_TURNED_AWAY = "-turned_away"
 _STR = ir.Plain("str")
 
 
-def adding_operations(service: Written) -> list[str]:
-    """Return the operations that may add rows, and delete none."""
+def adding_operations(service: Written, deletes: bool) -> list[str]:
+    """Return the operations that may add rows, and that delete rows too, or never do.
+
+    An operation that deletes counts only if it has a rule that inserts whole rows.
+    """
     written = {*service.tables, *(part(name, ADD) for name in service.counters)}
     found = []
     for name, operation in service.operations.items():
-        writes = {rule.op for rule in service.rules_of(name) if rule.head in written}
-        if (
-            operation.kind == "operation"
-            and not operation.function
-            and writes
-            and "<-" not in writes
-        ):
-            found.append(name)
+        rules = [rule for rule in service.rules_of(name) if rule.head in written]
+        if operation.kind != "operation" or operation.function:
+            continue
+        if deletes == any(rule.op == "<-" for rule in rules):
+            puts = (one.op != "<-" and not one.sets and one.head in service.tables for one in rules)
+            found += [name] if (any(puts) if deletes else rules) else []
     return found
 
 
@@ -49,18 +53,22 @@ def with_admission(program: ir.Program) -> ir.Program:
         return program
     has, lacks, rule = new.has, new.lacks, new.rule
     request, call, why = map(ir.Var, ("request", "call", "why"))
-    new.declare(SHORTAGE, "input", why=_STR)
-    new.declare(_SHORT, "table", ir.Column("one", INT, key=True), why=_STR)
     new.declare(_TURNED_AWAY, "scratch", request=_STR, why=_STR)
-    short, refused = has(_SHORT, WILD, why), has(_TURNED_AWAY, request, why)
-    is_given = compared(why, "!=", ir.Const(""))
-    rule(has(_SHORT, ir.Const(0), why), "<+-", has(SHORTAGE, why), is_given)
-    old = has(_SHORT, ir.Const(0), why)
-    rule(old, "<-", has(SHORTAGE, ir.Const("")), old)
-    new.declare("-adding", "const", operation=_STR)
+    refused, facts = has(_TURNED_AWAY, request, why), [*program.facts]
     operation = ir.Field(call, Call._fields.index("operation"), _STR)
     is_new = (has("ready_call", request, call), lacks("known_result", request))
-    rule(refused, "<=", short, *is_new, has("-adding", operation), lacks("excess_request", request))
+    for given in (SHORTAGE, DIRE_SHORTAGE):
+        short, adding = f"{given}_now", f"{given}_stops"
+        new.declare(given, "input", why=_STR)
+        new.declare(short, "table", ir.Column("one", INT, key=True), why=_STR)
+        new.declare(adding, "const", operation=_STR)
+        reason = has(short, ir.Const(0), why)
+        rule(reason, "<+-", has(given, why), compared(why, "!=", ir.Const("")))
+        rule(reason, "<-", has(given, ir.Const("")), reason)
+        is_stopped = (has(short, WILD, why), *is_new, has(adding, operation))
+        rule(refused, "<=", *is_stopped, lacks("excess_request", request))
+        if names := adding_operations(Written(source), deletes=given == DIRE_SHORTAGE):
+            facts.append(ir.Facts(f"{SERVING}.{adding}", tuple(zip(names))))
     result = ir.TupleExpr((ir.Const(NO_MEMORY), why, ir.Const(())))
     rule(has("local_result", request, result), "<=", refused)
 
@@ -69,6 +77,4 @@ def with_admission(program: ir.Program) -> ir.Program:
             return one
         return replace(one, body=(*one.body, lacks(_TURNED_AWAY, one.args[0])))
 
-    adding = tuple(zip(adding_operations(Written(source))))
-    facts = (*program.facts, *[ir.Facts(f"{SERVING}.-adding", adding)] * bool(adding))
-    return replace(new.program(map(gated, program.rules)), facts=facts)
+    return replace(new.program(map(gated, program.rules)), facts=tuple(facts))

@@ -87,7 +87,7 @@ class Founding:
         self._context = context
         self._others = [replica for replica in replicas if replica != context.address]
         self._store = store
-        self._version = version
+        self.version = version
         """The version of the program that this replica runs."""
         self._missing = dict.fromkeys(self._others, "")
         """The replicas that have not joined this one yet, each with its version if that differs
@@ -133,12 +133,12 @@ class Founding:
         version of the program that this replica runs.
         """
         if self.begun:
-            return self.disk, self.disks.get(replica) == disk, self._version
+            return self.disk, self.disks.get(replica) == disk, self.version
         if self.disks.get(replica) != disk:
             self._remember(replica, disk)
         if replica in self._has_called:
             self._has_called[replica].set()
-        return self.disk, True, self._version
+        return self.disk, True, self.version
 
     async def is_founder(self) -> bool:
         """Ask all other replicas whether this replica founds the log together with them."""
@@ -204,7 +204,7 @@ class Founding:
             first = ", ".join(self._first_log)
             return f"a new log takes the identity of its cluster from {first}; start all of them"
         missing = ", ".join(
-            f"{one} (it runs version {version} of the program, not {self._version})"
+            f"{one} (it runs version {version} of the program, not {self.version})"
             if version
             else one
             for one, version in self._missing.items()
@@ -232,7 +232,7 @@ class Founding:
                         await has_called.wait()
                 continue
             self._remember(other, disk)
-            if not fits or version == self._version:
+            if not fits or version == self.version:
                 del self._missing[other]
                 return fits, node.identity or ""
             self._missing[other] = version

@@ -5,14 +5,18 @@ A change of a column's number type counts as a migration, because it may round s
 
 from __future__ import annotations
 
+from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.ir.migrations import CLOSING, OUTCOME
+from bloomish.ir.errors import in_bytes
+from bloomish.ir.migrations import CLOSING, OUTCOME, new_migrations, stored_name
 from bloomish.ir.service import SERVING
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused
+from bloomish.runtime.network.framing import pack
 from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.node.status import memory
 from bloomish.runtime.store.lazy_rows import LazyRows
 from bloomish.runtime.store.migrations import Tables, decided_attempt, migrated, needs_trial
 from bloomish.runtime.store.shapes import UpgradeRefused, durable_tables
@@ -20,6 +24,13 @@ from bloomish.runtime.store.upgrade import upgraded
 
 LONGEST = 1000
 """How many characters of a problem the log keeps."""
+PER_ROW, COPIES = 400, 4
+"""Until the switch has ended, each row of a migration's tables takes about this many bytes more,
+and this many copies of its values."""
+SAMPLE = 1000
+"""The size of a table's rows is estimated from this many rows."""
+SMALL = 16 << 20
+"""A migration may always take this many bytes."""
 
 
 class MigrationTrial:
@@ -65,6 +76,8 @@ class MigrationTrial:
         new, self._result = self._new, None
         stored = durable_tables(self._old).values()
         tables = {table.name: LazyRows.of(self._evaluator, table) for table in stored}
+        if lack := self._lack_of_memory(tables):
+            return lack
         try:
             between, rows = migrated(self._old, new.program, tables, new.externals)
             if between is not self._old:
@@ -78,6 +91,26 @@ class MigrationTrial:
         derived = {name: some for name, some in rows.items() if name not in kept}
         self._result = _Result(attempt, between, derived, kept, tables.keys() - rows.keys())
         return ""
+
+    def _lack_of_memory(self, tables: Tables) -> str:
+        """Return why the migrations would not fit into this replica's memory, or ""."""
+        used = {
+            name
+            for migration in new_migrations(self._old, self._new.program)
+            for one in migration.collections
+            for name in (stored_name(one.name), one.was)
+        }
+        need = 0
+        for name in used & tables.keys():
+            if sample := [*islice(tables[name], SAMPLE)]:
+                size = len(pack(sample)) // len(sample)
+                need += self._evaluator.count(name) * (PER_ROW + COPIES * size)
+        if need <= SMALL or need <= memory.free():
+            return ""
+        return (
+            f"the migration needs about {in_bytes(need)} of memory, and a replica has only "
+            f"{in_bytes(memory.free())} left; give the replicas more memory, or delete rows"
+        )
 
     def switched(self, old: ir.Program, tables: Tables) -> tuple[ir.Program, Tables]:
         """Do what `Version.switched` does, but with the rows that the trial has derived."""

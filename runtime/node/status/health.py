@@ -520,6 +520,11 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
             )
     if not (service := status.get("service")):
         return
+    if overdue := status.get("overdue_erasure"):
+        yield (
+            f"the erasure of deleted rows is overdue: {overdue}",
+            "make room on its disk, or allow more time with `erase_within`; the node tries again",
+        )
     if (written := status.get("erasure_bytes", 0)) > ERASURE_BYTES:
         yield (
             f"has written about {decimal(written)} in the last hour to erase deleted rows",

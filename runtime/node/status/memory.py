@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import suppress
+from itertools import product
 from pathlib import Path
 from typing import NamedTuple
 
@@ -13,6 +14,10 @@ from bloomish.ir.errors import in_bytes
 WARNING, SHORT, FULL = 0.7, 0.85, 0.95
 """Shares of the memory limit.  At WARNING, a node warns.  At SHORT, it accepts no more rows, unless
 many were deleted (see `FREED`).  At FULL, it accepts none in any case.
+"""
+DIRE = 0.89
+"""From this share on, a service also refuses the operations that both add and delete rows.  Below
+it they pass, because they may be the only ones that delete.
 """
 FREED = 0.9
 """Below `FULL`, a node accepts rows again once their number falls to this share of its peak.
@@ -55,9 +60,14 @@ def usage(reserved: int = 0) -> Usage:
     return max(_usages(reserved), key=lambda one: one.share)
 
 
+def free(reserved: int = 0) -> int:
+    """Return how many bytes this process may still take."""
+    return max(min(one.limit - one.used for one in _usages(reserved)), 0)
+
+
 def spare(reserved: int = 0) -> int:
     """Return how many bytes the ordered calls of a tick may take."""
-    return max(int(SPARE * min(one.limit - one.used for one in _usages(reserved))), 0)
+    return int(SPARE * free(reserved))
 
 
 def _usages(reserved: int) -> list[Usage]:
@@ -95,9 +105,10 @@ def _cgroup_limits() -> Iterator[int]:
         lines = OWN_CGROUPS.read_text().splitlines()
     for _, controllers, path in (line.split(":", 2) for line in lines):
         if not controllers or "memory" in controllers.split(","):
-            name = "memory.limit_in_bytes" if controllers else "memory.max"
+            # Above `memory.high`, the kernel slows the process down until it is of no use.
+            names = ["memory.limit_in_bytes"] if controllers else ["memory.max", "memory.high"]
             own = Path(path.lstrip("/"))
-            for folder in (own, *own.parents):
+            for folder, name in product((own, *own.parents), names):
                 with suppress(OSError, ValueError):  # "max" is no limit
                     yield max(int((CGROUPS / controllers / folder / name).read_text()), 1)
 
@@ -113,11 +124,13 @@ def thrift(share: float) -> int:
 class Shortage:
     """Decides whether a node may take more rows."""
 
-    def __init__(self) -> None:
+    def __init__(self, begins_at: float = SHORT) -> None:
+        self._begins_at = begins_at
         self._most_rows = 0
         """The peak number of rows while the node was short of memory."""
 
     def holds(self, share: float, rows: int) -> bool:
         """Return whether to refuse new rows, given the used `share` of memory and the row count."""
-        self._most_rows = max(self._most_rows, rows) if share >= SHORT else 0
-        return share >= FULL or (share >= SHORT and rows >= FREED * self._most_rows)
+        is_short = share >= self._begins_at
+        self._most_rows = max(self._most_rows, rows) if is_short else 0
+        return share >= FULL or (is_short and rows >= FREED * self._most_rows)

@@ -5,13 +5,15 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING
 
 from bloomish import ir
 from bloomish.ir.service import SERVING, Written
 from bloomish.runtime.network.context import ClientConnection, Context
 from bloomish.runtime.node.clients.replies import reply
-from bloomish.runtime.node.replica.admission import SHORTAGE
+from bloomish.runtime.node.replica.admission import DIRE_SHORTAGE, SHORTAGE
 from bloomish.runtime.node.replica.peers import ask_all
 from bloomish.runtime.node.status import memory
 from bloomish.runtime.node.step.core import Core
@@ -20,14 +22,29 @@ from bloomish.runtime.node.step.life import Life
 if TYPE_CHECKING:
     from bloomish.runtime.client.client import RemoteNode
 
-LOOK, RELAXED_LOOK = 0.25, 1.0
-"""Seconds between two checks: LOOK while more than half of the limit is used, else RELAXED_LOOK."""
+CLOSE_LOOK, LOOK, RELAXED_LOOK = 0.05, 0.25, 1.0
+"""Seconds between two checks: from the warning on, above half of the limit, and below that."""
 TELL, BELIEVED = 1.0, 5.0
 """A replica reports its shortage again every TELL seconds.  The other replicas believe a report for
 BELIEVED seconds.
 """
 WITH_FEED = 3
 """The factor by which a write needs more memory if a feed keeps its old and its new row."""
+
+
+@dataclass
+class _Level:
+    """One degree of shortage: the input that tells the rules, and the verb that tells members."""
+
+    input: str
+    verb: str
+    what: str
+    shortage: memory.Shortage
+    short: dict[str, tuple[str, float]] = field(default_factory=dict)
+    """Each member that is short of memory, with its usage and when it has said so."""
+    telling: asyncio.Task[object] | None = None
+    told: float = 0.0
+    refusal: str = ""
 
 
 class MemoryWatch:
@@ -42,15 +59,19 @@ class MemoryWatch:
         wake: Callable[[], None],
     ) -> None:
         self._life, self._core, self._context, self._wake = life, core, context, wake
-        self._shortage = memory.Shortage()
+        self._levels = (
+            _Level(SHORTAGE, "short_of_memory", "add rows", memory.Shortage()),
+            _Level(
+                DIRE_SHORTAGE,
+                "out_of_memory",
+                "both add and delete rows",
+                memory.Shortage(memory.DIRE),
+            ),
+        )
         service, names = program.service, (one.name for one in core.evaluator.program.collections)
-        self._input = f"{SERVING}.{SHORTAGE}"
-        self._admits = self._input in names
+        self._admits = f"{SERVING}.{SHORTAGE}" in names
         self._tables = Written(service.source).tables if service and service.source else []
-        self._short: dict[str, tuple[str, float]] = {}
-        """Each member that is short of memory, with its usage and when it has said so."""
-        self._telling: asyncio.Task[object] | None = None
-        self._told, self._has_warned = 0.0, False
+        self._has_warned = False
         self._most_rows = 0
         """The peak number of rows since the values of deleted rows were last freed."""
         self._reserved = 0
@@ -58,25 +79,30 @@ class MemoryWatch:
         it must find room even if the node has taken rows up to its limit."""
         self.usage: memory.Usage | None = None
         """The memory usage at the last check."""
-        self.refusal = ""
-        """Why the replica turns away calls that add rows, if it does."""
         if service and core.stalls:
             share = WITH_FEED if service.feed else 1
             core.stalls.watch.find_spare_memory = lambda: memory.spare(self._reserved) // share
 
     @property
+    def refusal(self) -> str:
+        """Why the replica turns away calls that add rows, if it does."""
+        return self._levels[0].refusal
+
+    @property
     def verbs(self) -> dict[str, Callable[..., None]]:
         """The function that answers each request."""
-        return {"short_of_memory": self._hear}
+        return {one.verb: partial(self._hear, one) for one in self._levels}
 
     async def run(self) -> None:
         """Check the memory usage periodically, for ever."""
         try:
             while True:
-                await asyncio.sleep(LOOK if self._look() > 0.5 or self.refusal else RELAXED_LOOK)
+                share = self._look()
+                pause = LOOK if share > 0.5 or self.refusal else RELAXED_LOOK
+                await asyncio.sleep(CLOSE_LOOK if share >= memory.WARNING else pause)
         finally:
-            if self._telling is not None:
-                self._telling.cancel()
+            for telling in filter(None, (one.telling for one in self._levels)):
+                telling.cancel()
 
     def _look(self) -> float:
         self._reserved = self._core.evaluator.unbuilt_indexes() if self._life.begun else 0
@@ -88,13 +114,13 @@ class MemoryWatch:
             return usage.share
         rows = sum(map(self._core.evaluator.count, self._tables))
         self._save_memory(usage.share, rows)
-        if self._admits:
-            if self._shortage.holds(usage.share, rows):
-                self._short[self._context.address] = str(usage), time.monotonic()
-                self._tell(str(usage))
+        for level in self._levels if self._admits else ():
+            if level.shortage.holds(usage.share, rows):
+                level.short[self._context.address] = str(usage), time.monotonic()
+                self._tell(level, str(usage))
             else:
-                self._short.pop(self._context.address, None)
-            self._decide()
+                level.short.pop(self._context.address, None)
+            self._decide(level)
         return usage.share
 
     def _save_memory(self, share: float, rows: int) -> None:
@@ -103,36 +129,38 @@ class MemoryWatch:
         self._most_rows = rows if at_once else max(self._most_rows, rows)
         self._core.evaluator.save_memory(memory.thrift(share), at_once)
 
-    def _tell(self, usage: str) -> None:
+    def _tell(self, level: _Level, usage: str) -> None:
         async def tell(other: RemoteNode) -> object:
             from bloomish.runtime.client.copies import request  # takes long to import
 
-            return await request(other, "short_of_memory", self._context.address, usage)
+            return await request(other, level.verb, self._context.address, usage)
 
         now = time.monotonic()
-        if now - self._told >= TELL and (self._telling is None or self._telling.done()):
+        if now - level.told >= TELL and (level.telling is None or level.telling.done()):
             others = sorted(self._core.members - {self._context.address})
-            self._told = now
-            self._telling = asyncio.create_task(ask_all(self._context, others, tell))
+            level.told = now
+            level.telling = asyncio.create_task(ask_all(self._context, others, tell))
 
-    def _hear(self, client: ClientConnection, request: int, member: str, usage: str) -> None:
+    def _hear(
+        self, level: _Level, client: ClientConnection, request: int, member: str, usage: str
+    ) -> None:
         if self._admits and member in self._core.members:
-            self._short[member] = str(usage), time.monotonic()
-            self._decide()
+            level.short[member] = str(usage), time.monotonic()
+            self._decide(level)
         reply(client, request, None)
 
-    def _decide(self) -> None:
+    def _decide(self, level: _Level) -> None:
         now = time.monotonic()
-        self._short = {name: one for name, one in self._short.items() if now - one[1] < BELIEVED}
-        if bool(self._short) == bool(self.refusal):
+        level.short = {name: one for name, one in level.short.items() if now - one[1] < BELIEVED}
+        if bool(level.short) == bool(level.refusal):
             return
-        if self._short:
-            name, (usage, _) = min(self._short.items())
-            self.refusal = f"no call may add rows, because {name} uses {usage}"
-            self.refusal += f"\n  help: {memory.CURE}"
-            self._context.log.error("%s", self.refusal)
+        if level.short:
+            name, (usage, _) = min(level.short.items())
+            level.refusal = f"no call may {level.what}, because {name} uses {usage}"
+            level.refusal += f"\n  help: {memory.CURE}"
+            self._context.log.error("%s", level.refusal)
         else:
-            self.refusal = ""
-            self._context.log.warning("calls may add rows again")
-        self._core.evaluator.insert(self._input, [(self.refusal,)])
+            level.refusal = ""
+            self._context.log.warning("calls may %s again", level.what)
+        self._core.evaluator.insert(f"{SERVING}.{level.input}", [(level.refusal,)])
         self._wake()

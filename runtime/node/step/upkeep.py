@@ -24,7 +24,7 @@ TIDY_DELAY, TIDY_PAUSE = 5.0, 0.02
 """Seconds from a commit to the first step of shrinking the store, and seconds between two steps."""
 HOUR = 3600.0
 WRITES = 3
-"""An erasure writes each page three times: to a temporary file, to SQLite's log, and back."""
+"""An erasure writes each page three times: to a copy, to SQLite's log, and back."""
 
 
 class Upkeep:
@@ -46,6 +46,7 @@ class Upkeep:
         self._erasure: asyncio.TimerHandle | None = None
         self._erased = deque[tuple[float, int]](maxlen=100)
         """When the last erasures began, and about how many bytes each has written."""
+        self._erasing_since = 0.0
         self._saved = ""
         if store is not None and self._erases:
             with suppress(OSError, ValueError):
@@ -70,6 +71,15 @@ class Upkeep:
         """About how many bytes erasures have written in the last hour."""
         return sum(size for began, size in self._erased if time.monotonic() - began < HOUR)
 
+    @property
+    def overdue_erasure(self) -> str:
+        """Why deleted rows stay on the disk for longer than promised, or ""."""
+        if self.store is None:
+            return ""
+        if self.store.is_erasing and time.monotonic() - self._erasing_since > self._delay:
+            return self.store.erasure_problem or "the rewrite of the store has not ended in time"
+        return self.store.erasure_problem
+
     def close(self, keep_store: bool) -> None:
         """Let go of the store.  With `keep_store`, somebody else must close it."""
         for timer in filter(None, (self._look, self._erasure)):
@@ -77,7 +87,7 @@ class Upkeep:
         store, self.store = self.store, None
         if store is not None and self._erases and self._life.begun and not self._life.stopped:
             is_due = self._erasures.look() or self._erasure is not None or store.is_erasing
-            self._save(store, "" if is_due else str(store.number))
+            self._save(store, "" if is_due or store.erasure_problem else str(store.number))
         if store is not None and not keep_store:
             store.close()
 
@@ -111,6 +121,8 @@ class Upkeep:
     def _erase(self) -> None:
         self._erasure = None
         if self.store is not None:
+            if not self.store.is_erasing:
+                self._erasing_since = time.monotonic()
             self.store.erase()
             self._erased.append((time.monotonic(), WRITES * self.store.size))
             if not self._tidy_scheduled:
@@ -130,3 +142,5 @@ class Upkeep:
             return
         if self._tidy_scheduled:
             asyncio.get_running_loop().call_later(TIDY_PAUSE, self._tidy)
+        elif runs and self.store and self.store.erasure_problem and self._erasure is None:
+            self._erasure = asyncio.get_running_loop().call_later(self._delay, self._erase)

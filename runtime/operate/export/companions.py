@@ -44,7 +44,11 @@ class Companions:
         pod = self._pod(API, arguments, volumes, "128Mi", "api.token")
         pod["spec"]["containers"][0] |= {
             "ports": [{"name": "https", "containerPort": 8443}],
-            "readinessProbe": {"tcpSocket": {"port": "https"}, "periodSeconds": 5},
+            "readinessProbe": {
+                "httpGet": {"path": "/ready.txt", "port": "https", "scheme": "HTTPS"},
+                "periodSeconds": 5,
+                "timeoutSeconds": 6,
+            },
         }
         spread = {"maxSkew": 1, "topologyKey": "kubernetes.io/hostname", **_selecting(API)}
         pod["spec"]["topologySpreadConstraints"] = [
@@ -52,7 +56,14 @@ class Companions:
         ]
         ports = [{"name": "https", "port": 443, "targetPort": "https"}]
         service = _object("v1", "Service", API, selector=_labels(API), ports=ports)
-        return _text(OVERLAY, service, _deployment(API, pod, replicas=2))
+        budget = _object(
+            "policy/v1",
+            "PodDisruptionBudget",
+            API,
+            maxUnavailable=1,
+            selector={"matchLabels": _labels(API)},
+        )
+        return _text(OVERLAY, service, budget, _deployment(API, pod, replicas=2))
 
     def console(self) -> str:
         """Return the console.  It listens on loopback, where `kubectl port-forward` reaches it."""
@@ -67,14 +78,18 @@ class Companions:
         claim = _object(
             "v1", "PersistentVolumeClaim", BACKUP, accessModes=["ReadWriteOnce"], resources=size
         )
-        pod = self._with_backups(BACKUP, ["backup", "--follow", BACKUPS])
+        pod = self._with_backups(BACKUP, ["backup", "--follow", BACKUPS], "256Mi")
         # Only one process may write to the folder.
         writer = _deployment(BACKUP, pod, replicas=1, strategy={"type": "Recreate"})
         return _text(OVERLAY, claim, writer)
 
-    def restore(self) -> str:
-        """Return the Job that restores the newest moment of the backup."""
-        pod = self._with_backups(RESTORE, ["restore", BACKUPS, "--send"])
+    def restore(self, memory: str | None) -> str:
+        """Return the Job that restores the newest moment of the backup.
+
+        A restore holds all rows of a replica, so it requests a node's `memory`.  It gets no limit,
+        because it has no guard that could stay below one.
+        """
+        pod = self._with_backups(RESTORE, ["restore", BACKUPS, "--send"], memory or "512Mi")
         # Only one machine can have the volume.
         beside = {"topologyKey": "kubernetes.io/hostname", **_selecting(BACKUP)}
         wishes = [{"weight": 100, "podAffinityTerm": beside}]
@@ -91,9 +106,9 @@ class Companions:
         sources = [{"configMap": {"name": name}} for name in self.maps]
         return {"cluster": {"projected": {"sources": sources}}, "certificates": _secret(CLIENT)}
 
-    def _with_backups(self, name: str, arguments: list[str]) -> Manifest:
+    def _with_backups(self, name: str, arguments: list[str], memory: str) -> Manifest:
         volumes = self._program() | {"backup": {"persistentVolumeClaim": {"claimName": BACKUP}}}
-        return self._pod(name, arguments, volumes, "256Mi")
+        return self._pod(name, arguments, volumes, memory)
 
     def _pod(
         self,

@@ -50,6 +50,8 @@ FILE = re.compile(r"(?!\.\.)[-._a-zA-Z0-9]{1,253}")
 IMAGE = re.compile(
     r"([\w.-]+(:\d+)?/)?[a-z0-9][a-z0-9._/-]*(:\w[\w.-]{,127})?(@sha256:[0-9a-f]{64})?", re.ASCII
 )
+MEMORY = re.compile(r"[1-9]\d{2,8}Mi?|([1-9]\d{0,5}(\.\d{1,3})?|0\.[1-9]\d{0,2})[GT]i?", re.ASCII)
+"""A quantity of Kubernetes, of at least 100 MB."""
 APPLY = "kubectl apply --server-side --force-conflicts --kustomize"
 """Without `--server-side`, kubectl copies each object into an annotation, which holds 256 KiB.
 
@@ -104,9 +106,17 @@ class _Kustomization:
 
 
 def kubernetes_files(
-    file: ClusterFile, image: str, folder: Path, api: ApiOptions
+    file: ClusterFile, image: str, folder: Path, api: ApiOptions, memory: str | None = None
 ) -> dict[str, str | bytes]:
-    """Return the files for a folder by their paths.  `image` is the name of the container image."""
+    """Return the files for a folder by their paths.
+
+    `image` is the name of the container image, and `memory` is the limit of each node.
+    """
+    if memory is not None and not MEMORY.fullmatch(memory):
+        raise BloomishError(
+            f"{memory!r} is no amount of memory for a node\n"
+            "  help: write `--memory 512Mi` or `--memory 4Gi`"
+        )
     if not IMAGE.fullmatch(image):
         raise BloomishError(
             f"{image!r} is not the name of an image\n  help: write `--image registry/name:tag`"
@@ -131,7 +141,7 @@ def kubernetes_files(
     if modules:
         maps.append(export.generate("configMap", f"program-{_digest(modules)}", modules))
     for role in running:
-        export.add(_service(role), _manifest(role, file, image, maps))
+        export.add(_service(role), _manifest(role, file, image, maps, memory))
     client = {"cluster.toml": replace(inside, tls=file.tls and ".").text()}
     if file.tls:
         certificates = certificate_files(file.tls, *services, "client")
@@ -146,7 +156,7 @@ def kubernetes_files(
     export.add(CONSOLE, companions.console())
     if _can_be_backed_up(replace(file, nodes=inside.nodes)):
         export.add(BACKUP, companions.backup())
-        export.files["jobs/restore.yaml"] = companions.restore()
+        export.files["jobs/restore.yaml"] = companions.restore(memory)
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     wheel, packed = own_wheel()
     return {
@@ -235,11 +245,14 @@ def _check_config_map(files: Mapping[str, str]) -> None:
         )
 
 
-def _manifest(role: Role, file: ClusterFile, image: str, maps: list[str]) -> str:
+def _manifest(
+    role: Role, file: ClusterFile, image: str, maps: list[str], memory: str | None
+) -> str:
     count = len(role.nodes)
     partition = role.program.service and role.program.service.partition
     conditions = {"tls" if file.tls else "insecure", "group" if partition else "single"}
     conditions.add("durable" if role.durable else "ephemeral")
+    conditions.add("limited" if memory else "unlimited")
     if log_prefixes(role.program):
         conditions.add("log")
     if count > 2:
@@ -251,6 +264,7 @@ def _manifest(role: Role, file: ClusterFile, image: str, maps: list[str]) -> str
         "count": count,
         "spare": spare,
         "image": image,
+        "memory": memory or "384Mi",
     }
     items = "".join(f"\n{' ' * 14}- {json.dumps(item)}" for item in _key_folders(role))
     sources = "".join(f"\n{' ' * 14}- configMap: {{name: {name}}}" for name in maps)

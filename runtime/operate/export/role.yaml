@@ -130,10 +130,13 @@ spec:
             timeoutSeconds: 6
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
-            # Enough for a node with little data, and for a command beside it.
+            # Enough for a node with little data, and for a command beside it.  # if unlimited
             requests:
               cpu: 250m
-              memory: 384Mi
+              memory: $memory
+            # A service turns calls away before it reaches this limit.  # if limited
+            limits:  # if limited
+              memory: $memory  # if limited
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

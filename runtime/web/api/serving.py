@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 
+from starlette.responses import PlainTextResponse
 from starlette.routing import Mount, Router
+from starlette.types import Receive, Scope, Send
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import connect
@@ -17,6 +19,23 @@ from bloomish.runtime.web.api.app import Api
 from bloomish.runtime.web.api.guard import Guard
 from bloomish.runtime.web.api.link import Link
 from bloomish.runtime.web.api.server import WebServer
+
+READY = "/ready.txt"
+"""The route for a load balancer.  It needs no authorization, and no query can have this name."""
+PATIENCE = 5.0
+"""Seconds that a replica may take to answer for that route."""
+
+
+async def _can_answer(link: Link) -> bool:
+    """Return whether the API reaches a replica.
+
+    That replica need not reach the log: without a majority it still answers queries and free calls.
+    """
+    with suppress(BloomishError, TimeoutError):
+        async with asyncio.timeout(PATIENCE):
+            await (await link.node()).status()  # a replica that has not begun gives no status
+            return True
+    return False
 
 
 @asynccontextmanager
@@ -49,8 +68,16 @@ async def apis_of_file(
             api.end_streams()
 
     app = apis.get("") or Router([Mount(path, api) for path, api in apis.items()])
+
+    async def with_readiness(scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http" or scope["path"] != READY:
+            return await app(scope, receive, send)
+        is_ready = all(await asyncio.gather(*map(_can_answer, links.values())))
+        answer = PlainTextResponse(*(("ready\n", 200) if is_ready else ("not ready\n", 503)))
+        await answer(scope, receive, send)
+
     try:
-        async with server.serving(app, end_streams):
+        async with server.serving(with_readiness, end_streams):
             yield [f"{server.url}{path}/" for path in apis]
     finally:
         await asyncio.gather(*(link.close() for link in links.values()))

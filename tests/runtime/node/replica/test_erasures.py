@@ -37,7 +37,7 @@ def rewrites(monkeypatch, careless_sqlite):  # noqa: F811
     found, rewrite = [], erasing.rewrite
     monkeypatch.setattr(upkeep, "ERASE_DELAY", 0.3)
     monkeypatch.setattr(upkeep, "TIDY_DELAY", 0.05)
-    monkeypatch.setattr(erasing, "rewrite", lambda *both: found.append(rewrite(*both)))
+    monkeypatch.setattr(erasing, "rewrite", lambda *both: found.append(rewrite(*both)) or "")
     return found
 
 
@@ -148,3 +148,17 @@ cluster = Cluster(replica=Diary * 1)
         site.start("replica-0")
         until(lambda: not secrets_in(data))
         assert site.rows("notes") == [(number,) for number in range(30)]
+
+
+@pytest.mark.slow
+def test_status_shows_an_overdue_erasure_until_the_disk_has_room(tmp_path, monkeypatch):
+    monkeypatch.setattr(upkeep, "ERASE_DELAY", 0.3)
+    monkeypatch.setattr(upkeep, "TIDY_DELAY", 0.05)
+    monkeypatch.setattr(erasing, "COPIES", 10**15)
+    with diary(tmp_path) as site:
+        ask(site, "put", 1, "secret")
+        assert site.run("exec", "DELETE FROM notes", "--yes")[0] == 0
+        until(lambda: "is overdue: the disk has no room" in site.run("status")[1])
+        monkeypatch.setattr(erasing, "COPIES", 3)
+        until(lambda: "overdue" not in site.run("status")[1])
+    assert not [*tmp_path.rglob("*.erasing*")]

@@ -107,6 +107,21 @@ def test_lost_disks_begin_no_empty_cluster_and_take_a_restore(pods, monkeypatch)
     pods.says(f"{C}: all replicas of this log have empty disks")
     assert "empty disk" in pods.probe(A)
 
+    (other := pods.folder / "other").mkdir()
+    (other / "guests.py").write_text(GUESTS.replace("room=int", "room=float"))
+    words = [
+        "restore",
+        backup,
+        "--send",
+        "--cluster",
+        shutil.copy(pods.folder / "cluster.toml", other),
+    ]
+    done = subprocess.run(
+        [sys.executable, "-m", "bloomish", *words], capture_output=True, text=True
+    )
+    assert done.returncode == 2 and "nothing is sent" in done.stderr
+    assert not [*pods.folder.rglob(".*restored*")]
+
     async def only_one_starts(node, verb, order, *more):
         if order != "start" or node.address == A:
             return await request(node, verb, order, *more)
@@ -136,6 +151,9 @@ def test_the_api_of_a_cluster_admits_only_its_token(pods, monkeypatch):
     api = pods.enter_context(subprocess.Popen(command, stderr=subprocess.PIPE, text=True))
     pods.callback(api.kill)
     url = api.stderr.readline().split()[-1]  # it does not wait for the cluster
+    with pytest.raises(HTTPError, match="503") as refusal:
+        urlopen(f"{url}ready.txt")
+    refusal.value.close()
     pods.start(A, B, C)
     assert pods.run("found")[0] == 0
 
@@ -151,6 +169,8 @@ def test_the_api_of_a_cluster_admits_only_its_token(pods, monkeypatch):
     for wrong in ("", "Bearer ", "Bearer sesam", "Basic é", "Other sesame"):
         assert register(wrong) == 401
     assert register("Bearer sesame") == register(f"Basic {b64encode(b'me:sesame').decode()}") == 200
+    with urlopen(f"{url}ready.txt") as answer:
+        assert answer.read() == b"ready\n"
     token.write_text("")
     assert register("Bearer ") == 401
     assert pods.run("serve", "--api", 0, "--role", "shop")[0] == 2

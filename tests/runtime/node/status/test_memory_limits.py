@@ -1,8 +1,11 @@
 """A node knows its limit, and a service takes no more rows while a member is near its own."""
 
 import resource
+import subprocess
+import sys
 from contextlib import suppress
 from datetime import UTC, datetime
+from itertools import count
 from unittest.mock import Mock
 
 import pytest
@@ -10,6 +13,7 @@ import pytest
 from benchmarks.data import PROGRAM
 from bloomish import Failed, NodeUnavailable, OutcomeUnknown
 from bloomish.runtime.evaluate.machine_faults import NOTE_BYTES, WATCH, FunctionWatch
+from bloomish.runtime.node.replica import trials
 from bloomish.runtime.node.status import memory, memory_watch
 from bloomish.runtime.node.status.memory import Shortage, Usage
 from tests.runtime.operate.edits.sites import site_of
@@ -23,6 +27,7 @@ NOW = datetime(2030, 1, 31, tzinfo=UTC)
     ("line", "files"),
     [
         ("0::/a/b", {"a/b/memory.max": "max", "a/memory.max": "1000"}),
+        ("0::/a", {"a/memory.max": "2000", "a/memory.high": "1000"}),
         ("0::/elsewhere", {"memory.max": "1000"}),
         ("5:cpu:/b\n4:memory:/a", {"memory/a/memory.limit_in_bytes": "1000"}),
     ],
@@ -169,6 +174,69 @@ def test_views_and_their_unbuilt_indexes_count_towards_the_memory(tmp_path, monk
         node.ask("drop_from", 18_000, timeout=60)
         assert node.ask("latest", 3, timeout=60).rows[0].id == 17_999
         until(lambda: node.status()["memory_usage"]["used"] < 32 * 100_000)
+
+
+CARTS = """
+from bloomish import *
+line, text = variables("line text")
+
+class Shop(Service):
+    orders = table(line=Key(int), text=str)
+    carts = table(line=Key(int))
+    checkout = operation(line=int, ordered=True)
+    cancel = operation(line=int, ordered=True)
+    orders(line, "") <+ checkout(line)
+    carts(line) <- checkout(line)
+    orders(line) <- cancel(line)
+    # more
+
+cluster = Cluster(replica=Shop * 1)
+"""
+LOUDER = """louder = migration(orders=table(line=Key(int), text=str))
+    orders(line, text + "!") <+ louder.orders(line, text)"""
+
+
+@pytest.mark.slow
+def test_an_operation_that_adds_and_deletes_is_turned_away_last(tmp_path, monkeypatch):
+    (tmp_path / "carts.py").write_text(CARTS)
+    with site_of(tmp_path, str(tmp_path / "carts.py"), "replica-0") as site:
+        node, lines = site.nodes["replica-0"], count(1)
+
+        def is_refused():
+            try:
+                node.ask("checkout", next(lines), timeout=60)
+            except NodeUnavailable as refusal:
+                return "no call may both add and delete" in str(refusal)
+
+        monkeypatch.setattr(memory, "usage", lambda _: Usage(86, 100, "its cgroup"))
+        until(lambda: node.status()["memory_refusal"])
+        assert not is_refused()
+        monkeypatch.setattr(memory, "usage", lambda _: Usage(90, 100, "its cgroup"))
+        until(is_refused)
+        node.ask("cancel", 1, timeout=60)
+        assert 1 not in dict(site.rows("orders"))
+
+
+@pytest.mark.slow
+def test_a_migration_that_does_not_fit_is_called_off(tmp_path, monkeypatch):
+    for name, more in (("quiet", ""), ("loud", LOUDER)):
+        (tmp_path / f"{name}.py").write_text(CARTS.replace("# more", more))
+    monkeypatch.setattr(trials, "SMALL", 0)
+    monkeypatch.setattr(memory, "free", lambda reserved=0: 100)
+    with site_of(tmp_path, str(tmp_path / "quiet.py"), "replica-0") as site:
+        site.nodes["replica-0"].ask("checkout", 1, timeout=60)
+        site.stop("replica-0")
+        site.install(str(tmp_path / "loud.py"))
+        site.start("replica-0")
+        until(lambda: "called off: the migration needs about" in site.run("status")[1])
+        site.nodes["replica-0"].ask("checkout", 2, timeout=60)
+        assert sorted(site.rows("orders")) == [(1, ""), (2, "")]
+
+
+def test_under_a_ulimit_the_allocator_takes_small_steps():
+    code = "import os, bloomish; print(os.environ.get('MIMALLOC_ARENA_RESERVE'))"
+    limited = ["bash", "-c", 'ulimit -d 4000000; exec "$@"', "-", sys.executable, "-c", code]
+    assert subprocess.check_output(limited, text=True) == "16MiB\n"
 
 
 ERRANDS = """

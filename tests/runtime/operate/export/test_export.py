@@ -17,6 +17,7 @@ from bloomish.cli.main import bloomish, run
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.operate.export.companions import TOKEN
+from bloomish.runtime.web.api.serving import READY
 from tests.pages import ROOT
 from tests.runtime.node.replica.test_founding import GUESTS
 
@@ -216,7 +217,7 @@ def test_an_export_does_not_replace_its_own_cluster_file(cluster: Path, capsys) 
 @pytest.mark.slow
 def test_an_export_with_fewer_nodes_warns(cluster: Path, capsys) -> None:
     assert "--wait-for-founding" not in exported(cluster)["spec"]["containers"][0]["args"]
-    assert "warning" not in capsys.readouterr().err
+    assert "applying this stops" not in capsys.readouterr().err
     cluster.write_text(cluster.read_text().replace('client-1 = "127.0.0.1:7002"', ""))
     exported(cluster)
     assert "warning: applying this stops client-1" in capsys.readouterr().err
@@ -291,3 +292,30 @@ def test_a_name_that_cannot_work_is_refused(tmp_path, capsys, engine, role, file
     words = ["--cluster", str(one_node(tmp_path, role, file)), "--insecure", "--image", image]
     assert run(["export", engine, str(tmp_path / "k"), *words]) == 2
     assert why in capsys.readouterr().err and not (tmp_path / "k").exists()
+
+
+@pytest.mark.slow
+def test_a_file_without_nodes_gets_certificates_and_a_memory_limit(tmp_path: Path, capsys) -> None:
+    (tmp_path / "limited.py").write_text(GUESTS)
+    (file := tmp_path / "cluster.toml").write_text(
+        'program = "limited.py"\n[tls]\nfolder = "keys"\n'
+    )
+    assert run(["certificates", str(tmp_path / "keys"), "--cluster", str(file)]) == 0
+    words = ["export", "kubernetes", str(folder := tmp_path / "out"), "--cluster", str(file)]
+
+    def by_kind(name: str) -> dict:
+        return {one["kind"]: one["spec"] for one in yaml.safe_load_all((folder / name).read_text())}
+
+    def resources(name: str, kind: str) -> dict:
+        return by_kind(name)[kind]["template"]["spec"]["containers"][0]["resources"]
+
+    assert run(words) == 0 and "no memory limit" in capsys.readouterr().err
+    assert "limits" not in resources("replica.yaml", "StatefulSet")
+    assert run([*words, "--memory", "4"]) == 2
+    assert run([*words, "--memory", "4Gi"]) == 0 and "warning" not in capsys.readouterr().err
+    assert resources("replica.yaml", "StatefulSet")["limits"] == {"memory": "4Gi"}
+    assert resources("jobs/restore.yaml", "Job")["requests"]["memory"] == "4Gi"
+    api = by_kind("bloomish-api.yaml")
+    assert api["PodDisruptionBudget"]["selector"] == api["Deployment"]["selector"]
+    (container,) = api["Deployment"]["template"]["spec"]["containers"]
+    assert container["readinessProbe"]["httpGet"]["path"] == READY
