@@ -31,6 +31,7 @@ from bloomish.runtime.evaluate.plan.chains import PART_OF
 from bloomish.runtime.evaluate.plan.data import Plan
 from bloomish.runtime.evaluate.plan.planner import ARRIVING
 from bloomish.runtime.evaluate.plan.shared import SharedPlans
+from bloomish.runtime.evaluate.plan.totals import TOTALS_OF
 from bloomish.runtime.evaluate.reference.expressions import keyed
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 from bloomish.runtime.evaluate.selection import WORK, Selection
@@ -177,7 +178,7 @@ class NativeEvaluator:
         """Return for each rule how many rows it has read since this node was made."""
         found = Counter[str]()
         for rule, rows in self.engine.visited():
-            found[rule.removeprefix(PART_OF)] += rows
+            found[rule.removeprefix(PART_OF).removeprefix(TOTALS_OF)] += rows
         return found
 
     def restore(self, snapshot: object) -> None:

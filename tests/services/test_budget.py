@@ -2,7 +2,7 @@
 
 import pytest
 
-from bloomish import Service, SetUnion, compile, count, each, operation, table, variables
+from bloomish import Service, SetUnion, _, compile, count, each, operation, table, variables
 from bloomish.analysis.services.compiler.service import compile_service
 from bloomish.ir import limits
 from bloomish.programs.log.interface import OFFERS, RUNS
@@ -17,9 +17,11 @@ class Squares(Service):
     cells = table(x=int, y=int)
     fill = operation(xs=SetUnion(int), ys=SetUnion(int), ordered=True)
     measure = operation(xs=SetUnion(int), ys=SetUnion(int), ordered=True).returns(area=int)
+    recount = operation(xs=SetUnion(int), ys=SetUnion(int), ordered=True).returns(x=int, cells=int)
 
     cells(x, y) <+ fill(xs, ys) & each(x, xs) & each(y, ys)  # fmt: skip
     measure.answer(count()) <= measure(xs, ys) & each(x, xs) & each(y, ys)
+    recount.answer(x, count()) <= recount(xs, _) & each(x, xs) & cells(_, y)
 
 
 @pytest.fixture(scope="module")
@@ -52,7 +54,7 @@ class Alone:
             ready = self.core.tick(1.0, bool)
             replies += [row for t in ready.done.shown for row in t.events.get("serving.reply", ())]
             frames = self.core.frames(ready)
-            for _, frame in frames:
+            for _receiver, frame in frames:
                 self.node.receive(frame)
             if not (ready.again or frames):
                 return replies
@@ -83,3 +85,14 @@ def test_a_call_beyond_the_budget_fails_and_the_replica_goes_on(squares, which, 
     assert replica.call("fill", 1, 999) == "ok"
     assert replica.node.count("cells") == 999
     assert replica.call("fill", 1, 1500) == "ok", "the rows of the tables raise the budget"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("which", ["engine", "reference"])
+def test_matches_count_towards_the_budget_even_if_the_engine_keeps_their_total(squares, which):
+    if which == "engine" and not engine_built():
+        pytest.skip("the engine was not built here")
+    replica = Alone(squares, which)
+    assert replica.call("fill", 1, 500) == "ok"
+    outcomes = [replica.call("recount", width, 1) for width in (2, 2, 3, 2)]
+    assert outcomes == ["ok", "ok", "failed", "ok"]

@@ -89,6 +89,7 @@ mod maintenance {
     pub mod state;
     pub mod summary;
     pub mod tick;
+    pub mod totals;
 }
 
 /// The work that `runtime/store` does for each row. The store also has Python code for all of it.

@@ -173,6 +173,14 @@ class AggregatePlan:
 
 
 @dataclass
+class TotalsPlan:
+    """The numbers of the two rules of `totals.py`.  The `reading` rule belongs to no stratum."""
+
+    keeping: int
+    reading: int
+
+
+@dataclass
 class RulePlan:
     """One rule, with a plan for each way in which it runs: in full, for deltas, and backward."""
 
@@ -191,6 +199,8 @@ class RulePlan:
     calls: list[int]  # the literals that begin with the id of a call with a time limit
     lenient: bool  # see `runtime/evaluate/lenient.py`
     counts_changes: bool  # the deltas tell exactly which matches came and went
+    is_optional: bool = False  # it keeps the `totals` of another rule, if the engine wants them
+    totals: TotalsPlan | None = None
 
 
 # -------------------------------------------------------------------- relations

@@ -203,12 +203,14 @@ class _Steps:
         """Add the literals that are not `done`.  `widths` limits the forks: see `BRANCHES`."""
         planned = self._planned
         places = order(planned.literals, partial(prefer, planned), self._bound, done)
+        atoms = [place for place in places if is_positive(planned.literals[place])]
         for number, place in enumerate(places):
             self._compare()
-            before, start = self._copy(), len(self._steps)
+            before = self._copy() if widths and place in atoms[:-1] else None
+            start = len(self._steps)
             self._literal(place)
             usual = self._steps[start]
-            if widths and isinstance(usual, AtomStep) and self._may_read_many(usual):
+            if before and isinstance(usual, AtomStep) and self._may_read_many(usual):
                 joined = (*done, *places[:number])
                 others = before._branches(joined, places[number:], usual, widths[1:])
                 if branches := [*islice(others, widths[0])]:

@@ -33,7 +33,9 @@ class Offset(NamedTuple):
 
 def solved(planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names) -> Offset | None:
     """Return the value of a free variable, if an equation adds a constant to that variable."""
-    found = _compared(planned, arg, type_, bound) if type_ == INT else ()
+    if not planned.comparisons or type_ != INT:
+        return None
+    found = _compared(planned, arg, type_, bound)
     return next((value for op, value in found if op == "==" and value.by is not None), None)
 
 
@@ -41,11 +43,10 @@ def short_range(
     planned: PlannedRule, arg: ir.Expr, type_: ir.Type, bound: Names
 ) -> tuple[Offset, Offset] | None:
     """Return the least and the greatest value of a free variable, if other rows bound it twice."""
-    found = {
-        op[0]: value
-        for op, value in (_compared(planned, arg, type_, bound) if type_ in SORTED else ())
-        if variables_of(value.known)
-    }
+    if len(planned.comparisons) < 2 or type_ not in SORTED:
+        return None
+    compared = _compared(planned, arg, type_, bound)
+    found = {op[0]: value for op, value in compared if variables_of(value.known)}
     return (found[">"], found["<"]) if "<" in found and ">" in found else None
 
 

@@ -50,6 +50,7 @@ from bloomish.runtime.evaluate.plan.data import (
     StagedPlan,
     StratumPlan,
     TablePlan,
+    TotalsPlan,
 )
 from bloomish.runtime.evaluate.plan.joins import (
     bound_plan,
@@ -60,6 +61,7 @@ from bloomish.runtime.evaluate.plan.joins import (
     head_values,
 )
 from bloomish.runtime.evaluate.plan.rule import PlannedRule
+from bloomish.runtime.evaluate.plan.totals import TOTALS_OF, totals_rules
 from bloomish.runtime.evaluate.plan.types import type_data
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema
 
@@ -114,6 +116,9 @@ class _Planner:
         self._remembered: dict[tuple[str, int], int] = {}
         """By collection and tick number: the relation with the collection's rows at that tick."""
         self._rules: list[RelationRule] = []
+        self._totals: dict[int, tuple[int, RelationRule]] = {}
+        """For each rule that has totals: the number of the rule that keeps them, and the rule that
+        reads them."""
         self._plan = Plan()
 
     def run(self) -> Plan:
@@ -137,7 +142,9 @@ class _Planner:
         for relation_rule in self._rules:
             self._track(relation_rule)
         self._split_chains()
+        self._add_totals()
         self._stratify()
+        self._link_totals()
         return self._plan
 
     # ------------------------------------------------------------ relations
@@ -460,6 +467,8 @@ class _Planner:
         for rule in self._rules:
             sources = [str(relation) for _, relation in rule.body if relation != NO_RELATION]
             reads.setdefault(str(rule.head), []).extend(sources)
+        for number, (keeping, _) in self._totals.items():
+            reads[str(self._rules[number].head)].append(str(self._rules[keeping].head))
         nodes = [str(relation) for relation in range(len(self._plan.relations))]
         return [sorted(map(int, group)) for group in components(nodes, reads)]
 
@@ -473,6 +482,24 @@ class _Planner:
                 rule, group_of[rule.head], self._plan.relations, self._callbacks
             )
         ]
+
+    def _add_totals(self) -> None:
+        """Add the rules that keep totals for the aggregates over events."""
+        recursive = {relation for group in self._groups() if len(group) > 1 for relation in group}
+        for number, rule in enumerate(tuple(self._rules)):
+            if rule.head in recursive or rule.name in lenient_rules(self._program):
+                continue
+            if found := totals_rules(rule, self._plan.relations, self._callbacks):
+                self._totals[number] = len(self._rules), found[1]
+                self._rules.append(found[0])
+
+    def _link_totals(self) -> None:
+        """Plan the rules that read totals."""
+        rules = self._plan.rules
+        for number, (keeping, reading) in self._totals.items():
+            rules[keeping].is_optional = True
+            rules[number].totals = TotalsPlan(keeping, len(rules))
+            rules.append(self._planned(reading, {reading.head}, is_alone=False))
 
     def _stratify(self) -> None:
         """Plan each rule, and group the relations into strata."""
@@ -519,7 +546,9 @@ class _Planner:
             bound = bound_plan(planned, self._identifying(rule))
         aggregate = None
         if rule.grouping is not None:
-            aggregate = aggregate_plan(rule, rule.grouping, self._places[rule.name])
+            aggregate = aggregate_plan(
+                rule, rule.grouping, self._places[rule.name.removeprefix(TOTALS_OF)]
+            )
         is_lenient = rule.name in lenient_rules(self._program)
         return RulePlan(
             name=rule.name,

@@ -69,8 +69,15 @@ class _Text:
     def _rule(self, rule: RulePlan) -> Iterator[str]:
         self._names = rule.names
         occasion = "at each tick" if rule.each_tick else "maintained"
+        if rule.is_optional:
+            occasion += " once calls have read many rows"
         yield f"  {rule.name}: {self._relations[rule.head]}({self._head(rule)}), {occasion}"
         yield from self._steps("all matches", rule.full)
+        if rule.totals is not None:
+            reading = self._plan.rules[rule.totals.reading]
+            self._names = reading.names
+            yield from self._steps("or, while its totals are maintained", reading.full)
+            self._names = rule.names
         for delta in rule.deltas:
             yield from self._steps(f"changes of {self._relations[delta.relation]}", delta.steps)
         if rule.bound is not None:

@@ -183,6 +183,28 @@ def test_a_row_that_ranks_last_moves_no_other_rank(tmp_path):
     assert_flat(cost)
 
 
+CALLS = {
+    "balance": "out(x, sum_(v)) <= ask(x, g) & a(_, g, v)",
+    "average of some": "out(x, avg(v)) <= a(k, g, v) & notin(b(k, _)) & (k > 2) & ask(x, g)",
+    "count of all": "out(x, count()) <= ask(x, _) & a(_, _, _)",
+    "through another table": "out(x, argmax(k, by=v)) <= ask(x, _) & b(x, g) & a(k, g, v)",
+    "for each group": "out(g, count(v)) <= ask(_, _) & a(_, g, v)",
+}
+
+
+@pytest.mark.parametrize(
+    ("name", "type_"), [(name, "int") for name in CALLS] + [("balance", one) for one in AMOUNTS]
+)
+def test_a_call_does_not_add_up_a_long_history_again(tmp_path, name, type_):
+    def cost(size):
+        node, make = evaluator(tmp_path, CALLS[name], type_), AMOUNTS.get(type_, int)
+        work(node, put_a=[row(n, make) for n in range(size)], put_b=[(0, 0)])
+        costs = [work(node, ask=[(0, 0)], put_a=[row(size + n, make)]) for n in range(6)]
+        return max(costs[3:])
+
+    assert_flat(cost)
+
+
 # -- equal results
 
 EDGES = {
@@ -199,9 +221,11 @@ MORE = {
     "& notin(b(k, g))",
     "computed column over notin": "out(k // 3, 0) <= a(k, g, _) & notin(b(g, _)) & b(_, g)",
     "failing column": "out(600 // (k - 77), 0) <= a(k, _, _)",
+    "call for several groups": "out(0, sum_(v)) <= ask(_, g) & a(_, g, v)",
+    "call beside failing rows": "out(x, sum_(9 // (k - 77))) <= ask(x, g) & a(k, g, _)",
     "successor of a value": "out(k, n) <= b(k, _) & a(n, _, v) & (v + 1 == k)",
 }
-ALL = VIEWS | AGGREGATES | MORE
+ALL = VIEWS | AGGREGATES | CALLS | MORE
 
 
 def outcome(node):
@@ -215,7 +239,12 @@ def outcome(node):
 @pytest.mark.slow(quick=4)
 @pytest.mark.parametrize(
     ("name", "type_"),
-    [(name, "int") for name in ALL] + [(name, one) for name in ("sum", "avg") for one in AMOUNTS],
+    [(name, "int") for name in ALL]
+    + [
+        (name, one)
+        for name in ("sum", "avg", "balance", "call for several groups")
+        for one in AMOUNTS
+    ],
 )
 def test_results_are_those_of_the_reference_while_large_groups_change(tmp_path, name, type_):
     nodes = [evaluator(tmp_path, ALL[name], type_, which=one) for one in ("engine", "reference")]
@@ -238,6 +267,9 @@ def test_results_are_those_of_the_reference_while_large_groups_change(tmp_path, 
             for collection, some in rows.items():
                 node.insert(collection, some)
             node.tick()
+        asked = [(chance.randrange(12), chance.randrange(2)) for _ in range(1 + step % 7 // 6)]
+        for node in nodes:
+            node.insert("ask", asked)
         found, wanted = map(outcome, nodes)
         assert repr(found) == repr(wanted), step
         if wanted is None:

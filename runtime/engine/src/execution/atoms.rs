@@ -426,12 +426,12 @@ impl Gathering<'_, '_, '_, '_> {
     #[inline(always)]
     fn among(
         &mut self,
-        ids: impl Iterator<Item = u32>,
+        mut ids: impl Iterator<Item = u32>,
         fits: impl Fn(Registers, u32) -> bool,
     ) -> Run<bool> {
-        let mut visited = 0;
-        let over = self.gather(ids.inspect(|_| visited += 1), fits);
-        self.exec.env.visited += visited;
+        let before = ids.size_hint().0;
+        let over = self.gather(&mut ids, fits);
+        self.exec.env.visited += before.saturating_sub(ids.size_hint().0);
         over
     }
 

@@ -111,6 +111,7 @@ impl Followers {
         let mut views = Vec::new();
         for stratum in plan.strata.iter().filter(|_| plan.budget.tables.contains(&table)) {
             let rules = stratum.rules.iter().map(|&rule| &plan.rules[rule]);
+            let rules = rules.filter(|rule| !rule.is_optional);
             let mut read = rules.flat_map(|rule| &rule.deltas).map(|delta| delta.relation);
             if read.any(|relation| relation == table || views.contains(&relation)) {
                 let is_view = |&&relation: &&usize| plan.relations[relation].kind == Kind::View;
@@ -133,7 +134,10 @@ impl Followers {
 /// Estimate the bytes of the indexes that are not built yet. A rule builds an index at first use.
 pub fn unbuilt_indexes(plan: &Plan, relations: &[Relation]) -> usize {
     let mut missing = HashSet::new();
-    for rule in &plan.rules {
+    let lookups: Vec<usize> =
+        plan.rules.iter().filter_map(|one| Some(one.totals?.reading as usize)).collect();
+    let rules = plan.rules.iter().enumerate();
+    for (_, rule) in rules.filter(|(at, rule)| !rule.is_optional && !lookups.contains(at)) {
         let deltas = rule.deltas.iter().map(|delta| &delta.steps);
         let of_changes = deltas.chain(rule.bound.iter().map(|bound| &bound.steps));
         let used = of_changes.filter(|_| !rule.each_tick);

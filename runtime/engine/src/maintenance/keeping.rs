@@ -104,7 +104,8 @@ impl Fixpoint<'_, '_> {
         }
     }
 
-    fn rows_read(&self, spec: &RulePlan) -> usize {
+    /// Return how many rows the positive literals of a rule have.
+    pub fn rows_read(&self, spec: &RulePlan) -> usize {
         spec.reads.iter().map(|&read| self.relations[read].live()).sum()
     }
 

@@ -80,9 +80,10 @@ impl Fixpoint<'_, '_> {
     pub fn event(&mut self, rule: usize) -> Run<()> {
         let spec = &self.plan.rules[rule];
         if self.has_all(spec, None) {
-            match spec.aggregate {
-                Some(_) => self.recount(rule)?,
-                None => self.derive(rule, &spec.full, None, Source::All, Caps::Before)?,
+            match (&spec.aggregate, spec.totals) {
+                (Some(_), Some(totals)) => self.count_or_look_up(rule, totals)?,
+                (Some(_), None) => self.recount(rule)?,
+                (None, _) => self.derive(rule, &spec.full, None, Source::All, Caps::Before)?,
             }
             self.note(spec.head);
         }
@@ -102,7 +103,10 @@ impl Fixpoint<'_, '_> {
         let rules = &stratum.rules;
         if let [rule] = rules[..] {
             if plan.rules[rule].aggregate.is_some() && !stratum.recursive {
-                self.aggregate_view(rule)?;
+                match plan.rules[rule].is_optional {
+                    true => self.keep_totals(rule),
+                    false => self.aggregate_view(rule)?,
+                }
                 self.relations[plan.rules[rule].head].settle();
                 return Ok(());
             }
@@ -399,7 +403,7 @@ impl Fixpoint<'_, '_> {
     }
 
     /// Fail if this many values exceed the budget: see `bloomish.runtime.evaluate.budget`.
-    fn afford(&self, rule: usize, values: usize) -> Run<()> {
+    pub fn afford(&self, rule: usize, values: usize) -> Run<()> {
         let budget = &self.plan.budget;
         let held =
             |&table: &usize| self.relations[table].live() * self.relations[table].arity.max(2);

@@ -108,6 +108,14 @@ pub struct AggregatePlan {
     pub running: bool,
 }
 
+/// Two rules that together give the results of an aggregate that runs at each tick: see
+/// `runtime/evaluate/plan/totals.py`.
+#[derive(Clone, Copy, FromPyObject)]
+pub struct Totals {
+    pub keeping: u32,
+    pub reading: u32,
+}
+
 /// The plan of one rule. The fields that every run reads come first, so that they share few cache
 /// lines.
 #[repr(C, align(64))]
@@ -120,6 +128,9 @@ pub struct RulePlan {
     pub lenient: bool,
     /// Set if the delta plans tell exactly which matches came and went.
     pub counts_changes: bool,
+    /// Set if the rule only serves another one as its `totals`. It rests while its head is empty.
+    pub is_optional: bool,
+    pub totals: Option<Totals>,
     pub aggregate: Option<Box<AggregatePlan>>,
     /// The relations of the positive literals. If one is empty, there is no match.
     pub reads: Box<[usize]>,

@@ -419,6 +419,8 @@ fn read_rule(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<RulePlan> 
         copies: field!(value, "copies")?.extract()?,
         calls: numbers(&field!(value, "calls")?)?,
         lenient: field!(value, "lenient")?.extract()?,
+        is_optional: field!(value, "is_optional").map_or(Ok(false), |one| one.extract())?,
+        totals: field!(value, "totals").map_or(Ok(None), |one| one.extract())?,
         counts_changes: field!(value, "counts_changes").map_or(Ok(false), |one| one.extract())?,
         args: head,
     })
