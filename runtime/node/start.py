@@ -566,5 +566,5 @@ def _start_tasks(
     assert isinstance(node.transport, Transport)
     functions, running = newest.externals.functions, node.administration.running_tasks
     dial = partial(local_connection, node.transport, loop=loop and asyncio.get_running_loop())
-    tasks = run_tasks(dial, service, functions, running, node.log)
+    tasks = run_tasks(dial, service, functions, running, node.log, node.transport.context.log_rows)
     return [asyncio.create_task(in_loop(loop, tasks))]

@@ -178,7 +178,8 @@ def converter(
         between, moved = migrate(old, tables) if migrate else (old, tables)
         if migrate and CLOSING not in durable_tables(old):  # the log has switched without a trial
             for problem in rounded_rows(between, new, moved):
-                log.warning("%s: the new version rounds numbers: %s", path, problem.split("\n")[0])
+                column = problem.partition(" has ")[0]  # the rest quotes a value
+                log.warning("%s: the new version rounds numbers in %s", path, column)
         return {**upgraded(between, new, moved, values, path), **past}
 
     return convert

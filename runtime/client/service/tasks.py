@@ -43,12 +43,18 @@ SHOWN = 200
 class _AttemptFailed(Exception):
     """A task's function has raised something, perhaps `SystemExit`, or has taken too long."""
 
+    def __init__(self, outcome: _Outcome) -> None:
+        super().__init__(outcome.error)
+        self.kind = outcome.kind or outcome.error
+
 
 class _Outcome(NamedTuple):
     """How a function has ended."""
 
     result: object = None
     error: str = ""
+    kind: str = ""
+    """The class of the exception, if the function has raised one."""
 
 
 async def run_tasks(
@@ -57,14 +63,18 @@ async def run_tasks(
     functions: Mapping[str, Callable[..., Any]],
     running: Counter[str],
     log: logging.Logger,
+    log_rows: bool = False,
 ) -> None:
     """Run the tasks of the node that `dial` connects to, until this is cancelled.
 
-    `running` counts the functions of each task that have begun, and have not ended.
+    `running` counts the functions of each task that have begun, and have not ended.  Without
+    `log_rows`, the log gets only the class of an exception, because its text may quote a row.
     """
     node = RemoteNode(dial, LONGEST)
     tasks = (one for one in service.operations if one.kind == "task")
-    runner = _Runner(node, {one.name: _Task(one, functions, running) for one in tasks}, log)
+    runner = _Runner(
+        node, {one.name: _Task(one, functions, running) for one in tasks}, log, log_rows
+    )
     try:
         await node.open()
         async for change in node.changes(WORK):
@@ -128,8 +138,10 @@ class _Task:
 class _Runner:
     """The rows of `WORK` that wait for their turn, or run."""
 
-    def __init__(self, node: RemoteNode, tasks: Mapping[str, _Task], log: logging.Logger) -> None:
-        self._node, self._tasks, self._log = node, tasks, log
+    def __init__(
+        self, node: RemoteNode, tasks: Mapping[str, _Task], log: logging.Logger, log_rows: bool
+    ) -> None:
+        self._node, self._tasks, self._log, self._log_rows = node, tasks, log, log_rows
         self._wanted: set[tuple[str, str]] = set()
         self.under_way: dict[str, asyncio.Task[None]] = {}
         """The attempts that wait or run, by the key of their row."""
@@ -141,19 +153,23 @@ class _Runner:
             self.under_way[key] = asyncio.create_task(self._work(key, name, row))
 
     async def _work(self, key: str, name: str, row: tuple[Any, ...]) -> None:
-        error, counts = "", self._tasks[name].declared.attempts > 0
+        error, kind, counts = "", "", self._tasks[name].declared.attempts > 0
         try:
             await self._attempt(key, name, row)
         except Refused as refusal:
-            error = f"its result was refused: {refusal.reason}"
+            kind = "its result was refused"
+            error = f"{kind}: {refusal.reason}"
         except NodeUnavailable as fault:  # the function is not to blame
-            error, counts = repr(fault), False
+            error, kind, counts = repr(fault), type(fault).__name__, False
+        except _AttemptFailed as fault:
+            error, kind = str(fault), fault.kind
         except Exception as fault:
-            error = str(fault) if isinstance(fault, _AttemptFailed) else _described(fault)
+            error, kind = _described(fault), type(fault).__name__
         del self.under_way[key]
         with suppress(RequestFailed):  # the node has stopped
             if error:
-                self._log.warning("the task %s has failed: %s", name, error)
+                told = error if self._log_rows else f"{kind} (`bloomish status` shows the error)"
+                self._log.warning("the task %s has failed: %s", name, told)
                 # The rules of release 0.5.0 lack this input.
                 if TASK_ERROR in self._node.collections:
                     await self._node.insert(TASK_ERROR, [(name, error[:SHOWN])])
@@ -171,7 +187,7 @@ class _Runner:
             if outcome is None:
                 return
             if outcome.error:
-                raise _AttemptFailed(outcome.error)
+                raise _AttemptFailed(outcome)
             last = outcome.result
         else:  # the attempts are used up, and the row comes with the last error
             (values,), last = columns.received([row[0]]), row[1]
@@ -191,7 +207,7 @@ async def _in_the_loop(function: Callable[[], Awaitable[object]]) -> _Outcome:
     try:
         return _Outcome(await function())
     except BaseException as fault:
-        return _Outcome(error=_described(fault))
+        return _Outcome(error=_described(fault), kind=type(fault).__name__)
 
 
 async def _in_a_thread(function: Callable[[], object]) -> _Outcome:
@@ -203,7 +219,7 @@ async def _in_a_thread(function: Callable[[], object]) -> _Outcome:
         try:
             outcome.append(_Outcome(function()))
         except BaseException as fault:
-            outcome.append(_Outcome(error=_described(fault)))
+            outcome.append(_Outcome(error=_described(fault), kind=type(fault).__name__))
         with suppress(RuntimeError):  # the loop is closed
             loop.call_soon_threadsafe(ended.set)
 

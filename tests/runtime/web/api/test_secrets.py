@@ -9,12 +9,15 @@ import json
 import logging
 import random
 import re
+from urllib.request import urlopen
 
 import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import Failed, ProgramError, Refused, asgi, connect, join
 from bloomish.targets.load import load
+from tests.operations.cashbook import until
+from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.web.api.served import served
 from tests.runtime.web.api.test_asgi import request
 
@@ -198,3 +201,66 @@ def test_only_an_invariant_of_a_service_is_public(tmp_path, old, new, said):
     (file := tmp_path / f"seats_{len(old)}_wrong.py").write_text(text)
     with pytest.raises(ProgramError, match=said):
         load(str(file))
+
+
+LEAKY = """
+from bloomish import *
+from bloomish import _
+
+key, text = variables("key text")
+
+@function
+def parsed(text: str) -> int:
+    return int(text)
+
+def send(key: str, text: str) -> str:
+    raise LookupError(text)
+
+def echo(key: str, text: str) -> int:
+    return text
+
+class Post(Service):
+    letters = table(text=str)
+    sizes = table(n=int)
+    store = operation(text=str, ordered=True)
+    measure = operation(ordered=True)
+    mail = task(send, text=str)
+    misfit = task(echo, text=str)
+    alarm = timer(text=str)
+    letters <+ store
+    sizes(parsed(text)) <+ measure() & letters(text)
+    mail.due <= letters
+    letters(text) <- mail(text, _)
+    misfit.due <= letters
+    letters(text) <- misfit(text, _)
+    alarm.due <= letters
+    sizes(parsed(text)) <+ alarm(text)
+    # more
+
+cluster = Cluster(post=Post * 1)
+"""
+MEASURE_ALL = """measure_all = migration(letters=table(text=str))
+    sizes(parsed(text)) <+ measure_all.letters(text)"""
+
+
+@pytest.mark.slow
+def test_no_log_and_no_metric_has_a_row_of_a_call_a_task_a_timer_or_a_migration(tmp_path, caplog):
+    (port,) = free_ports(1)
+    caplog.set_level(logging.DEBUG, "bloomish")
+    for name, more in (("leaky", ""), ("leakier", MEASURE_ALL)):
+        (tmp_path / f"{name}.py").write_text(LEAKY.replace("# more", more))
+    options = {"name": "post-0", "data": tmp_path / "data", "http": f"127.0.0.1:{port}"}
+    with site_of(tmp_path, str(tmp_path / "leaky.py"), "post-0", begins=False) as site:
+        with join(site.file, **options) as node:
+            node.ask("store", SECRET, timeout=60)
+            with pytest.raises(Failed, match=SECRET):
+                node.ask("measure", timeout=60)
+            for said in ("mail has failed: LookupError", "misfit has failed", "alarm"):
+                until(lambda said=said: said in caplog.text)
+            until(lambda: SECRET in site.run("status")[1])
+            with urlopen(f"http://127.0.0.1:{port}/metrics") as metrics:
+                assert SECRET.encode() not in metrics.read()
+        site.install(str(tmp_path / "leakier.py"))
+        with join(site.file, **options):
+            until(lambda: "the upgrade is called off" in caplog.text)
+    assert SECRET not in caplog.text
