@@ -161,7 +161,8 @@ class _Check:
             if one.name.partition(".")[0] == SERVING:
                 what = f"`{SERVING}` names the protocol that replicates a service"
                 raise ProgramError(one.span, what, "use another name", code="SRV04")
-        promises: list[ir.Guard | ir.Assume] = [*self.program.guards, *self.program.assumptions]
+        promises: list[ir.Guard | ir.Assume | ir.Intent] = [*self.program.guards]
+        promises += (*self.program.assumptions, *self.program.intents)
         for promise in promises:
             what = "a service takes no promises, because its classes are proved"
             raise ProgramError(promise.span, what, "state an `invariant`", code="SRV10")

@@ -164,6 +164,7 @@ def merged(outer: ir.Program, inner: ir.Program) -> ir.Program:
         functions=union(outer.functions, inner.functions, "function"),
         guards=(*(g for g in inner.guards if g not in outer.guards), *outer.guards),
         assumptions=(*inner.assumptions, *outer.assumptions),
+        intents=(*inner.intents, *outer.intents),
         modules=(*outer.modules, *inner.modules),
     )
 

@@ -496,6 +496,21 @@ class Assume:
 
 
 @frozen
+class Intent:
+    """What the author means, where the rules do not say it.  Only coordination reads this.
+
+    - "copies": the nodes of the role must agree on these tables, as if they were one node.
+    - "varies": each node may hold its own rows in these tables.
+    - "together": the messages that one row causes on these channels form a transaction.
+    - "apart": they do not.
+    """
+
+    kind: OneOf["copies", "varies", "together", "apart"]
+    collections: tuple[str, ...]
+    span: Span = field(default=Span(), compare=False)
+
+
+@frozen
 class Class:
     """A class in which a part of a program is written: the program's own, or one that it inherits.
 
@@ -648,6 +663,7 @@ class Program:
     notation: OneOf["python", "dedalus", "sql", "pydatalog"] = "python"
     doc: str = ""
     service: Service | None = field(default=None, kw_only=True)
+    intents: tuple[Intent, ...] = field(default=(), repr=False, kw_only=True)
     classes: tuple[Class, ...] = field(default=(), compare=False)
     modules: tuple[Module, ...] = field(default=(), compare=False)
     span: Span = field(default=Span(), compare=False)

@@ -38,6 +38,9 @@ def embedded(program: ir.Program, path: str) -> ir.Program:
             for g in program.guards
         ),
         assumptions=tuple(replace(a, collection=name(a.collection)) for a in program.assumptions),
+        intents=tuple(
+            replace(one, collections=tuple(map(name, one.collections))) for one in program.intents
+        ),
     )
 
 

@@ -100,6 +100,7 @@ class _Builder:
         self.given: list[ir.Facts | Given] = []
         self.guards: list[ir.Guard] = []
         self.assumptions: list[ir.Assume] = []
+        self.intents: list[ir.Intent] = []
         self.functions: dict[str, tuple[ir.FunctionDecl, Any]] = {}
         self.lattices: dict[str, tuple[ir.LatticeDecl, type[Any]]] = {}
         self.modules: list[ir.Module] = []
@@ -140,6 +141,7 @@ class _Builder:
             functions=tuple(decl for decl, _ in self.functions.values()),
             guards=tuple(self.guards),
             assumptions=tuple(self.assumptions),
+            intents=tuple(self.intents),
             doc=_doc(self.cls),
             classes=tuple(map(_remembered, self.classes[1:])),  # the first is `Program` itself
             modules=tuple(self.modules),
@@ -189,6 +191,7 @@ class _Builder:
         self.given += program.facts
         self.guards += program.guards
         self.assumptions += program.assumptions
+        self.intents += program.intents
         self.modules += program.modules
 
     def function(self, decl: ir.FunctionDecl, python: Any, span: ir.Span) -> None:
@@ -256,7 +259,10 @@ class _Builder:
 
     def bound(self, boundary: Boundary, owner: type[Any]) -> None:
         self.refer(boundary.span, boundary.uses)
-        if not isinstance(boundary.value, ir.Guard):
+        if isinstance(boundary.value, ir.Intent):
+            self.intents.append(boundary.value)
+            return
+        if isinstance(boundary.value, ir.Assume):
             self.assumptions.append(boundary.value)
             return
         (guard,) = _of_class(owner, [boundary.value])

@@ -23,7 +23,7 @@ from bloomish.notation.elaborate import compiled
 
 INSERTED = "coordination"
 """The prefix of the origin of the rules that the analysis inserted."""
-Statement = ir.Guard | ir.Assume | ir.Facts | ir.Rule
+Statement = ir.Guard | ir.Assume | ir.Intent | ir.Facts | ir.Rule
 Item = ir.Collection | Statement
 
 
@@ -144,6 +144,7 @@ def _contents(program: ir.Program) -> set[Item]:
         *program.collections,
         *program.guards,
         *program.assumptions,
+        *program.intents,
         *program.facts,
         *(_plain(rule) for rule in program.rules),
     }
@@ -189,7 +190,8 @@ class _Placing:
             if not path or path not in layout.parts[home].paths:
                 layout.owners[collection.name] = home
             layout.parts[home].items.append(collection)
-        for statements in (program.guards, program.assumptions, program.facts, program.rules):
+        promises = (program.guards, program.assumptions, program.intents)
+        for statements in (*promises, program.facts, program.rules):
             for statement in statements:
                 if _plain(statement) not in covered:
                     home = self._home(statement.span, names_in(statement))
@@ -270,6 +272,8 @@ def names_in(statement: Statement) -> Iterator[str]:
             yield from (*statement.ordered, *statement.regained, *statement.extensible)
             for pair in statement.sealed:
                 yield from pair
+        case ir.Intent():
+            yield from statement.collections
         case ir.Rule():
             yield statement.head
             yield from (part.collection for part in statement.body if isinstance(part, ir.Atom))

@@ -175,6 +175,9 @@ class _File(Names):
                 return self._declaration(item, owner)
             case ir.Guard():
                 return self._protocol(item)
+            case ir.Intent(answer, collections):
+                written = ", ".join(map(self.collection, collections))
+                return [f'{self.word("assume")}("{answer}", {written})']
             case ir.Assume("converged" | "ghost" as word, collection):
                 return [f"{self.word(word)}({self.collection(collection)})"]
             case ir.Assume("watermark", collection, (below,)):

@@ -1,7 +1,8 @@
 """What a program promises and the analyzer cannot see: `protocol`, `assume` and `converged`.
 
 `protocol` names what guards the program's points of order, such as ballots or stable
-storage.  `assume` states a dependency that the analyzer may use; exploration tests it.
+storage.  `assume` states a dependency that the analyzer may use; exploration tests it.  It also
+says which tables are copies, and which messages form a transaction.
 `converged` states that replicas agree; the simulator and the explorer test it.  `ghost` names
 the collections that only serve such tests.
 """
@@ -20,6 +21,7 @@ from bloomish.notation.recorded import Boundary
 from bloomish.notation.source import fail, span_at, user_frame
 
 KINDS = ("fd", "sealed", "injective", "ends")
+OF_TABLES, OF_MESSAGES = ("copies", "varies"), ("together", "apart")
 
 
 def protocol(
@@ -109,9 +111,15 @@ def _sealed(sealed: Any) -> tuple[tuple[Collection, Collection], ...]:
     return pairs
 
 
-def assume(kind: Any, collection: Any, key: Any = (), value: Any = (), *, below: str = "") -> None:
-    """State a dependency that the analyzer may use.
+def assume(
+    kind: Any, collection: Any, key: Any = (), value: Any = (), *more: Any, below: str = ""
+) -> None:
+    """State what the rules do not say: a dependency of the data, or what the author means.
 
+    - `assume("copies", owners, ...)`: the nodes of the role must agree on these tables, as if they
+      were one node.  `assume("varies", inbox, ...)` says that each node may hold its own rows.
+    - `assume("together", debit, credit, ...)`: the messages that one row causes on these channels
+      take effect at all their nodes, or at none.  `assume("apart", ...)` says that they need not.
     - `assume("fd", put, key="request", value="client value")`: the key determines the value.
     - `assume("injective", ...)`: also, each value belongs to one key only.
     - `assume("sealed", item, key="batch")`: a rule that reads a batch finds all of its rows.
@@ -121,13 +129,24 @@ def assume(kind: Any, collection: Any, key: Any = (), value: Any = (), *, below:
       more rows with a smaller `time`, in any input that has such a column.
     """
     inside = scope.required("`assume`")
+    if kind in (*OF_TABLES, *OF_MESSAGES):
+        named = [collection, *(one for one in (key, value) if not _is_left_out(one)), *more]
+        intent = _intent(kind, named, below)
+        inside.statements.boundaries.append(Boundary(intent, frozenset(named), intent.span))
+        return
+    if more:
+        fail(
+            "PRO05",
+            f"`assume({kind!r}, ...)` has too many arguments",
+            'write several columns as one text: `key="a b"`',
+        )
     if kind not in KINDS:
         fail(
             "PRO04",
             f"`assume({kind!r}, ...)`: there is no such assumption",
             'write "fd" (the key determines the value), "sealed" (complete for each key), '
             '"injective" (one value for each key, and one key for each value) or "ends" (the '
-            "client has no more rows of the key)",
+            'client has no more rows of the key); or "copies", "varies", "together" or "apart"',
         )
     if not isinstance(collection, Collection):
         fail(
@@ -158,6 +177,26 @@ def assume(kind: Any, collection: Any, key: Any = (), value: Any = (), *, below:
     span = span_at(user_frame())
     assumption = ir.Assume(kind, collection.name, keys, values, span)
     inside.statements.boundaries.append(Boundary(assumption, frozenset({collection}), span))
+
+
+def _is_left_out(argument: Any) -> bool:
+    return isinstance(argument, tuple) and not argument
+
+
+def _intent(kind: Any, named: list[Any], below: str) -> ir.Intent:
+    is_of_tables = kind in OF_TABLES
+    what, kinds = ("tables", ("table",)) if is_of_tables else ("channels", ("channel", "input"))
+    example = f'write `assume("{kind}", {"owners" if is_of_tables else "debit, credit"})`'
+    if below:
+        fail("PRO05", f'`assume("{kind}", ...)` takes {what}, and nothing else', example)
+    for one in named:
+        if not isinstance(one, Collection):
+            fail("PRO02", f"`{one!r}` is not a collection", example)
+        one._needs_name()
+        if one._data.kind not in kinds:
+            text = f'`assume("{kind}", ...)` takes {what}, but `{one.name}` is no {kinds[0]}'
+            fail("PRO05", text, example)
+    return ir.Intent(kind, tuple(dict.fromkeys(one.name for one in named)), span_at(user_frame()))
 
 
 def _check_watermark(kind: str, collection: Collection, below: Any, has_more: bool) -> None:

@@ -78,7 +78,7 @@ class Given:
 class Boundary:
     """A `protocol(...)`, `assume(...)` or `converged(...)`, with the collections that it names."""
 
-    value: ir.Guard | ir.Assume
+    value: ir.Guard | ir.Assume | ir.Intent
     uses: frozenset[Reference]
     span: ir.Span
 
