@@ -52,8 +52,11 @@ def _violable(inference: Inference, id: str) -> str:
     return ""
 
 
-def _violable_rule(inference: Inference, unit: Unit) -> str:
-    """Return why merging may make the rule derive a violation, or ""."""
+def _violable_rule(inference: Inference, unit: Unit, above: frozenset[int] = frozenset()) -> str:
+    """Return why merging may make the rule derive a violation, or "".
+
+    The rules of the views that it reads count as its own.  `above` has those on the way here.
+    """
     system = inference.system
     growing = [use for use in unit.positives if inference.modes[use.node] is not CONST]
     aggregates: list[str] = [a.name for _, a in unit.aggregates]
@@ -65,9 +68,26 @@ def _violable_rule(inference: Inference, unit: Unit) -> str:
         names = " and ".join(dict.fromkeys(use.atom.collection for use in growing))
         return f"merging brings together rows of {names} that no replica had together"
     for use in unit.negatives:
-        if _deleted_from(system, use.node):
-            name = use.atom.collection
+        if name := _loses_rows(inference, use.node):
             return f"one replica may delete a row of {name} that a row of another replica refers to"
+    views = (use.node for use in growing if _is_view(system, use.node))
+    rules = (rule for id in views for rule in system.producers[id] if rule.id not in above)
+    return next(filter(None, (_violable_rule(inference, r, above | {r.id}) for r in rules)), "")
+
+
+def _is_view(system: System, id: str) -> bool:
+    return system.nodes[id].kind in ("scratch", "output") and not system.nodes[id].persisted
+
+
+def _loses_rows(inference: Inference, id: str) -> str:
+    """Return the name of a collection that can lose a row, and on which `id` depends; or ""."""
+    system = inference.system
+    for one in system.upstream([id], lambda one: _is_view(system, one)):
+        units = system.producers[one]
+        negated = (use for unit in units if _is_view(system, one) for use in unit.negatives)
+        shrinks = any(inference.modes[use.node] is not CONST for use in negated)
+        if shrinks or any(unit.op in ("<-", "<+-") for unit in units):
+            return system.nodes[one].collection.name
     return ""
 
 
@@ -86,7 +106,3 @@ def _aggregated(system: System, id: str) -> list[str]:
                     seen.add(use.node)
                     queue.append(use.node)
     return names
-
-
-def _deleted_from(system: System, id: str) -> bool:
-    return any(unit.op in ("<-", "<+-") for unit in system.producers[id])
