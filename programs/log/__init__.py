@@ -15,6 +15,7 @@
 - `ordering.py`: senders, their sessions, and the delivery of each command once.
 - `outboxes.py`: senders that lose no command in a crash, and senders that keep their order.
 - `turns.py`: the order of a single node, which needs no message.
+- `voice.py`: how the replicas speak to another role with one voice.
 - `contract.py`: the promise of `ordering.py` without faults, for exploration.
 - `restoring.py`: the tables with which a restored log begins.
 - `status.py`: what a log of your own tells the runtime.
