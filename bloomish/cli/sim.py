@@ -127,7 +127,9 @@ def sim(
     program, the derivation of a violated invariant, and a command that replays the run.
 
     With --coordinate, each run is also compared with the original program. It fails if the inserted
-    coordination invents or loses something, or if its plan or a verdict is not true.
+    coordination invents or loses something, or if its plan or a verdict is not true. It also fails
+    if an effect is counted twice, an order is overtaken, stated copies differ, a node waits without
+    need, or the run never rests.
 
     A service gets invented calls, --rows for each operation. A run fails if one machine could not
     have given its answers. An operation that never succeeded is not tested.
@@ -222,6 +224,7 @@ def _print(report: dict[str, Any], tried: Coverage) -> None:
     for view, why in report["suspended"].items():
         click.echo(f"  {view} was suspended, because it fails on the stored rows:")
         click.echo(indent(why, "    "))
+    print_lines([f"warning: {warning}" for warning in report["warnings"]], "  ")
     if report["not_quiet"]:
         runs = counted(len(report["not_quiet"]), "run")
         click.echo(f"  {runs} not at rest after the last tick")

@@ -1,7 +1,8 @@
 """Judges a run of a coordinated program by its original.
 
 Coordination may exclude orders of arrival.  It must invent nothing, and lose nothing that the
-original keeps.  What its plan and its verdicts say must be true.
+original keeps.  What its plan and its verdicts say must be true.  And the result must be what
+the author meant: see `analysis/coordination/ladder.py`.
 
 - `original.py`: the original program, and how each role differs from its coordinated form.
 - `shadow.py`: beside each node, the original node takes the same rows, tick by tick.
@@ -9,6 +10,8 @@ original keeps.  What its plan and its verdicts say must be true.
 - `sealed.py`: is a sealed result that of the original with all rows at once?
 - `batch.py`, `windows.py`: the same for windows and rounds, which have no shadows.
 - `replicas.py`: are replicas equal where a verdict says so?
+- `meant.py`, `writes.py`: was an effect counted twice, or an order overtaken?  Do copies differ?
+- `waits.py`: does a node wait without need?  Does the run come to rest?
 - `world.py`: the simulated world that does all this; `load.py` makes its cluster.
 
 Only `load.py` imports from the code that inserts coordination.  All others read its result as data.

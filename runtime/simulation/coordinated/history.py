@@ -11,6 +11,7 @@ from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.simulation.coordinated.original import wire_of
+from bloomish.runtime.simulation.coordinated.writes import Write
 
 Rows = Mapping[str, Sequence[Row]]
 """Rows by collection."""
@@ -75,6 +76,18 @@ class Entry(NamedTuple):
     """Whether only one row has arrived in that tick."""
 
 
+class Step(NamedTuple):
+    """One tick of an original node that has taken, written or sent something."""
+
+    number: int
+    """The place of the tick among those of all nodes."""
+    position: int
+    """One more than the position of the log's round that the tick applies, or 0."""
+    taken: Sequence[Message]
+    writes: Sequence[Write]
+    sent: Sequence[Message]
+
+
 @dataclass
 class Journal:
     """The entries of one node.  A crash undoes the ticks whose writes were not on disk."""
@@ -84,14 +97,19 @@ class Journal:
     """The entries of ticks that a crash has undone. They no longer count as taken or as due for
     delivery, although other nodes may have received their messages.
     """
+    steps: list[Step] = field(default_factory=list)
+    undone_steps: list[Step] = field(default_factory=list)
     _safe: int = 0
+    _safe_steps: int = 0
 
     def commit(self) -> None:
-        self._safe = len(self.entries)
+        self._safe, self._safe_steps = len(self.entries), len(self.steps)
 
     def crash(self) -> None:
         self.undone += self.entries[self._safe :]
         del self.entries[self._safe :]
+        self.undone_steps += self.steps[self._safe_steps :]
+        del self.steps[self._safe_steps :]
 
 
 class Round(NamedTuple):

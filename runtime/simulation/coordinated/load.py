@@ -73,4 +73,5 @@ def judged(
     was_printed = any(has_waits(role.program) for role in before.deployment.roles)
     if not was_printed and any(has_waits(member.program) for member in cluster.members):
         return replace(cluster, batch=Batch(before, after, promises))
-    return replace(cluster, original=Original(before, after, promises))
+    plain = cluster_of_target(target_of(spec, before), nodes)
+    return replace(cluster, original=Original(before, after, promises, plain))

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
-from functools import cached_property
-from typing import NamedTuple
+from functools import cache, cached_property
+from typing import TYPE_CHECKING, NamedTuple
 
 from bloomish import ir
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_ephemeral, is_volatile
@@ -20,6 +20,10 @@ from bloomish.notation.cluster import CompiledCluster
 from bloomish.programs.log.interface import DELIVER, DUE
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.runtime.node.replica.sessions import senders
+from bloomish.runtime.simulation.coordinated.writes import Tap, tapped, taps_of
+
+if TYPE_CHECKING:
+    from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 
 DECLINED = "declined"
 """Only a module for transactions has a collection of this name."""
@@ -37,12 +41,20 @@ Promises = Mapping[str, Mapping[str, Promise]]
 
 
 class Original:
-    """A cluster before its coordination was inserted."""
+    """A cluster before its coordination was inserted.  `cluster` has its nodes."""
 
-    def __init__(self, before: CompiledCluster, after: CompiledCluster, promises: Promises) -> None:
+    def __init__(
+        self,
+        before: CompiledCluster,
+        after: CompiledCluster,
+        promises: Promises,
+        cluster: SimulatedCluster,
+    ) -> None:
+        self.cluster = cluster
         changed = {role.name: role.program for role in after.deployment.roles}
         self.roles = {
             role.name: ChangedRole(
+                role.name,
                 role.program,
                 changed[role.name],
                 before.externals[role.name],
@@ -57,6 +69,16 @@ class Original:
         self.wires = {wire_of(channel) for role in roles for channel, _ in role.sending()}
         """The channels on which some role sends.  The rows of all other channels come from
         outside."""
+
+    def wires_stated(self, kind: str) -> set[str]:
+        """Return the channels and inputs that some role states to be "together", or "apart"."""
+        return {
+            wire_of(role.declared[name])
+            for role in self.roles.values()
+            for line in role.before.intents
+            for name in line.collections
+            if line.kind == kind
+        }
 
 
 def wire_of(collection: ir.Collection) -> str:
@@ -74,13 +96,15 @@ class ChangedRole:
 
     def __init__(
         self,
+        name: str,
         before: ir.Program,
         after: ir.Program,
         externals: Externals,
         externals_after: Externals,
         promises: Mapping[str, Promise],
     ) -> None:
-        self.before, self.after = before, after
+        self.name, self.before, self.after = name, before, after
+        self.triggers = cache(self._triggers)
         self.externals, self.externals_after = externals, externals_after
         self.declared = {one.name: one for one in before.collections}
         self.declared_after = self.declared | {one.name: one for one in after.collections}
@@ -215,6 +239,23 @@ class ChangedRole:
         return {name for name in self.redirected if self.stand_ins[name].startswith(modules)}
 
     @cached_property
+    def voted_wires(self) -> Set[str]:
+        return {wire_of(self.declared[name]) for name in self.voted_on}
+
+    @cached_property
+    def _of_shared_logs(self) -> Set[str]:
+        return self.through(self.shared_logs)
+
+    def is_in_a_shared_log(self, name: str) -> bool:
+        return name in self._of_shared_logs
+
+    @cached_property
+    def heard(self) -> Set[str]:
+        """The channels on which the replicas of a log speak with one voice to this role."""
+        own = {rule.head for rule in self.before.rules if rule.op == "<~"}
+        return {rule.head for rule in self.after.rules if rule.op == "<~"} - own
+
+    @cached_property
     def never_lost(self) -> Set[str]:
         """The channels that are durable, or whose senders submit their rows as transactions."""
         travelling = set[str]().union(*map(_reads, self.after.rules))
@@ -330,6 +371,50 @@ class ChangedRole:
         )
         rules = (rule for rule in self.before.rules if rule.head not in self.left_out)
         return replace(self.before, collections=tuple(collections), rules=tuple(rules))
+
+    @cached_property
+    def taps(self) -> Sequence[Tap]:
+        return taps_of(self.in_step)
+
+    @cached_property
+    def with_taps(self) -> ir.Program:
+        return tapped(self.in_step, self.taps)
+
+    def intent_of(self, table: str) -> str:
+        """Return "copies" or "varies", or "" if the author has not said which a table is."""
+        return next((one.kind for one in self.before.intents if table in one.collections), "")
+
+    def _triggers(self, effect: str) -> set[str]:
+        """Return the wire names of the arrivals that can fire a rule, or send on a channel."""
+        events = ephemeral_collections(self.before)
+        rules = [r for r in self.before.rules if effect in (r.name, wire_of(self.declared[r.head]))]
+        found: set[str] = set()
+        for rule in rules:  # the list grows while it is read
+            for name in (_reads(rule) & events) - found:
+                found.add(name)
+                rules += (r for r in self.before.rules if r.head == name and r.op == "<=")
+        return {wire_of(self.declared[name]) for name in found}
+
+    @cached_property
+    def wires(self) -> Set[str]:
+        """The wire names of the channels on which this role sends."""
+        return {wire_of(channel) for channel, _ in self.sending()}
+
+    @cached_property
+    def unseen_wires(self) -> Set[str]:
+        """The same, for the channels whose rows the original does not send one for one."""
+        channels = (
+            one for one, _ in self.sending() if one.name in self.left_out or has_lattice(one)
+        )
+        return set(map(wire_of, channels))
+
+    @cached_property
+    def signed(self) -> Set[str]:
+        """The same, for the channels whose rows carry the address of their sender."""
+        signs = (
+            one for one, rule in self.sending() if any(mentions(x, ir.Here) for x in rule.args[1:])
+        )
+        return set(map(wire_of, signs))
 
     @cached_property
     def at_once(self) -> ir.Program:

@@ -8,7 +8,7 @@ snapshot count as arrivals, too: the shadow takes them one round after the other
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from bloomish import ir
@@ -25,10 +25,12 @@ from bloomish.runtime.simulation.coordinated.history import (
     Objection,
     Round,
     Rows,
+    Step,
     arrived,
     message,
 )
 from bloomish.runtime.simulation.coordinated.original import ChangedRole, Original, has_lattice
+from bloomish.runtime.simulation.coordinated.writes import writes_in
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 
 STEPS = 1_000
@@ -44,7 +46,8 @@ Rounds = dict[tuple[str, int], Round]
 class Shadow:
     """Runs the original program beside one coordinated node.
 
-    `make` creates an evaluator that runs a given program at this node.
+    `make` creates an evaluator that runs a given program at this node.  `numbers` counts the ticks
+    of all nodes.
     """
 
     def __init__(
@@ -54,6 +57,7 @@ class Shadow:
         role: ChangedRole,
         rounds: Rounds,
         make: Callable[[ir.Program, Externals], Evaluator],
+        numbers: Iterator[int],
     ) -> None:
         self.node, self.role, self.make = node, role, make
         self.journal = Journal()
@@ -70,8 +74,8 @@ class Shadow:
         """All rows that have arrived, each with its tick.  Only a cluster with seals keeps them."""
         self.applied: dict[str, int] = {}
         """The last round of each log that the shadow has taken."""
-        self._rounds = rounds
-        self._evaluator = make(role.in_step, role.externals) if self.follows else node.evaluator
+        self._rounds, self._numbers = rounds, numbers
+        self._evaluator = make(role.with_taps, role.externals) if self.follows else node.evaluator
         self._decoder: Evaluator | None = None
         self._fresh = self._evaluator.snapshot()
         self._incarnation, self._ticks = node.incarnation, 0
@@ -197,7 +201,12 @@ class Shadow:
         self._unsaved.append(tick)
         taken = self._messages(given)
         self._note("taken", taken)
-        sent = (message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends())
+        sent = [message(to, wire, row[1:]) for to, wire, row in self._evaluator.sends()]
+        writes = [*writes_in(self._evaluator, self.role.taps)] if given else []
+        if taken or writes or sent:
+            is_logged = any(self.role.is_in_a_shared_log(name) for name in given)
+            position = sum(self.applied.values()) + 1 if is_logged else 0
+            self.journal.steps.append(Step(next(self._numbers), position, taken, writes, sent))
         self._note("skipped" if is_skipped else "sent", sent, sum(map(len, given.values())) == 1)
         self.passed += sum(len(given[name]) for name in given.keys() & self.role.redirected)
         is_answer = self._was_given(taken) if is_skipped else None

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import count
 
 from bloomish import ir
 from bloomish.ir.externals import Externals
@@ -13,14 +14,17 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tic
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.simulation.coordinated.history import Objection, arrived
 from bloomish.runtime.simulation.coordinated.ledger import Ledger
+from bloomish.runtime.simulation.coordinated.meant import Meaning
 from bloomish.runtime.simulation.coordinated.original import wire_of
 from bloomish.runtime.simulation.coordinated.replicas import skipped_events, unequal_replicas
 from bloomish.runtime.simulation.coordinated.sealed import SealedResults
 from bloomish.runtime.simulation.coordinated.shadow import Rounds, Shadow
+from bloomish.runtime.simulation.coordinated.waits import restless
 from bloomish.runtime.simulation.coordinated.windows import WindowJudge
 from bloomish.runtime.simulation.services.world import ServiceWorld
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
+from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import Violation
 
 PATIENCE = 20 * SECOND
@@ -39,17 +43,21 @@ class JudgedWorld(ServiceWorld):
         self.was_compared = False
         """Whether rows have passed through inserted coordination, and were judged."""
         self._inserted: set[tuple[str, object]] = set()
+        self.doubts: list[str] = []
+        """What may be wrong, depending on a line that the author has not written."""
+        self._inserts: list[Insert] = []
         self._has_lost_disk = False
         self._rounds: dict[str, Rounds] = defaultdict(dict)
         batch, original = self.cluster.batch, self.cluster.original
         self._windows = batch and WindowJudge(self, batch, self._make_evaluator)
         if original is None:
             return
+        numbers = count()
         for name, role in original.roles.items():
             for node in self.cluster.rosters[name]:
                 make = partial(self._make_evaluator, node)
                 self.shadows[node] = Shadow(
-                    self.nodes[node], original, role, self._rounds[name], make
+                    self.nodes[node], original, role, self._rounds[name], make, numbers
                 )
 
     def _make_evaluator(self, node: str, program: ir.Program, externals: Externals) -> Evaluator:
@@ -70,6 +78,8 @@ class JudgedWorld(ServiceWorld):
         rows = list(rows)
         super().insert(node, collection, rows)
         declared = self.shadows[node].role.declared if self.shadows else {}
+        if collection in declared:
+            self._inserts.append(Insert(self.now, node, collection, tuple(rows)))
         if collection in declared and (channel := declared[collection]).kind == "channel":
             self._inserted |= {(wire_of(channel), arrived(node, channel, r).values) for r in rows}
 
@@ -122,6 +132,11 @@ class JudgedWorld(ServiceWorld):
             shadow.objections.clear()
             self.was_compared |= bool(shadow.passed)
         self._object(lasting)
+        if is_whole and not self.violations and (original := self.cluster.original):
+            self._object(restless(self, original, self._inserts))
+            meaning = Meaning(self.shadows)
+            self._object(meaning.objections[:1])
+            self.doubts = [*dict.fromkeys(map(_doubt, meaning.differing("")))]
 
     def _lasting(self) -> list[Objection]:
         """Run on, and return the objections that persist through the second half of `PATIENCE`."""
@@ -161,6 +176,16 @@ class JudgedWorld(ServiceWorld):
             shadows = [self.shadows[node] for node in self.cluster.rosters[role]]
             yield from _behind(shadows, rounds)
             yield from unequal_replicas(shadows, self.outputs, is_calm)
+        if any(shadow.role.before.intents for shadow in self.shadows.values()):
+            yield from Meaning(self.shadows).differing("copies")
+
+
+def _doubt(difference: Objection) -> str:
+    table = difference.collection
+    return (
+        f"nodes that got the same messages differ in {table}: write "
+        f'`assume("copies", {table})` if they must agree, or else `assume("varies", {table})`'
+    )
 
 
 def _behind(shadows: Sequence[Shadow], rounds: Rounds) -> Iterator[Objection]:

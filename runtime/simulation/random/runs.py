@@ -88,6 +88,8 @@ class SimulationResult:
     was_compared: bool = False
     """Whether rows passed through inserted coordination, so that the run could be compared with the
     original program."""
+    doubts: Sequence[str] = ()
+    """What may be wrong with the coordination, depending on the author's intent."""
 
 
 def inserts_of_seed(settings: SimulationSettings, seed: int) -> Sequence[Insert]:
@@ -142,6 +144,7 @@ def run_seed(
         compared=replicas.tested,
         services=verdicts,
         was_compared=world.was_compared,
+        doubts=world.doubts,
     )
 
 

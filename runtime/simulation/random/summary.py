@@ -11,6 +11,7 @@ from bloomish.analysis.progress import show_progress
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.text import row_text
 from bloomish.runtime.inspect.why.steps import lines
+from bloomish.runtime.simulation.coordinated.waits import needless_waits
 from bloomish.runtime.simulation.coverage import (
     Coverage,
     Fired,
@@ -30,6 +31,7 @@ from bloomish.runtime.simulation.recorded import recording, run_of
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, FaultSchedule
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert
+from bloomish.runtime.simulation.world.world import Violation
 
 DERIVATION_LINES = 40
 
@@ -64,8 +66,15 @@ def run_seeds(
     faults = last.schedule
     if last.violations and schedule is None:
         faults, last = _shrunk(settings, last)
-    tried = _tried(settings.cluster, outcomes)
-    return Summary(_report(settings, outcomes, last, faults, seconds), tried, last, faults)
+    doubts = [*dict.fromkeys(doubt for one in outcomes for doubt in one.doubts)]
+    for wait, choice in () if last.violations else needless_waits(settings.cluster):
+        if choice:
+            doubts.append(f"{wait.collection} of {wait.node}: {wait.text}. Write {choice}")
+        else:
+            violation = Violation(*wait[:4], last.time, wait.text)
+            last, faults = replace(last, violations=(*last.violations, violation)), ()
+    report = _report(settings, outcomes, last, faults, seconds) | {"warnings": doubts}
+    return Summary(report, _tried(settings.cluster, outcomes), last, faults)
 
 
 def _shrunk(

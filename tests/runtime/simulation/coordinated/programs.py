@@ -121,8 +121,16 @@ class _Composer:
         shards = 2 if self.maybe(0.2) else 1
         if not mechanism and "all" in self.features and self.client.size == 1 and self.maybe(0.3):
             mechanism = "fifo"
+        for role in self.servers:
+            self.state_intent(role)
         keys = (LARGE, LARGE + 1, 1) if "float key" in self.features else (0, 1, 2)
         return Generated(self.text(), mechanism, shards, frozenset(self.features), keys)
+
+    def state_intent(self, role):
+        """Say of some tables whether they are copies.  The line need not fit the routes."""
+        for table in role.tables:
+            if table.is_keyed and self.maybe(0.4):
+                role.declare(f'assume("{self.pick(copies=2, varies=1)}", {table.name})')
 
     def text(self):
         roles = [*self.servers, self.client]

@@ -12,6 +12,7 @@ from bloomish import (
     Key,
     Program,
     _,
+    assume,
     channel,
     coordinate,
     count,
@@ -78,6 +79,7 @@ class Owners(Wire):
 
 class Values(Wire):
     values = table(key=Key(int), n=int, durable=True)
+    assume("copies", values)
     values(k, 60 // n) <+- Wire.put(_, _, k, n)
 
 
@@ -244,7 +246,7 @@ def spoiled(monkeypatch, tmp_path):
     made = coordinated("shards")
     wrong = type(made)(made.plan, planted.all_commands_share_a_tick(made.deployed), made.before,
                        made.after)
-    monkeypatch.setattr("bloomish.analysis.coordinate.coordinate", lambda *arguments: wrong)
+    monkeypatch.setattr("bloomish.analysis.coordinate.coordinate", lambda *_, **__: wrong)
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
 
 

@@ -1,0 +1,204 @@
+"""Does a run give what the author meant?  These checks read no plan and no verdict.
+
+| a run fails if | it means |
+|---|---|
+| counted twice | a message is taken more often than it was sent, and changes a table again |
+| overtaken | a write replaces a later one, although a node on their common way had ordered them |
+| copies differ | at rest, two nodes hold different rows for a key of a table stated as `copies` |
+
+Rows that a timer or a standing rule repeats are exempt.  What the replicas behind a log send for
+one command counts as one message, unless it is a reply.  The rules of a `protocol` are not judged.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import combinations
+from typing import NamedTuple
+
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.simulation.coordinated.history import Message, Objection, Step
+from bloomish.runtime.simulation.coordinated.shadow import Shadow, listed
+from bloomish.runtime.simulation.coordinated.writes import Write, key_of
+
+Cell = tuple[str, str, Row]
+"""A node, one of its tables, and a key."""
+
+
+class Hop(NamedTuple):
+    """A node that a row has passed.  `time` is set if the row overwrote something there."""
+
+    node: str
+    time: int | None
+
+
+class Sending(NamedTuple):
+    """One sending of a message, with the nodes on its way."""
+
+    hops: tuple[Hop, ...]
+    is_repeated: bool = False
+
+
+class Meaning:
+    """Follows all messages of a run through the original nodes."""
+
+    def __init__(self, shadows: Mapping[str, Shadow]) -> None:
+        self._shadows = {name: one for name, one in shadows.items() if one.follows}
+        self.objections: list[Objection] = []
+        self._sent: dict[Message, dict[object, Sending]] = defaultdict(dict)
+        self._taken = Counter[Message]()
+        self._last: dict[Cell, tuple[Write, Message, Sending]] = {}
+        self._causes: dict[Cell, set[tuple[str, Row]]] = defaultdict(set)
+        steps = [
+            (step, shadow, is_undone)
+            for shadow in self._shadows.values()
+            for is_undone, own in enumerate((shadow.journal.steps, shadow.journal.undone_steps))
+            for step in own
+        ]
+        unknown = (one for one in shadows.values() if not one.follows or one.role.before.guards)
+        self._unknown = {wire for one in unknown for wire in one.role.wires}
+        self._unknown |= {wire for one in shadows.values() for wire in one.role.unseen_wires}
+        for step, shadow, is_undone in sorted(steps, key=lambda one: one[0].number):
+            self._follow(shadow, step, bool(is_undone))
+
+    def _follow(self, shadow: Shadow, step: Step, is_undone: bool) -> None:
+        sendings = {one: self._take(one, is_undone) for one in step.taken}
+        surplus = {one for one, sending in sendings.items() if sending is None}
+        known = {one: sending for one, sending in sendings.items() if sending is not None}
+        overwriting: set[Message] = set()
+        for write in step.writes:
+            causes = _causes(shadow, write.tap.rule.name, write.key, step.taken)
+            cell = shadow.node.name, write.tap.table.name, write.key
+            self._causes[cell] |= {(one.wire, one.values) for one in causes}
+            if write.tap.rule.op == "<+-" and len(causes) == 1:
+                overwriting.update(causes)
+            if not (is_undone or shadow.role.before.guards):
+                self._judge(shadow, cell, write, causes, surplus, known)
+        for message in step.sent:
+            causes = _causes(shadow, message.wire, message.values, step.taken)
+            if causes and surplus.issuperset(causes):
+                continue  # what a repeated message sends is no new message
+            before = known.get(causes[0]) if len(causes) == 1 else None
+            # Replicas behind a log are one node, whose time is the position in the log.
+            node = shadow.node.name
+            sender, time = (
+                (shadow.role.name, step.position) if step.position else (node, step.number)
+            )
+            hops = (
+                *(before.hops if before else ()),
+                Hop(sender, time if overwriting & {*causes} else None),
+            )
+            is_reply = any(hop.node == message.receiver for hop in hops) or len(causes) != 1
+            is_repeated = (
+                message.wire in shadow.role.repeating
+                or not causes
+                or any(known[one].is_repeated for one in causes if one in known)
+            )
+            is_own = is_reply or message.wire in shadow.role.signed
+            self._sent[message].setdefault(
+                (node if is_own else sender, time), Sending(hops, is_repeated)
+            )
+
+    def _take(self, message: Message, is_undone: bool) -> Sending | None:
+        """Count an arrival.  Return its sending, or None if all sendings have arrived before."""
+        sendings = [*self._sent.get(message, {}).values()]
+        if not sendings or message.wire in self._unknown:
+            return Sending(())  # from outside the cluster
+        if any(one.is_repeated for one in sendings):
+            return Sending((), is_repeated=True)
+        number = self._taken[message]
+        self._taken[message] += not is_undone
+        if number >= len(sendings):
+            return None
+        # Of several equal messages, nobody can tell which one this is.
+        return (
+            sendings[0]
+            if len(sendings) == 1
+            else Sending(tuple(Hop(one.node, None) for one in sendings[number].hops))
+        )
+
+    def _judge(
+        self,
+        shadow: Shadow,
+        cell: Cell,
+        write: Write,
+        causes: Sequence[Message],
+        surplus: set[Message],
+        known: Mapping[Message, Sending],
+    ) -> None:
+        node, table, key = cell
+        if table not in shadow.role.stored and shadow.node.incarnation > 1:
+            return
+        if causes and surplus.issuperset(causes) and write.changes and write.tap.rule.op != "<=":
+            text = f"{causes[0]} was taken more often than sent, and has changed the table again"
+            self.objections.append(Objection("counted twice:", node, table, key, text))
+        last = self._last.pop(cell, None)
+        if len(causes) != 1 or causes[0] not in known or causes[0].wire in shadow.role.voted_wires:
+            return
+        if write.is_blind or write.tap.rule.op == "<-":
+            self._last[cell] = write, causes[0], known[causes[0]]
+            if last and write.changes and (write.is_blind or last[0].is_blind):
+                if orderer := _has_ordered(known[causes[0]], last[2]):
+                    text = f"{causes[0]} was taken after {last[1]}, but {orderer} had it first"
+                    self.objections.append(Objection("overtaken:", node, table, key, text))
+
+    # ------------------------------------------------------------------ at rest
+
+    def differing(self, kind: str) -> Iterator[Objection]:
+        """Yield the tables in which two nodes have written one key, and hold different rows for it.
+
+        `kind` is "copies" for the tables that are stated so.  It is "" for the tables without a
+        line, and then only keys count that the same messages have written.
+        """
+        for one, other in combinations(self._shadows.values(), 2):
+            role = one.role
+            for table in role.tables if role is other.role else ():
+                is_whole = (
+                    table in role.stored or one.node.incarnation == other.node.incarnation == 1
+                )
+                if role.intent_of(table) == kind and is_whole:
+                    yield from self._different(one, other, table, needs_same_causes=not kind)
+
+    def _different(
+        self, one: Shadow, other: Shadow, table: str, needs_same_causes: bool
+    ) -> Iterator[Objection]:
+        first, second = one.node.name, other.node.name
+        mine, theirs = _by_key(one, table), _by_key(other, table)
+        for key in (*mine, *theirs):
+            causes = [self._causes.get((node, table, key)) for node in (first, second)]
+            is_shared = None not in causes or (key in mine and key in theirs)
+            if needs_same_causes:
+                is_shared = bool(causes[0]) and causes[0] == causes[1]
+            if is_shared and mine.get(key) != theirs.get(key):
+                held = (
+                    listed(table, rows.get(key, ())) or "no such row" for rows in (mine, theirs)
+                )
+                text = "it has {}, but {node} has {}".format(*held, node=second)
+                yield Objection("copies differ:", first, table, None, text)
+                return
+
+
+def _by_key(shadow: Shadow, table: str) -> dict[Row, list[Row]]:
+    declared = shadow.role.declared[table]
+    return {key_of(declared, row): [row] for row in shadow.node.evaluator.contents(table)}
+
+
+def _causes(shadow: Shadow, effect: str, values: Row, taken: Iterable[Message]) -> list[Message]:
+    """Return the messages of a tick that may have caused the row of a rule or a channel.
+
+    Of several candidates, those count that share the most values with the row.
+    """
+    candidates = [one for one in taken if one.wire in shadow.role.triggers(effect)]
+    shared = [sum(value in one.values for value in values) for one in candidates]
+    return [one for one, count in zip(candidates, shared, strict=True) if count == max(shared)]
+
+
+def _has_ordered(earlier: Sending, later: Sending) -> str:
+    """Return a node on the common way of two messages that has taken `earlier` first, or ""."""
+    if [hop.node for hop in earlier.hops] != [hop.node for hop in later.hops]:
+        return ""
+    for one, other in zip(earlier.hops, later.hops, strict=True):
+        if one.time is not None and other.time is not None:
+            return one.node if one.time < other.time else ""
+    return ""

@@ -1,0 +1,126 @@
+"""Does a node wait for others without need, and does a run come to rest if the original does?
+
+Both checks run the original cluster beside the coordinated one, with the same inputs.
+
+A wait is needed if it is for a majority of stated copies, or for the roles of a stated transaction.
+Seals and windows wait for the producers of a final result, and are not judged here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bloomish.runtime.simulation.coordinated.history import Objection
+from bloomish.runtime.simulation.coordinated.original import ChangedRole, Original
+from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.workload import Insert, random_inserts
+from bloomish.runtime.simulation.world.world import World
+
+CRASH, END = 3 * SECOND, 8 * SECOND
+"""When some nodes stop in a trial, and when the trial ends."""
+ROWS = 4
+"""How many rows each input gets before the crash, and again after it."""
+GLANCE, LOOK = SECOND // 8, 3 * SECOND
+"""For how long a run is watched for rest: first briefly, and longer only if it seems restless."""
+SPINNING = 1_000
+"""A node that takes more ticks than this in each second is not at rest.  Heartbeats take fewer."""
+
+State = dict[tuple[str, str], object]
+"""The user's tables and outputs, by node and name."""
+
+
+def needless_waits(cluster: SimulatedCluster) -> Iterator[tuple[Objection, str]]:
+    """Yield each role at which a node stops working with its peers, unlike in the original.
+
+    Each comes with the lines that would settle whether that is meant, or "" if the author has said
+    that it is not.
+    """
+    original = cluster.original
+    for name, role in original.roles.items() if original else ():
+        assert original is not None
+        nodes = cluster.rosters[name]
+        if len(nodes) == 1 or not (role.shared_logs or role.voted_on) or _may_wait(role, original):
+            continue
+        for up in dict.fromkeys((nodes[-1], nodes[0])):
+            down = [node for node in nodes if node != up]
+            acts = _changed(original.cluster, original, down, up)
+            if acts and not _changed(cluster, original, down, up):
+                text = (
+                    f"it does not change while {', '.join(down)} are down, unlike in the original"
+                )
+                yield Objection("needless wait:", up, acts[0], None, text), _lines(role, original)
+                break
+
+
+def _may_wait(role: ChangedRole, original: Original) -> bool:
+    is_copy = any(role.intent_of(table) == "copies" for table in role.tables)
+    return is_copy or not original.wires_stated("together").isdisjoint(role.read)
+
+
+def _lines(role: ChangedRole, original: Original) -> str:
+    """Return the two lines between which the author has yet to choose, or ""."""
+    if role.voted_on:
+        if original.wires_stated("apart") & role.voted_wires:
+            return ""
+        kinds, names = ("together", "apart"), sorted(role.voted_wires)
+    else:
+        kinds, names = ("copies", "varies"), [one for one in role.tables if not role.intent_of(one)]
+        if len(names) < len(role.tables):
+            return ""
+    return " or ".join(f'`assume("{kind}", {", ".join(names)})`' for kind in kinds)
+
+
+def _changed(
+    cluster: SimulatedCluster, original: Original, down: Sequence[str], up: str
+) -> list[str]:
+    """Return the tables and outputs of `up` that new inputs change while others are down."""
+    world = World(cluster, planned=[NodeFault("crash", node, CRASH) for node in down])
+    inserts = random_inserts(original.cluster, 0, 2 * ROWS, SECOND)
+    for number, one in enumerate(inserts):
+        start = SECOND if number % 2 else CRASH + SECOND
+        world.at(start + one.time, world.insert, one.node, one.collection, one.rows)
+    world.run(CRASH + SECOND // 2)
+    before = _state(world, original)
+    world.run(END)
+    after = _state(world, original)
+    return [name for node, name in after if node == up and after[node, name] != before[node, name]]
+
+
+def restless(world: World, original: Original, inserts: Sequence[Insert]) -> list[Objection]:
+    """Return an objection if a healed run does not come to rest, although the original does."""
+    if not (_unrest(world, original, GLANCE) and _unrest(world, original, LOOK)):
+        return []
+    if not (found := _unrest(world, original, LOOK)):
+        return []
+    plain = World(original.cluster, world.seed)
+    for one in inserts:
+        plain.at(one.time, plain.insert, one.node, one.collection, one.rows)
+    plain.run(world.now, ticks=world.ticks)
+    return [] if _unrest(plain, original, LOOK) else [found]
+
+
+def _unrest(world: World, original: Original, time: int) -> Objection | None:
+    """Run on for some time.  Return what has changed, or that the nodes have spun."""
+    before, ticks = _state(world, original), world.ticks
+    most = SPINNING * len(world.nodes) * time // SECOND
+    world.run(world.now + time, most)
+    for (node, name), rows in _state(world, original).items():
+        if rows != before.get((node, name)):
+            return Objection(
+                "no rest:", node, name, None, "it keeps changing, unlike in the original"
+            )
+    if world.ticks - ticks >= most:
+        return Objection(
+            "no rest:", "", "the nodes", None, "they keep ticking, unlike in the original"
+        )
+    return None
+
+
+def _state(world: World, original: Original) -> State:
+    state: State = {}
+    for name, role in original.roles.items():
+        for node in (node for node in world.cluster.rosters[name] if world.nodes[node].up):
+            state |= {(node, one): world.rows(node, one) for one in role.states}
+            state |= {(node, one): len(world.outputs(node, one)) for one in sorted(role.events)}
+    return state

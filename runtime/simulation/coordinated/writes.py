@@ -1,0 +1,76 @@
+"""What each tick of an original node has written, and which of its messages caused that.
+
+Beside each rule that writes a table for an event, the original gets a *tap*: a view with the same
+body.  So the judge sees every write, also one that changes nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.checks.ephemeral import is_ephemeral
+from bloomish.ir.walk import atoms_of
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+
+
+class Tap(NamedTuple):
+    """The view with the rows that `rule` writes to `table`."""
+
+    name: str
+    rule: ir.Rule
+    table: ir.Collection
+
+
+class Write(NamedTuple):
+    """One row that a rule has written or deleted."""
+
+    tap: Tap
+    key: Row
+    changes: bool
+    """Whether the table was different before.  For `<=`, it is too late to tell."""
+
+    @property
+    def is_blind(self) -> bool:
+        """Whether the row replaces the old one without a look at it."""
+        rule = self.tap.rule
+        return rule.op == "<+-" and all(one.collection != rule.head for one in atoms_of(rule))
+
+
+def taps_of(program: ir.Program) -> list[Tap]:
+    """Return a tap for each rule that writes a table without lattices for an event."""
+    tables = {one.name: one for one in program.collections if one.kind == "table"}
+    return [
+        Tap(f"-tap.{rule.name}", rule, table)
+        for rule in program.rules
+        if (table := tables.get(rule.head)) and is_ephemeral(program, rule)
+        if ir.Wild() not in rule.args
+        if not any(isinstance(column.type, ir.Lattice) for column in table.columns)
+    ]
+
+
+def tapped(program: ir.Program, taps: Sequence[Tap]) -> ir.Program:
+    """Return a program with its taps."""
+    views = (
+        ir.Collection(name, "scratch", tuple(replace(one, key=False) for one in table.columns))
+        for name, _, table in taps
+    )
+    rules = (replace(rule, name=name, head=name, op="<=") for name, rule, _ in taps)
+    return replace(
+        program, collections=(*program.collections, *views), rules=(*program.rules, *rules)
+    )
+
+
+def writes_in(evaluator: Evaluator, taps: Sequence[Tap]) -> Iterator[Write]:
+    """Yield the writes of the last tick."""
+    for tap in (tap for tap in taps if evaluator.count(tap.name)):
+        held = set(evaluator.contents(tap.table.name))
+        for row in evaluator.contents(tap.name):
+            yield Write(tap, key_of(tap.table, row), (row in held) == (tap.rule.op == "<-"))
+
+
+def key_of(table: ir.Collection, row: Row) -> Row:
+    """Return the key of a row.  Without a declared key, that is the whole row."""
+    return row[: sum(column.key for column in table.columns) or None]
