@@ -20,6 +20,8 @@ from dataclasses import dataclass, replace
 
 from bloomish.analysis.checking import Checkable, deployed_of
 from bloomish.analysis.coordination.choose import FORCED
+from bloomish.analysis.coordination.guesses import broken, guesses, warnings
+from bloomish.analysis.coordination.kept import Kept
 from bloomish.analysis.coordination.log.order import with_unproved_tables
 from bloomish.analysis.coordination.plan import LogKind, Plan, Unproved
 from bloomish.analysis.coordination.search import (
@@ -28,6 +30,7 @@ from bloomish.analysis.coordination.search import (
     Request,
     analysed,
     best_attempt,
+    with_channel_guarantees,
 )
 from bloomish.analysis.coordination.streams import with_streams
 from bloomish.analysis.findings import PointKind
@@ -56,7 +59,13 @@ class Coordinated:
 
         It does if every verdict that is still flagged merely lacks a proof, and has no known race.
         """
-        return sum(v.word == FLAGGED for v in self.after.verdicts) == len(self.plan.not_proved)
+        flagged = sum(one.word == FLAGGED for one in self.after.verdicts)
+        return flagged == len(self.plan.not_proved) and all(r.point for r in self.plan.refusals)
+
+    @property
+    def status(self) -> int:
+        """The exit status of `coordinate`: 0 if all is proved and nothing is refused, else 1."""
+        return self.after.status or int(not self.runs)
 
     @property
     def not_proved(self) -> tuple[Unproved, ...]:
@@ -82,6 +91,7 @@ def coordinate(
     shards: int = 1,
     *,
     earlier_windows: bool = False,
+    kept: Kept | None = None,
 ) -> Coordinated:
     """Insert the coordination that the points of order of a target need.
 
@@ -90,6 +100,7 @@ def coordinate(
     - `nodes` is the number of nodes of a program that belongs to no cluster.
     - `shards` is the number of logs that share the work, if every rule keeps to one key.
     - `earlier_windows` gives a stream the windows and the order that release 0.7 gave it.
+    - `kept` is the coordination that a store already has.
 
     A service is compiled instead.  Raise BloomishError for an unknown mechanism or a .ded program.
     """
@@ -99,7 +110,8 @@ def coordinate(
         raise BloomishError(f"no mechanism is called {mechanism!r}; there are {known}")
     if any(is_source(role.program) for role in deployed.deployment.roles):
         return _compiled(deployed)
-    start, request = analysed(deployed), Request(FORCED.get(mechanism), log, shards)
+    start = analysed(deployed)
+    request = Request(FORCED.get(mechanism), log, shards, kept=kept or Kept())
     if start.report.status and not solver_version():
         raise BloomishError(
             f"{start.report.name}: coordination cannot be planned without the solver\n"
@@ -112,9 +124,11 @@ def coordinate(
     plan = Plan(
         start.report.name,
         tuple(best.insertions),
-        best.all_refusals(),
+        (*best.all_refusals(), *dict.fromkeys(broken(best.ladder, best.insertions, mechanism))),
         tuple(best.proposals),
         tuple(Unproved(one.collection, one.proof) for one in gaps),
+        guesses=() if mechanism else tuple(guesses(best.ladder, best.insertions)),
+        warnings=tuple(dict.fromkeys(warnings(best.ladder, best.insertions))),
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
     return Coordinated(plan, deployed, start.report, after)
@@ -127,7 +141,7 @@ def _best(start: Analysed, request: Request) -> Attempt:
         races = replace(start, report=start.report.races)
         second = best_attempt(races, replace(request, proved=False))
         best = best if second.unguarded else second
-    return best
+    return with_channel_guarantees(best)
 
 
 def _is_racy(report: Report) -> bool:

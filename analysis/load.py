@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -17,7 +18,8 @@ from bloomish.targets.spec import TargetSpec
 if TYPE_CHECKING:
     from bloomish.analysis.checking import Checkable
     from bloomish.analysis.coordinate import Coordinated
-    from bloomish.analysis.coordination.plan import LogKind, Plan
+    from bloomish.analysis.coordination.kept import Kept
+    from bloomish.analysis.coordination.plan import LogKind, Refusal
 
 
 class CannotBeCoordinated(BloomishError):
@@ -54,6 +56,19 @@ def with_earlier_windows(spec: TargetSpec) -> Target | None:
     return target_of(spec, found.deployed) if found.runs else None
 
 
+def with_kept(spec: TargetSpec, kept: Kept) -> Target | None:
+    """Load a target with the coordination that a store has.  Return None if no plan has it."""
+    plain = load(spec.text)
+    try:
+        cluster, _ = remembered(
+            file_for(plain, spec, "paxos", str(kept)),
+            lambda: planned(runnable(plain, spec, kept=kept), spec),
+        )
+    except CannotBeCoordinated:
+        return None
+    return target_of(spec, cluster)
+
+
 def load_coordinated(
     program: Checkable, spec: TargetSpec, log: LogKind = "paxos", nodes: int = 1
 ) -> Target:
@@ -67,16 +82,24 @@ def load_coordinated(
 
 
 def runnable(
-    program: Checkable, spec: TargetSpec, log: LogKind = "paxos", nodes: int = 1
+    program: Checkable,
+    spec: TargetSpec,
+    log: LogKind = "paxos",
+    nodes: int = 1,
+    kept: Kept | None = None,
 ) -> Coordinated:
     """Return a program with its coordination.  Raise CannotBeCoordinated if a race remains."""
     # The analysis takes half a second to import, and most processes of nodes do not need it.
     from bloomish.analysis.coordinate import coordinate
 
-    found = coordinate(program, spec.mechanism, log, nodes, spec.shards)
+    found = coordinate(program, spec.mechanism, log, nodes, spec.shards, kept=kept)
     if not found.runs:
-        raise CannotBeCoordinated(f"{spec.text} cannot be coordinated: {_reasons(found.plan)}")
+        raise refusal(spec, reasons(found.plan.refusals))
     return found
+
+
+def refusal(spec: TargetSpec, why: str) -> CannotBeCoordinated:
+    return CannotBeCoordinated(f"{spec.text} cannot be coordinated: {why}")
 
 
 def planned(found: Coordinated, spec: TargetSpec) -> tuple[CompiledCluster, tuple[str, ...]]:
@@ -87,6 +110,7 @@ def planned(found: Coordinated, spec: TargetSpec) -> tuple[CompiledCluster, tupl
         for one in plan.insertions
         if one.whole
     ]
+    warnings += (f"WARNING: {warning}" for warning in plan.warnings)
     if plan.not_proved:
         names = ", ".join(gap.collection for gap in found.not_proved)
         warnings.append(f"WARNING: even with `--coordinate`, these are not proved: {names}")
@@ -123,10 +147,7 @@ def _races(target: Target) -> list[str]:
     return judge_of(loaded(target)).races()
 
 
-def _reasons(plan: Plan) -> str:
-    if not plan.refusals:
-        return "see `bloomish coordinate --plan`"
-    return "; ".join(
-        f"{refusal.span.file}:{refusal.span.line}: {refusal.rule}: {refusal.why}"
-        for refusal in plan.refusals
-    )
+def reasons(refusals: Sequence[Refusal]) -> str:
+    """Return the refusals of a plan in one line."""
+    texts = (f"{one.span.file}:{one.span.line}: {one.rule}: {one.why}" for one in refusals)
+    return "; ".join(texts) or "see `bloomish coordinate --plan`"

@@ -47,10 +47,10 @@ _NO_SOURCE = ("__pycache__", "engine")
 """Folders without Python source."""
 
 
-def file_for(plain: Target, spec: TargetSpec, log: LogKind) -> Path:
-    """Return where the coordinated form of a program is remembered."""
+def file_for(plain: Target, spec: TargetSpec, log: LogKind, *more: str) -> Path:
+    """Return where the coordinated form of a program is remembered.  `more` has other options."""
     data = plain.cluster.deployment if plain.cluster is not None else plain.programs[0].program
-    return _file_named(spec.mechanism, str(spec.shards), log, to_json(data))
+    return _file_named(spec.mechanism, str(spec.shards), log, *more, to_json(data))
 
 
 def _file_named(*question: str, suffix: str = ".json") -> Path:

@@ -7,7 +7,7 @@ Source: Budhiraja, Marzullo, Schneider, Toueg, "The Primary-Backup Approach" (19
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, here, input, roster, table, variables,
+    Address, Cluster, Key, Program, _, assume, channel, here, input, roster, table, variables,
 )
 
 client, key, node, number, value = variables("client key node number value")
@@ -36,6 +36,7 @@ class Backup(Writes):
     """Keeps a copy of the primary's table."""
 
     store = table(key=Key(str), value=str, durable=True)
+    assume("copies", store)
 
     store(key, value) <+- Writes.copy(_, key, value)
 
@@ -51,5 +52,5 @@ class Client(Writes):
     done(number) <= Writes.written(_, number)
 
 
-# `--coordinate --with fifo` makes `copy` FIFO. Without `--with`, the backups get Multi-Paxos.
+# `--coordinate` gives the backups a log, which keeps the primary's order. `--with fifo` needs none.
 cluster = Cluster(primary=Primary, backup=Backup * 3, client=Client * 2)

@@ -13,8 +13,8 @@ why a balance that must not become negative needs coordination.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, const, here, input, invariant, output, scratch,
-    sum_, table, variables,
+    Address, Cluster, Key, Program, _, assume, channel, const, here, input, invariant, output,
+    scratch, sum_, table, variables,
 )
 
 account, amount, covers, number, source, source_bank, target, target_bank, teller = variables(
@@ -75,6 +75,7 @@ class Teller(Money):
     )
     short = table(number=int)
     arrived = table(number=int)
+    assume("together", Money.debit, Money.credit)
     sent = output(number=int)
     uncovered = output(number=int)
     received = output(number=int)

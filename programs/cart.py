@@ -20,8 +20,8 @@ Distributed Programming" (SoCC 2012), section 5, for the third.
 from itertools import product
 
 from bloomish import (
-    Address, Any, Cluster, Key, MapUnion, Program, SetUnion, _, channel, each, function, input,
-    notin, output, roster, scratch, sum_, table, variables,
+    Address, Any, Cluster, Key, MapUnion, Program, SetUnion, _, assume, channel, each, function,
+    input, notin, output, roster, scratch, sum_, table, variables,
 )
 
 asked, change, item, lists, quantities, quantity = variables(
@@ -60,6 +60,7 @@ class DestructiveCart(Shop):
     """Overwrites the quantity of an item with every change."""
 
     cart = table(session=Key(str), item=Key(str), quantity=int)
+    assume("copies", cart)
     batch = scratch(session=Key(str), item=Key(str), change=int)
     receipt = output(session=str, item=str, quantity=int)
 

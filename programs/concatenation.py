@@ -9,8 +9,8 @@ concatenate strings need the same order everywhere.
 """
 
 from bloomish import (
-    Address, Any, Cluster, Key, Program, _, channel, collect, function, here, input, output, roster,
-    scratch, table, variables,
+    Address, Any, Cluster, Key, Program, _, assume, channel, collect, function, here, input, output,
+    roster, scratch, table, variables,
 )
 
 before, heard, line, number, room, speaker, text = variables(
@@ -34,6 +34,7 @@ class Room(Talk):
     """Appends every message to the text on the wall."""
 
     wall = table(line=Key(int), text=str, durable=True)
+    assume("copies", wall)
     batch = scratch(line=Key(int), heard=Any)
     reads = output(text=str)
 

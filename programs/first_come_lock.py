@@ -11,8 +11,8 @@ that tell successive holders apart.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, here, input, invariant, min_, notin, output, roster,
-    scratch, table, variables,
+    Address, Cluster, Key, Program, _, assume, channel, here, input, invariant, min_, notin, output,
+    roster, scratch, table, variables,
 )
 
 client, held, holder, name, one, other, replica, storage, turn = variables(
@@ -34,6 +34,7 @@ class Replica(Lock):
     """Gives a free lock to the first who asks. Within one tick, the smallest address wins."""
 
     lock = table(name=Key(str), client=Address, turn=int, held=bool, durable=True)
+    assume("copies", lock)
     grant = scratch(name=Key(str), client=Address, turn=int)
 
     grant(name, min_(client), 1) <= Lock.acquire(_, client, name) & notin(lock(name, _, _, _))

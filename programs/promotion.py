@@ -13,8 +13,8 @@ one primary at any time, which no timeout can guarantee.
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, here, input, invariant, min_, output, roster, table,
-    use, variables,
+    Address, Cluster, Key, Program, _, assume, channel, here, input, invariant, min_, output,
+    roster, table, use, variables,
 )
 from bloomish.programs.failure_detector import FailureDetector
 
@@ -37,6 +37,7 @@ class Replica(Group):
     replicas = roster("replica")
     detector = use(FailureDetector)
     primary = table(one=Key(int), node=Address, reign=int, durable=True)
+    assume("copies", primary)
     reigns = output(node=Address, reign=int)
 
     detector.told(peer) <= replicas(peer)

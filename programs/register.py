@@ -10,8 +10,8 @@ Herlihy, Wing, "Linearizability" (TOPLAS 1990), for what a client may expect of 
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, argmax, channel, here, input, invariant, output, roster,
-    table, variables,
+    Address, Cluster, Key, Program, _, argmax, assume, channel, here, input, invariant, output,
+    roster, table, variables,
 )
 
 client, name, number, one, other, replica, value = variables(
@@ -32,6 +32,7 @@ class Replica(Register):
     """Keeps the last value that arrived. Within one tick, the latest request wins."""
 
     register = table(name=Key(str), value=str, durable=True)
+    assume("copies", register)
 
     register(name, argmax(value, by=number)) <+- Register.write(_, _, number, name, value)
     Register.written(client, number) <~ Register.write(_, client, number, _, _)

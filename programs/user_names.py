@@ -9,8 +9,8 @@ Systems" (VLDB 2015), section 5: values that users choose cannot be unique witho
 """
 
 from bloomish import (
-    Address, Cluster, Key, Program, _, channel, here, input, invariant, min_, notin, output, roster,
-    scratch, table, variables,
+    Address, Cluster, Key, Program, _, assume, channel, here, input, invariant, min_, notin, output,
+    roster, scratch, table, variables,
 )
 
 client, name, one, other, owner, registry, user = variables(
@@ -29,6 +29,7 @@ class Registry(Names):
     """Knows the owner of each name. Of several claims in one tick, the smallest user wins."""
 
     owners = table(name=Key(str), owner=str, durable=True)
+    assume("copies", owners)
     first = scratch(name=Key(str), owner=str)
 
     first(name, min_(user)) <= Names.claim(_, _, name, user) & notin(owners(name, _))

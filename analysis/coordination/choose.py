@@ -21,6 +21,7 @@ from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field
 
 from bloomish.analysis.coordination.commit.claims import Transactions
+from bloomish.analysis.coordination.ladder import Ladder
 from bloomish.analysis.coordination.meeting import kept_apart, only_by_chance
 from bloomish.analysis.coordination.plan import Mechanism, Proposal, Refusal
 from bloomish.analysis.coordination.seal.reads import would_wait_for_ever
@@ -58,13 +59,13 @@ def choose(
     points: Sequence[Point],
     forced: Mechanism | None,
     unsealed: Set[str],
+    transactions: Transactions,
 ) -> Choice:
     """Return the mechanism for each point: `forced`, or else the cheapest that works.
 
     Roles in `unsealed` get no seals.
     """
     choice = Choice()
-    transactions = Transactions(inference.system)
     chosen = {
         point.id: _mechanism(
             inference, report, point, forced, point.role not in unsealed, transactions
@@ -127,9 +128,9 @@ def _mechanism(
     return "consensus"
 
 
-def logs_would_do(inference: Inference, points: Sequence[Point]) -> bool:
+def logs_would_do(inference: Inference, points: Sequence[Point], ladder: Ladder) -> bool:
     """Return whether logs alone are enough: no point is a final view or needs a transaction."""
-    transactions = Transactions(inference.system)
+    transactions = Transactions(ladder)
     return not any(_is_final_view(inference, p) or transactions.needed_by(p) for p in points)
 
 

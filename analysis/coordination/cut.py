@@ -15,7 +15,7 @@ rows arrive in any order.  Its sinks are the flagged rules.  A minimum cut (Ford
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 
 import networkx as nx
@@ -75,11 +75,34 @@ def still_open(
         rules = dict.fromkeys(point.rule for point in unguarded if point.role == role)
         goals = [unit for rule in rules for unit in inference.system.stated(role, rule)]
         goals = [unit for unit in goals if not kept_apart(inference, unit)]
-        if goals:
-            goals = _with_rivals(inference.system, goals)
-            for node in placement(inference, role, goals).entries:
-                more[role, node] = _mixed(inference, nearest(inference.system, node, goals))
+        for kinds in ((), ("output",)) if goals else ():
+            rivals = _with_rivals(inference.system, goals, kinds)
+            if entries := placement(inference, role, rivals).entries:
+                for node in entries:
+                    more[role, node] = _mixed(inference, nearest(inference.system, node, rivals))
+                break
     return more
+
+
+def sharing_an_order(system: System, role: str, entries: Collection[str]) -> dict[str, str]:
+    """Return the other FIFO channels that could overtake `entries`, each with the reason.
+
+    All FIFO channels between two nodes share one order.  So if one of them passes through a log or
+    a queue, all must.
+    """
+    senders = {
+        id: {unit.role for unit in system.producers[id]}
+        for id, node in system.nodes.items()
+        if node.collection.fifo and any(unit.role == role for unit in system.readers[id])
+    }
+    found = [entry for entry in entries if entry in senders]
+    reasons = {}
+    for entry in found:  # the list grows while it is read
+        for other in senders:
+            if other not in found and senders[other] & senders[entry]:
+                found.append(other)
+                reasons[other] = f"it is a FIFO channel, and shares one order with {entry}"
+    return reasons
 
 
 def nearest(system: System, entry: str, goals: Sequence[Unit]) -> Unit:
@@ -102,15 +125,15 @@ def _mixed(inference: Inference, unit: Unit) -> str:
     return f"{unit.rule.name} derives {name} from it, and {name} also depends on the log"
 
 
-def _with_rivals(system: System, goals: Iterable[Unit]) -> list[Unit]:
-    """Return the rules `goals`, and all other rules that change the same tables.
+def _with_rivals(system: System, goals: Iterable[Unit], kinds: Collection[str]) -> list[Unit]:
+    """Return the rules `goals`, and all other rules for their tables, or heads of these `kinds`.
 
     A table depends on the log alone only if every rule that changes it does.
     """
     rules: dict[int, Unit] = {}
     for goal in goals:
         rules[goal.id] = goal
-        if system.nodes[goal.head].persisted:
+        if system.nodes[goal.head].persisted or system.nodes[goal.head].kind in kinds:
             rules |= {unit.id: unit for unit in system.producers[goal.head]}
     return list(rules.values())
 

@@ -18,6 +18,7 @@ Mechanism = OneOf[
     "seal",
     "local order",
     "consensus",
+    "one voice",
     "atomic commit",
 ]
 LogKind = OneOf["paxos", "sequencer", "contract"]
@@ -79,8 +80,7 @@ class Insertion:
     waits: bool = False
     """Whether a log delivers a command only after a tick in which nothing changed."""
     layout: str = ""
-    """For a log or a queue, what the role's nodes are: "one node", "shards", "replicas" or
-    "replicas and shards"."""
+    """For a log or a queue, what the role's nodes are: see `copies.Layout`."""
     why_layout: str = ""
     only_sender: str = ""
     """If FIFO channels could replace this log: the single-node role that sends all writes."""
@@ -93,11 +93,41 @@ class Insertion:
     warning: str = ""
     windows: tuple[str, ...] = ()
     """Each rule that waits for a watermark, with the value that is its window."""
+    has_log: bool = False
+    """Whether senders submit the rows of `entries` to a log.  A queue is no log."""
+    unordered: tuple[str, ...] = ()
+    """The entries of a log on which a later row of one sender may overtake an earlier one."""
+    bundled: tuple[str, ...] = ()
+    """The FIFO channels whose rows of one tick pass a log or a queue as one command."""
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """A line that the author can write, and what the plan then does."""
+
+    line: str
+    price: str
+
+
+@dataclass(frozen=True, slots=True)
+class Guess:
+    """A question that the rules leave open.  The plan is that of the answer `taken`."""
+
+    role: str
+    program: str
+    """The class into which the line belongs."""
+    question: str
+    why: str
+    taken: Answer
+    other: Answer
 
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """A point of order for which nothing is inserted, and the reason."""
+    """A point of order for which nothing is inserted, and the reason.
+
+    `point` is "" if no rule is flagged, but the plan would break a guarantee.
+    """
 
     point: str
     rule: str
@@ -134,7 +164,10 @@ class Plan:
     """The collections that `check` still flags after the insertions, only because a proof is
     missing."""
     needless: bool = False
-    """Always False: nothing is inserted into a target that `check` proves."""
+    """Always False: no order is inserted into a target that `check` proves."""
+    guesses: tuple[Guess, ...] = ()
+    warnings: tuple[str, ...] = ()
+    """The guarantees that the plan cannot give."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,9 +21,13 @@ from operator import attrgetter
 
 from bloomish import ir
 from bloomish.analysis.coordination.choose import choose, logs_would_do
+from bloomish.analysis.coordination.commit.claims import Transactions
 from bloomish.analysis.coordination.commit.commit import insert_transactions
-from bloomish.analysis.coordination.delivery import insert_deliveries
-from bloomish.analysis.coordination.log.order import LogOptions, insert_logs
+from bloomish.analysis.coordination.delivery import insert_deliveries, with_guarantees
+from bloomish.analysis.coordination.kept import Kept
+from bloomish.analysis.coordination.ladder import Ladder, logs_of
+from bloomish.analysis.coordination.log.order import LogOptions
+from bloomish.analysis.coordination.log.turn import insert_orders
 from bloomish.analysis.coordination.plan import (
     Inserted,
     Insertion,
@@ -34,7 +38,7 @@ from bloomish.analysis.coordination.plan import (
 )
 from bloomish.analysis.coordination.rewrite import rewritten
 from bloomish.analysis.coordination.seal.seal import insert_seals
-from bloomish.analysis.coordination.splice import label_of, without_unused_channels
+from bloomish.analysis.coordination.splice import without_unused_channels
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
@@ -65,6 +69,7 @@ class Request:
     refused: Mapping[tuple[str, str], str] = field(default_factory=dict)
     """Maps `(role, rule)` to the reason why nothing may be inserted for that rule.  The reason is
     "" if the rule feeds a rule that waits for a window or a round."""
+    kept: Kept = field(default_factory=Kept)
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +116,7 @@ class Attempt:
     """The insertions that one strategy has made so far, and the resulting deployment."""
 
     result: Analysed
+    ladder: Ladder
     insertions: list[Insertion] = field(default_factory=list)
     proposals: list[Proposal] = field(default_factory=list)
     refusals: dict[tuple[str, str], Refusal] = field(default_factory=dict)
@@ -179,7 +185,11 @@ def best_attempt(start: Analysed, request: Request) -> Attempt:
 def _with_logs_at_last(start: Analysed, request: Request) -> Attempt:
     best = _best_of_all(start, request)
     points = start.report.unguarded
-    if request.mechanism is None and best.unguarded and logs_would_do(start.inference, points):
+    if (
+        request.mechanism is None
+        and best.unguarded
+        and logs_would_do(start.inference, points, best.ladder)
+    ):
         logs = attempt(start, request, Strategy(only_logs=True))
         best = best if logs.unguarded else logs
     return best
@@ -218,8 +228,8 @@ def _with_coarser_seals(start: Analysed, request: Request, last: Attempt) -> Ite
 
 def attempt(start: Analysed, request: Request, strategy: Strategy) -> Attempt:
     """Insert one mechanism after the other until nothing is flagged or nothing helps."""
-    state = Attempt(start)
-    passes = _passes(start, request, strategy)
+    state = Attempt(start, Ladder(start.inference.system, request.kept))
+    transactions = Transactions(state.ladder)
     given_up = set(request.refused)
     for point in (one for one in state.unguarded if (one.role, one.rule) in given_up):
         why = request.refused[point.role, point.rule] or f"{IN_A_STREAM}: {point.why}"
@@ -229,7 +239,9 @@ def attempt(start: Analysed, request: Request, strategy: Strategy) -> Attempt:
     while points := [p for p in state.unguarded if (p.role, p.rule) not in given_up]:
         now = state.result
         forced = "consensus" if strategy.only_logs else request.mechanism
-        choice = choose(now.inference, now.report, points, forced, strategy.never_seal_at)
+        unsealed = strategy.never_seal_at
+        choice = choose(now.inference, now.report, points, forced, unsealed, transactions)
+        passes = _passes(state, request, strategy, transactions)
         state.too_fine |= choice.too_fine
         if not state.insertions and not state.refusals:
             state.proposals += choice.proposals
@@ -298,29 +310,62 @@ def _flagged(report: Report) -> set[tuple[str, str]]:
 
 
 def _affected(report: Report) -> int:
-    """Count the collections that need coordination."""
-    return sum(verdict.word == "needs coordination" for verdict in report.verdicts)
+    """Count the user's collections that need coordination.
+
+    The tables of a protocol are flagged for as long as any rule that feeds the protocol is.
+    """
+    flagged = (one for one in report.verdicts if one.word == "needs coordination")
+    return sum(not one.protocol for one in flagged)
 
 
-def _passes(start: Analysed, request: Request, strategy: Strategy) -> dict[Mechanism, Pass]:
+def _passes(
+    state: Attempt, request: Request, strategy: Strategy, transactions: Transactions
+) -> dict[Mechanism, Pass]:
     """Return the pass that inserts each mechanism, from the cheapest to the dearest.
 
-    One pass inserts both shared logs and local orders.  It gives a local order to shards, and to a
-    role with a single node.
+    One pass inserts both logs and queues, because the ladder decides which of them a role gets.
     """
-    plain = frozenset(
-        label_of(one)
-        for role in start.deployed.deployment.roles
-        for one in role.program.collections
-        if one.kind == "channel" and not one.durable
+    options = LogOptions(
+        state.ladder,
+        logs_of(state.insertions),
+        request.log,
+        request.shards,
+        request.proved,
+        request.agreed,
+        request.mechanism,
     )
-    logs = LogOptions(
-        request.log, request.shards, request.proved, request.agreed, request.mechanism, plain
-    )
+    parts = transactions.claim.channels
+    orders = partial(insert_orders, options=options, parts=parts)
     return {
         "delivery": insert_deliveries,
         "seal": partial(insert_seals, coarse=strategy.never_seal_by),
-        "local order": partial(insert_logs, options=logs),
-        "consensus": partial(insert_logs, options=logs),
-        "atomic commit": partial(insert_transactions, log=request.log, proved=request.proved),
+        "local order": orders,
+        "consensus": orders,
+        "atomic commit": partial(
+            insert_transactions, transactions=transactions, log=request.log, proved=request.proved
+        ),
     }
+
+
+def with_channel_guarantees(best: Attempt) -> Attempt:
+    """Make channels durable or FIFO, as the inserted orders and the durable tables need them."""
+    system = best.result.inference.system
+    needs = [
+        need
+        for need in best.ladder.needs(best.insertions, best.result.whole.notes)
+        if need.channel in system.nodes and system.producers[need.channel]
+        for declared in (system.nodes[need.channel].collection,)
+        if not (declared.fifo if need.rung == "fifo" else declared.durable)
+    ]
+    if not needs:
+        return best
+    step = with_guarantees(best.result.deployed, best.ladder.system, needs)
+    raised = {need.channel for need in needs}
+    earlier = {one.entries[0]: one for one in best.insertions if one.mechanism == "delivery"}
+    rest = (i for i in best.insertions if i.mechanism != "delivery" or i.entries[0] not in raised)
+    added = (
+        replace(one, points=old.points, rules=old.rules)
+        for one in step.insertions
+        for old in (earlier.get(one.entries[0], one),)
+    )
+    return replace(best, result=analysed(step.deployed), insertions=[*rest, *added])

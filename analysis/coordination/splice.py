@@ -208,9 +208,9 @@ def _named(program: ir.Program) -> set[str]:
     return named
 
 
-def free_path(deployed: CompiledCluster, wanted: str) -> str:
-    """Return a path that no role uses yet: `wanted`, or `wanted` and a number."""
-    taken = {
+def free_path(deployed: CompiledCluster, wanted: str, reserved: Set[str] = frozenset()) -> str:
+    """Return a path that is neither used nor reserved: `wanted`, or `wanted` and a number."""
+    taken = reserved | {
         collection.name.split(".")[0]
         for role in deployed.deployment.roles
         for collection in role.program.collections

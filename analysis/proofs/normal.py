@@ -476,6 +476,10 @@ def interference(promised: Place, entry: str = "") -> str:
         # Only a shipped protocol can declare the collection of a shipped protocol extensible.
         if any(is_shipped(one) or not shipped for one in declaring):
             return False
+        # The sender of one voice promises nothing, so its tables are judged like the user's.
+        is_promised = any(is_within(place.name, one) for one in place.role.written.guards)
+        if place.table and not is_promised:
+            return False
         return not shipped or (is_its_own and place.name != under(guard, entry))
 
     @cache

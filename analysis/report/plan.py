@@ -9,7 +9,7 @@ from typing import Any
 from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordination.log.senders import FOR_SOME
-from bloomish.analysis.coordination.plan import Insertion
+from bloomish.analysis.coordination.plan import Guess, Insertion
 from bloomish.analysis.graph import System
 from bloomish.analysis.proofs.replicas import SKIPPED
 from bloomish.analysis.report.json import as_json
@@ -22,6 +22,10 @@ ONLY_UNPROVED = (
     "have a cheaper fix"
 )
 WAITS_TOO = ": the result is final only when all its rows have come"
+UNORDERED = (
+    "a sender's later row may overtake its earlier one. To keep their order, declare these "
+    "channels with `fifo=True`"
+)
 UNEQUAL = "replicas with equal logs are not proved to be equal in these"
 
 
@@ -40,18 +44,20 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
         ],
         "before": {v.collection: v.word for v in coordinated.before.verdicts},
         "after": {v.collection: v.word for v in coordinated.after.verdicts},
-        "status": coordinated.after.status,
+        "status": coordinated.status,
         "warnings": _warnings(coordinated),
     }
 
 
 def _warnings(coordinated: Coordinated) -> list[str]:
     system = System(coordinated.deployed.deployment)
-    return list(local_inputs(system, system.sizes))
+    return [*local_inputs(system, system.sizes), *coordinated.plan.warnings]
 
 
 def _lines(coordinated: Coordinated) -> Iterator[str]:
     plan = coordinated.plan
+    for guess in plan.guesses:
+        yield from (*_guess(guess), "")
     yield from (f"warning: {warning}" for warning in _warnings(coordinated))
     gaps = {gap.collection for gap in plan.not_proved}
     free = [
@@ -75,7 +81,7 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
         yield f"refused  {where(refusal.span) or refusal.rule}: {refusal.rule}"
         yield from _field("why", refusal.why)
         yield ""
-    if plan.refusals:
+    if any(refusal.point for refusal in plan.refusals):
         yield "If the program settles this itself, as a protocol does, say so: `protocol(by=...)`."
         yield ""
     for gap in coordinated.not_proved:
@@ -92,6 +98,14 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
             yield from _field("-", f"{', '.join(rules)}: {text}", 1)
         yield ""
     yield _summary(coordinated)
+
+
+def _guess(guess: Guess) -> Iterator[str]:
+    yield from _wrapped(f"guess: {guess.question} Write one line into class {guess.program}.", "  ")
+    for name, answer in (("taken", guess.taken), ("or", guess.other)):
+        yield f"   {name:<8} {answer.line}"
+        yield from _field("", answer.price)
+    yield from _field("because", guess.why)
 
 
 def _per_node(coordinated: Coordinated) -> Iterator[str]:
@@ -115,7 +129,7 @@ def _is_only_unproved(insertion: Insertion, before: Report) -> bool:
         if any(point.rule in insertion.rules for point in verdict.points)
     ]
     has_race = any(verdict.counterexample for verdict in affected or before.verdicts)
-    return before.searched is not None and not has_race
+    return bool(insertion.rules) and before.searched is not None and not has_race
 
 
 def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
@@ -135,6 +149,12 @@ def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
     yield from _field("channels", ", ".join(insertion.entries)) if insertion.entries else ()
     for entry, reason in zip(insertion.entries, insertion.reasons, strict=False):
         yield from _field("because", f"{entry}: {reason}")
+    if insertion.bundled:
+        names = ", ".join(insertion.bundled)
+        yield from _field("whole", f"{names}: the rows of one message take effect in one tick")
+    if insertion.unordered:
+        names = ", ".join(insertion.unordered)
+        yield from _field("order", f"{names}: {UNORDERED}")
     if insertion.gate:
         shards = f", in {insertion.shards} shards" if insertion.shards > 1 else ""
         yield from _field("scope", f"per ({', '.join(insertion.gate)}){shards}")
@@ -194,4 +214,8 @@ def _summary(coordinated: Coordinated) -> str:
     unproved = len(coordinated.not_proved)
     after -= len(coordinated.plan.not_proved) - unproved
     gaps = f" ({unproved} not proved)" if unproved else ""
+    if coordinated.plan.warnings:
+        gaps += f", but with {counted(len(coordinated.plan.warnings), 'warning')}"
+    if not (after or coordinated.runs):
+        return f"{coordinated.plan.name}: {needed}, and the plan is refused"
     return f"{coordinated.plan.name}: {needed}, {after or 'none'} now{gaps}"

@@ -22,6 +22,7 @@ from bloomish.analysis.proofs.words import Judgement
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Word
 from bloomish.analysis.verdicts.evidence import FLAGGED, Evidence
+from bloomish.programs.log.interface import LOCAL_ORDER
 
 
 def declaring(inference: Inference, unit: Unit) -> list[ir.Guard]:
@@ -56,6 +57,13 @@ class Protocols:
         """The collections that are `Nondet` only because a protocol feeds them, and that have no
         point of order of their own."""
         self.sources = frozenset(doubtful | self._following(racing))
+        self._queued = {
+            id
+            for id, units in self.system.readers.items()
+            if self.system.nodes[id].kind == "channel" and units and self.system.producers[id]
+            if all(LOCAL_ORDER in guards(inference, unit) for unit in units)
+        }
+        """The channels that lead only into queues.  Sending on one is like submitting to a log."""
         self._fed = self.system.downstream(self.promises)
         self._cuts: dict[frozenset[str], Evidence] = {}
 
@@ -124,7 +132,7 @@ class Protocols:
         nodes, producers = self.system.nodes, self.system.producers
         logs = {log for log in self.inference.known.lineage.logs if nodes[log].role}
         behind = self.system.upstream([id], lambda one: one not in logs)
-        inner = {*sources, *self.promises, *(self.heirs - {id})}
+        inner = {*sources, *self.promises, *((self.heirs | self._queued) - {id})}
         units = (u for one in behind if one in inner and one not in logs for u in producers[one])
         read = (use.node for unit in units for use in unit.uses)
         feeding = (one for one in read if one not in inner and producers[one])

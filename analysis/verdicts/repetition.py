@@ -51,7 +51,7 @@ class Repetition:
         """Return whether a rule derives its rows again and again, until there is an answer."""
         return all(
             use.node in lasting or self._only_prompts(use) for use in unit.positives
-        ) and not self._stops_by_itself(unit)
+        ) and not self.stops_by_itself(unit)
 
     def _only_prompts(self, use: Use) -> bool:
         """Return whether an atom reads a timer without its number, so the rule fires repeatedly."""
@@ -59,7 +59,7 @@ class Repetition:
             isinstance(argument, ir.Wild) for argument in use.atom.args
         )
 
-    def _stops_by_itself(self, unit: Unit) -> bool:
+    def stops_by_itself(self, unit: Unit) -> bool:
         """Return whether a rule ends as soon as it has sent, without waiting for any answer.
 
         An example is `task(to, t) <~ tasks(t) & workers(to) &

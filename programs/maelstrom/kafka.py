@@ -12,8 +12,8 @@ Challenge 5 of the Gossip Glomers, https://fly.io/dist-sys/5a/. Source: Kreps, N
 """
 
 from bloomish import (
-    Address, Any, Cluster, Key, MapUnion, Max, Min, Program, SetUnion, _, channel, each, here,
-    index, input, output, roster, scratch, table, variables,
+    Address, Any, Cluster, Key, MapUnion, Max, Min, Program, SetUnion, _, assume, channel, each,
+    here, index, input, output, roster, scratch, table, variables,
 )
 
 client, first, key, keys, message, msg_id, node, offset, offsets, rank = variables(
@@ -37,6 +37,7 @@ class Kafka(Program):
     append = channel(to=Address, node=Address, client=str, msg_id=int, key=str, msg=Any)
     log = table(key=Key(str), offset=Key(int), msg=Any)
     free = table(key=Key(str), offset=Max(int))
+    assume("copies", log, free)
     arrived = scratch(rank=int, node=Address, client=str, msg_id=int, key=str, msg=Any)
     placed = scratch(node=Address, client=str, msg_id=int, key=str, offset=int, msg=Any)
 

@@ -10,8 +10,8 @@ Services Using the State Machine Approach" (Computing Surveys 1990).
 """
 
 from bloomish import (
-    Address, Any, Cluster, Key, Program, _, channel, here, input, notin, output, roster, table,
-    variables,
+    Address, Any, Cluster, Key, Program, _, assume, channel, here, input, notin, output, roster,
+    table, variables,
 )
 
 client, key, msg_id, new, node, old, value = variables("client key msg_id new node old value")
@@ -31,6 +31,7 @@ class KeyValue(Program):
     put = channel(to=Address, node=Address, client=str, msg_id=int, key=Any, value=Any)
     swap = channel(to=Address, node=Address, client=str, msg_id=int, key=Any, old=Any, new=Any)
     store = table(key=Key(Any), value=Any)
+    assume("copies", store)
 
     get(node, here, client, msg_id, key) <~ read(client, msg_id, key) & nodes(node)
     put(node, here, client, msg_id, key, value) <~ write(client, msg_id, key, value) & nodes(node)

@@ -12,7 +12,8 @@ Source: Shapiro et al., "A comprehensive study of Convergent and Commutative Rep
 """
 
 from bloomish import (
-    Address, Cluster, Program, _, channel, input, output, roster, scratch, sum_, table, variables,
+    Address, Cluster, Program, _, assume, channel, input, output, roster, scratch, sum_, table,
+    variables,
 )
 
 client, delta, msg_id, node, value = variables("client delta msg_id node value")
@@ -27,6 +28,7 @@ class Counter(Program):
 
     tell = channel(to=Address, client=str, msg_id=int, delta=int, durable=True)
     changes = table(client=str, msg_id=int, delta=int)
+    assume("varies", changes)
     total = scratch(value=int)
 
     changes <= [("", 0, 0)]         # without any row, there would be no sum

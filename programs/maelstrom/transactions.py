@@ -10,8 +10,8 @@ Challenge 6 of the Gossip Glomers, https://fly.io/dist-sys/6a/, asks for less. S
 """
 
 from bloomish import (
-    Address, Any, Cluster, Key, Program, SetUnion, _, channel, collect, each, field, function,
-    here, input, output, roster, scratch, table, variables,
+    Address, Any, Cluster, Key, Program, SetUnion, _, assume, channel, collect, each, field,
+    function, here, input, output, roster, scratch, table, variables,
 )
 
 client, contents, effect, key, msg_id, node, steps, value = variables(
@@ -50,6 +50,7 @@ class Transactions(Program):
 
     execute = channel(to=Address, node=Address, client=str, msg_id=int, txn=Any)
     store = table(key=Key(Any), value=Any)
+    assume("copies", store)
     used = scratch(client=str, msg_id=int, key=Any, value=Any)
     read = scratch(client=str, msg_id=int, contents=Any)
     effects = scratch(node=Address, client=str, msg_id=int, effect=Any)

@@ -1,36 +1,32 @@
 """Which messages of a deployment must take effect together.
 
 A transfer sends a debit to one node and a credit to another.  The bank may refuse the debit, and
-then the credit must not happen either.  So the two messages are a transaction.  Messages form one
-if
+then the credit must not happen either.  So the two messages are a transaction.  The author says so
+with `assume("together", ...)`.  Without a line, the guess is that messages form a transaction if
 
-- one trigger sends to several nodes (`fan_out.py`), and one of them may refuse its message
+- one row sends different parts to several nodes, and one of these may refuse its part
   (`effects.py`); or
-- the node that receives the trigger may refuse the trigger's local effect, but sends the messages
-  even then.
+- the node that receives the row may refuse its local effect, but sends the messages even then.
 
-Two cases are not transactions.  One is a broadcast to replicas that all run the same rules, because
-a log makes them agree.  The other is a node that sends only if it accepts the trigger.
+A reply is no part.  Neither is one row that goes to several copies, because a log makes them agree.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from functools import cached_property
+from itertools import combinations
 
 import networkx as nx
 
-from bloomish import ir
 from bloomish.analysis.coordination.commit.effects import Effects
-from bloomish.analysis.coordination.commit.fan_out import (
-    FanOut,
-    broadcasts,
-    fan_outs,
-    goes_to_several,
-    has_broadcast,
-)
+from bloomish.analysis.coordination.commit.fan_out import fan_outs, goes_to_several, has_broadcast
 from bloomish.analysis.coordination.cut import is_private
+from bloomish.analysis.coordination.ladder import Ladder
+from bloomish.analysis.coordination.splice import label_of
+from bloomish.analysis.coordination.ways.terms import SEVERAL, exclude
+from bloomish.analysis.coordination.ways.visits import Visit
 from bloomish.analysis.graph import System
 from bloomish.analysis.result import Point
 
@@ -48,53 +44,166 @@ class Claim:
     """The triggers that also have an effect at the node that receives them."""
 
 
-class Transactions:
-    """The messages of one analysed deployment that must take effect together."""
+@dataclass(frozen=True, slots=True)
+class Group:
+    """The messages that one row causes at the node of `cause`, and that may be a transaction."""
 
-    def __init__(self, system: System) -> None:
-        self.system = system
+    cause: Visit
+    parts: tuple[Visit, ...]
+    at_home: bool
+    """Whether the row's effect on that node is a part, too."""
+    is_transaction: bool
+    guessed: str = ""
+    """Why the answer is what it is, if the author has not given one."""
+
+    @property
+    def collections(self) -> list[str]:
+        """The collections that a line about this group names."""
+        own = [self.cause.arrival] if self.at_home else []
+        return [*dict.fromkeys((*own, *(part.arrival for part in self.parts)))]
+
+
+class Transactions:
+    """The messages of a deployment that must take effect together."""
+
+    def __init__(self, ladder: Ladder) -> None:
+        self.ladder, self.system = ladder, ladder.system
+
+    @cached_property
+    def groups(self) -> list[Group]:
+        """All groups of messages for which the question arises."""
+        found: list[Group] = []
+        for cause in self.ladder.ways.visits if self.system.closed else ():
+            sent = [v for v in cause.effects if not is_private(self.system, v.role, v.arrival)]
+            for table in dict.fromkeys(visit.table for visit in sent):
+                found += self._groups(cause, [visit for visit in sent if visit.table == table])
+        return found
 
     @cached_property
     def claim(self) -> Claim:
-        """Find all transactions."""
-        system = self.system
-        if not system.closed:
-            return Claim()
-        wires = {
-            node.collection.wire
-            for id, node in system.nodes.items()
-            if node.kind == "channel"
-            and not any(is_private(system, name, id) for name in system.roles)
-        }
-        to_all = {
-            (receiver, system.id(name, message.rule.head))
-            for name, role in system.roles.items()
-            for fan_out in fan_outs(name, role.program, wires)
-            for one in fan_out.messages
-            for receiver, message in broadcasts(
-                role.program, replace(fan_out, messages=(one,))
-            ).items()
-            if receiver in system.roles and system.roles[receiver].size > 1
-        }
-        channels: set[str] = set()
-        roles: set[str] = set()
-        home: set[Place] = set()
-        for name, role in system.roles.items():
-            for fan_out in fan_outs(name, role.program, wires):
-                sent = {system.id(name, message.rule.head) for message in fan_out.messages}
-                receivers = {unit.role for channel in sent for unit in system.readers[channel]}
-                several = goes_to_several(role.program, fan_out) or self._to_roles(name, fan_out)
-                refused = several and any(self._may_refuse(r, sent) for r in receivers)
-                at_home = _has_effect_at_home(role.program, fan_out)
-                at_home = at_home and sent <= self._changing(receivers)
-                at_home = at_home and (name, system.id(name, fan_out.trigger)) not in to_all
-                if refused or at_home:
-                    channels |= sent
-                    roles |= receivers
-                if at_home:
-                    roles.add(name)
-                    home.add((name, system.id(name, fan_out.trigger)))
-        return Claim(frozenset(channels), frozenset(roles), frozenset(home))
+        """All transactions."""
+        groups = [group for group in self.groups if group.is_transaction]
+        parts = [part for group in groups for part in group.parts]
+        kept, nodes = self.ladder.kept.parts, self.system.nodes
+        parts += (
+            visit
+            for visit in self.ladder.ways.visits
+            if visit.sender and label_of(nodes[visit.arrival].collection) in kept
+            if not any(group.at_home and group.cause is visit for group in groups)
+        )
+        home = frozenset((one.cause.role, one.cause.arrival) for one in groups if one.at_home)
+        roles = {part.role for part in parts} | {role for role, _ in home}
+        return Claim(frozenset(part.arrival for part in parts), frozenset(roles), home)
+
+    def _groups(self, cause: Visit, sent: Sequence[Visit]) -> Iterator[Group]:
+        """Yield the stated transactions among the messages of one row, and a guess for the rest."""
+        stated = self.ladder.stated
+        for line in stated.together:
+            parts = tuple(visit for visit in sent if visit.arrival in line)
+            at_home = cause.arrival in line and any(cause.writes()) and not self._is_part(cause)
+            if parts and (at_home or _reach_several(parts)):
+                yield Group(cause, parts, at_home, True)
+        named = {name for line in stated.together for name in line}
+        rest = [one for one in sent if one.arrival not in named and not one.is_reply]
+        if group := self._guess(cause, rest):
+            lines = (line for line in stated.apart if not line.isdisjoint(group.collections))
+            free = {name for line in lines for name in line}
+            rest = [one for one in rest if one.arrival not in free]
+            if group := self._guess(cause, rest) if free else group:
+                yield group
+
+    def _is_part(self, visit: Visit) -> bool:
+        """Return whether a row is itself one of several messages of a stated transaction."""
+        named = {name for line in self.ladder.stated.together for name in line}
+        siblings = (one for cause in visit.causes for one in cause.effects)
+        return _reach_several([one for one in siblings if one.arrival in named])
+
+    def _guess(self, cause: Visit, sent: Sequence[Visit]) -> Group | None:
+        """Return the guess for the messages of one row, or None if the question does not arise."""
+        refusing = [visit for visit in sent if self._may_refuse(visit)]
+        weighty = [one for one in sent if one in refusing or self._changes_state(one)]
+        if weighty and self._is_refused_at_home(cause, weighty):
+            why = f"{cause.role} may refuse {cause.arrival}, but sends {weighty[0].arrival} anyway"
+            return Group(cause, tuple(weighty), True, True, why)
+        # A row that a whole role only records, as an auditor does, asks for no transaction.
+        addressed = [one for one in sent if one in weighty or not one.is_for_all]
+        if refusing and self._are_parts(addressed):
+            why = f"one row reaches several nodes, and {refusing[0].role} may refuse its message"
+            if recorded := ", ".join({one.arrival: 0 for one in sent if one not in addressed}):
+                why += f". Leave {recorded} out of the line if refused rows must be recorded, too"
+            return Group(cause, tuple(sent), False, True, why)
+        if refusing and self._are_parts(sent):
+            return Group(cause, tuple(sent), False, False, "the other nodes only record the row")
+        if self._are_parts(weighty):
+            return Group(cause, tuple(sent), False, False, "no node can refuse its message")
+        return None
+
+    def _are_parts(self, visits: Sequence[Visit]) -> bool:
+        """Return whether one row has different effects at different nodes, unlike at copies."""
+        for visit in visits:
+            of_the_row = {one for term in visit.row[1:] for one in term.find(*SEVERAL)}
+            for several in visit.at.find("each", "some"):
+                is_listed = several.kind == "each" and several.has("column", "stored")
+                if is_listed or (several in of_the_row and several != visit.at):
+                    return True
+        return any(not self._are_copies(*pair) for pair in _apart(visits))
+
+    def _are_copies(self, first: Visit, second: Visit) -> bool:
+        if first.role != second.role:
+            return False
+        if first.is_for_all or second.is_for_all:
+            return True
+        is_same = (first.arrival, first.row[1:]) == (second.arrival, second.row[1:])
+        return is_same and any(self.ladder.ways.at_two_nodes(first, t) for t in first.writes())
+
+    def _effects(self, visit: Visit) -> tuple[Effects, str]:
+        """Return the effects of an arrival, with the name that its role has for it."""
+        program = self.system.program(visit.role)
+        names = (one.name for one in program.collections)
+        name = next(one for one in names if self.system.id(visit.role, one) == visit.arrival)
+        return Effects(program, frozenset({name})), name
+
+    def _may_refuse(self, visit: Visit) -> bool:
+        effects, name = self._effects(visit)
+        return any(effects.is_guarded(rule) for rule in effects.by_entry(name))
+
+    def _changes_state(self, visit: Visit) -> bool:
+        """Return whether a message changes state that other messages depend on."""
+        program, (_, name) = self.system.program(visit.role), self._effects(visit)
+        channels = (one.name for one in program.collections if one.kind == "channel")
+        effects = Effects(program, frozenset(channels))
+        rules = effects.by_entry(name)
+        return any(rule.op in ("<+-", "<-") or rule.head in effects.watched for rule in rules)
+
+    def _is_refused_at_home(self, cause: Visit, sent: Sequence[Visit]) -> bool:
+        """Return whether a node may refuse a row's local effect, but sends its messages anyway."""
+        if self.system.nodes[cause.arrival].kind == "periodic" or cause.at.kind == "every":
+            return False
+        effects, _ = self._effects(cause)
+        is_broadcast = any(one.at.kind == "every" for one in sent)
+        rules = (one.sender.rule for one in sent if one.sender)
+        is_checked = any(one.table for one in sent) or any(map(effects.is_guarded, rules))
+        if is_broadcast or is_checked:
+            return False
+        return self._may_refuse(cause) and all(map(self._changes_state, sent))
+
+    def why_not_together(self, system: System) -> str:
+        """Return why the rules of `system` cannot send a transaction in one piece, or ""."""
+        for group in (group for group in self.groups if group.is_transaction):
+            role, channels = group.cause.role, {part.arrival for part in group.parts}
+            wires = {self.system.nodes[id].collection.wire for id in channels}
+            names = {part.sender.rule.name for part in group.parts if part.sender}
+            triggers = {
+                one.trigger
+                for one in fan_outs(role, system.program(role), wires)
+                if any(message.rule.name in names for message in one.messages)
+            }
+            if len(triggers) > 1:
+                return (
+                    f"the parts of one transaction are sent from {' and '.join(sorted(triggers))}: "
+                    "let all these rules begin with the same collection"
+                )
+        return ""
 
     def needed_by(self, point: Point) -> bool:
         """Return whether a point of order lies in a transaction, or depends on one."""
@@ -116,25 +225,24 @@ class Transactions:
         units = self.system.stated(point.role, point.rule)
         return any(unit.head in self.claim.channels for unit in units)
 
-    def entries(self) -> set[Place]:
+    def entries(self, system: System) -> set[Place]:
         """Return the *entries*: the places at which the messages of transactions arrive."""
         claim = self.claim
         return {
             (unit.role, use.node)
             for channel in claim.channels
-            for unit in self.system.readers[channel]
+            for unit in system.readers.get(channel, ())
             for use in unit.positives
             if use.node == channel and unit.role in claim.roles
         } | claim.home
 
-    def at_home(self, entries: Collection[Place]) -> frozenset[Place]:
+    def at_home(self, system: System, entries: Collection[Place]) -> frozenset[Place]:
         """Return the entries whose rows become transactions at the node that they reach.
 
         These are the entries in `claim.home`, and the entries whose rows a node forwards without
         looking at its state.  The effect on the node and the messages that it sends are then one
         transaction.
         """
-        system = self.system
         wires = {
             system.nodes[node].collection.wire
             for _, node in entries
@@ -163,52 +271,15 @@ class Transactions:
                     home.add((fan_out.role, node))
         return self.claim.home | home
 
-    def _to_roles(self, name: str, fan_out: FanOut) -> bool:
-        """Return whether a trigger broadcasts to several roles.
 
-        A role counts only if it may refuse the message, or if the message changes its state.
-        """
-        roles = {
-            role
-            for role, message in broadcasts(self.system.program(name), fan_out).items()
-            for channel in (self.system.id(name, message.rule.head),)
-            if self._may_refuse(role, {channel}) or channel in self._changing([role])
-        }
-        return len(roles) > 1
-
-    def _changing(self, roles: Iterable[str]) -> set[str]:
-        """Return the channels whose messages change state that other messages depend on."""
-        channels: set[str] = set()
-        for role in roles:
-            program = self.system.program(role)
-            names = [c.name for c in program.collections if c.kind == "channel"]
-            effects = Effects(program, frozenset(names))
-            for name in names:
-                if any(
-                    rule.op in ("<+-", "<-") or rule.head in effects.watched
-                    for rule in effects.by_entry(name)
-                ):
-                    channels.add(self.system.id(role, name))
-        return channels
-
-    def _may_refuse(self, role: str, channels: set[str]) -> bool:
-        """Return whether a role may refuse a message on one of these channels."""
-        program = self.system.program(role)
-        names = [c.name for c in program.collections if self.system.id(role, c.name) in channels]
-        effects = Effects(program, frozenset(names))
-        return any(effects.is_guarded(rule) for name in names for rule in effects.by_entry(name))
+def _reach_several(visits: Sequence[Visit]) -> bool:
+    """Return whether one row may make some of these visits at different nodes."""
+    return any(visit.at.is_several for visit in visits) or any(_apart(visits))
 
 
-def _has_effect_at_home(program: ir.Program, fan_out: FanOut) -> bool:
-    """Return whether the trigger has a local effect that the receiving node may refuse.
-
-    The result is False if the messages depend on the same condition as the effect, because the node
-    then sends nothing when it refuses.
-    """
-    kinds = {c.name: c.kind for c in program.collections}
-    if kinds[fan_out.trigger] not in ("input", "channel"):
-        return False
-    effects = Effects(program, frozenset({fan_out.trigger}))
-    refused = any(effects.is_guarded(rule) for rule in effects.by_entry(fan_out.trigger))
-    checked = any(effects.is_guarded(message.rule) for message in fan_out.messages)
-    return refused and not checked and not has_broadcast(program, fan_out)
+def _apart(visits: Iterable[Visit]) -> Iterator[tuple[Visit, Visit]]:
+    """Yield the pairs of visits that one row may make at two nodes."""
+    for first, second in combinations(visits, 2):
+        is_elsewhere = (first.role, first.at) != (second.role, second.at)
+        if is_elsewhere and not exclude(first.tests, second.tests):
+            yield first, second

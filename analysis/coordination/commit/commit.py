@@ -23,7 +23,13 @@ import networkx as nx
 from bloomish import ir
 from bloomish.analysis.coordination.commit.claims import Place, Transactions
 from bloomish.analysis.coordination.commit.effects import Effects
-from bloomish.analysis.coordination.commit.fan_out import FanOut, Message, broadcasts, fan_outs
+from bloomish.analysis.coordination.commit.fan_out import (
+    FanOut,
+    Message,
+    broadcasts,
+    fan_outs,
+    with_one_trigger,
+)
 from bloomish.analysis.coordination.commit.obstacles import (
     loses_order,
     sends_from_old_rows,
@@ -66,6 +72,7 @@ def insert_transactions(
     inference: Inference,
     report: Report,
     points: Sequence[Point],
+    transactions: Transactions,
     log: LogKind = "paxos",
     proved: bool = True,
 ) -> Inserted:
@@ -74,9 +81,8 @@ def insert_transactions(
     If `log` is "contract", the result is explored state by state.  Then participants remember what
     was delivered, so that schedules with different decisions stay different states.
     """
-    system = inference.system
-    transactions = Transactions(system)
-    entries = transactions.entries()
+    system, original = inference.system, before
+    entries = transactions.entries(system)
     forced = [
         point
         for point in points
@@ -94,18 +100,22 @@ def insert_transactions(
         if uncut and system.nodes[uncut].kind == "periodic":
             why = by_a_timer(system.nodes[uncut].collection.name, "voted on")
         return _refused(before, points, why)
+    before = with_one_trigger(before, system, transactions.claim.channels)
+    system = system if before is original else System(before.deployment)
+    if why := transactions.why_not_together(system):
+        return _refused(original, points, why)
     while True:  # repeat until no rule reads both committed and uncommitted rows
-        home = transactions.at_home(entries)
+        home = transactions.at_home(system, entries)
         work = _Work(before, system, sorted(entries), home, log == "contract")
         if work.refused:
-            return _refused(before, points, work.refused)
+            return _refused(original, points, work.refused)
         if meddling := work.meddling - entries:
             entries |= meddling
             continue
         deployed = work.carry_out()
         for role in work.participants:
             if why := votes_on_its_own_effect(role_of(deployed, role).program, work.path):
-                return _refused(before, points, why)
+                return _refused(original, points, why)
         after = infer(System(deployed.deployment))
         left = judged(after) if proved else judged(after).races
         still = still_open(after, work.participants, left.unguarded)

@@ -10,12 +10,18 @@ A rule that sends to all nodes of a roster broadcasts, which counts as one messa
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from bloomish import ir
+from bloomish.analysis.coordination.meeting import sources
+from bloomish.analysis.coordination.splice import replace_rules
+from bloomish.analysis.coordination.template import unused_variables, with_value
+from bloomish.analysis.graph import System
+from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.checks.ephemeral import ephemeral_collections
 from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import variables_of, walk
+from bloomish.notation.cluster import CompiledCluster
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +55,46 @@ def fan_outs(role: str, program: ir.Program, wires: Collection[str]) -> Iterator
                 by_trigger.setdefault(trigger.collection, []).append(Message(rule, trigger))
     for name, messages in by_trigger.items():
         yield FanOut(role, name, tuple(messages), name in ephemeral)
+
+
+def with_one_trigger(
+    deployed: CompiledCluster, system: System, channels: Collection[str]
+) -> CompiledCluster:
+    """Write out the views between an arrival and the rules that send its parts on `channels`.
+
+    The debit may be sent from a view of the transfer, and the credit from the transfer itself.  Or
+    one rule may send both, from a view with two rows for each transfer.  Afterwards, the transfer
+    is the trigger of all parts.  A view that is the one trigger of several rules stays as it is.
+    """
+    wires = {system.nodes[id].collection.wire for id in channels if id in system.nodes}
+    unfolding = Unfolding(system)
+    for name, role in system.roles.items():
+        events = {system.id(name, one) for one in ephemeral_collections(role.program)}
+        whole = system.nodes.keys() - events
+        groups = [*fan_outs(name, role.program, wires)]
+        roots = [sources(system, system.stated(name, g.messages[0].rule.name)[0]) for g in groups]
+        for group, root in zip(groups, roots, strict=True):
+            if group.messages[1:] and roots.count(root) == 1:
+                continue
+            for rule in (message.rule for message in group.messages):
+                (unit,) = system.stated(name, rule.name)
+                negated = {use.node for use in unit.negatives}
+                if (forms := unfolding.alternatives(unit, whole | negated)) != (unit,):
+                    span = replace(rule.span, text="")
+                    names = (rule.name, *(f"{rule.name}_{n}" for n in range(2, len(forms) + 1)))
+                    rules = [
+                        replace(_printable(form.rule), name=one, span=span)
+                        for one, form in zip(names, forms, strict=True)
+                    ]
+                    deployed = replace_rules(deployed, name, {rule.name: rules})
+    return deployed
+
+
+def _printable(rule: ir.Rule) -> ir.Rule:
+    """Return a rule in which the variables of written-out views have names that Python allows."""
+    for name in sorted(name for name in variables_of(rule) if not name.isidentifier()):
+        rule = with_value(rule, name, next(unused_variables(rule, name.partition("~")[0])))
+    return rule
 
 
 def _trigger(program: ir.Program, rule: ir.Rule, ephemeral: Collection[str]) -> ir.Atom | None:

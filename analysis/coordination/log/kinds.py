@@ -47,20 +47,14 @@ QUEUES = Log(
     Price(0, "the order needs none", 0, "only what a node that is down does itself"),
     "a queue at each node",
 )
-FOLLOWERS = Log(
-    TURNS,
-    "Turns",
-    "",
-    "local order",
-    Price(
-        0,
-        "the order needs none",
-        0,
-        "all writes, while the sender is down: there is no failover. A node that has lost its "
-        "disk cannot be cured, because no log has the earlier rows",
-    ),
-    "a queue at each node, which follows the order of the one sender",
+FOLLOWING = Price(
+    0,
+    "the order needs none",
+    0,
+    "all writes, while the sender is down: there is no failover. A node that has lost its disk "
+    "cannot be cured, because no log has the earlier rows",
 )
+"""The price of queues at nodes that follow the order of one sender."""
 
 
 def log_for(nodes: int, kind: LogKind) -> Log:

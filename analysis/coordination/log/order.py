@@ -10,7 +10,8 @@ Rules that read an entry read what the log delivers instead.  All readers of an 
 because the effects of one message must happen in one tick.  So each run of the result is a run of
 the original program in which messages arrive one by one.
 
-Shards share no log.  Each takes its own arrivals in turn, from a queue: see `layout.py`.
+Only copies share a log: see `copies.py`.  Any other node takes its own arrivals in turn, from a
+queue.
 
 A table that is derived from delivered rows alone is equal at all replicas (Schneider, "Implementing
 Fault-Tolerant Services Using the State Machine Approach", 1990).  It becomes durable like the log,
@@ -20,24 +21,25 @@ is in no snapshot: see `checks/behind_logs.py`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.coordination.cut import is_private, nearest, placement, still_open
+from bloomish.analysis.coordination.copies import REPLICAS, Copies, Layout
+from bloomish.analysis.coordination.cut import (
+    is_private,
+    nearest,
+    placement,
+    sharing_an_order,
+    still_open,
+)
+from bloomish.analysis.coordination.ladder import Ladder, Rung
 from bloomish.analysis.coordination.log.agreed import Agreement, agreement, with_agreed_values
 from bloomish.analysis.coordination.log.behind import tables_of_the_log
-from bloomish.analysis.coordination.log.fifo import (
-    between_local_orders,
-    local_orders,
-    senders_behind,
-    sharing_an_order,
-)
 from bloomish.analysis.coordination.log.keys import Shard, key_of
-from bloomish.analysis.coordination.log.kinds import CONTRACT, FOLLOWERS, QUEUES, Log, log_for
-from bloomish.analysis.coordination.log.layout import Layout, layout_of
+from bloomish.analysis.coordination.log.kinds import CONTRACT, FOLLOWING, QUEUES, Log, log_for
 from bloomish.analysis.coordination.log.refusals import never_rests, refused, unsettled
 from bloomish.analysis.coordination.log.senders import (
     FOR_SOME,
@@ -82,8 +84,9 @@ from bloomish.analysis.coordination.template import (
 )
 from bloomish.analysis.coordination.templates import log as templates
 from bloomish.analysis.coordination.templates.common import Nodes
+from bloomish.analysis.coordination.ways.ways import Logs
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.graph import System, Unit
+from bloomish.analysis.graph import SOURCES, System, Unit
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import PART
 from bloomish.analysis.result import Point, Report
@@ -102,6 +105,9 @@ NO_KEY = Shard((), ())
 class LogOptions:
     """What kind of logs are inserted."""
 
+    ladder: Ladder
+    logs: Logs
+    """The logs that the deployment already has."""
     kind: LogKind = "paxos"
     shards: int = 1
     """The number of logs that share a role's work, if none of its rules combines two keys."""
@@ -112,59 +118,63 @@ class LogOptions:
     forced: Mechanism | None = None
     """The mechanism that the user forces.  With "consensus", even shards share a log.  With "local
     order", replicas follow the order of their one sender."""
-    plain: frozenset[str] = frozenset()
-    """The channels that were not durable before any insertion."""
+
+    def copies(self, role: str) -> Copies:
+        return self.ladder.copies(self.logs, role)
+
+    def wants_log(self, role: str, entries: Collection[str]) -> bool:
+        """Return whether these entries of a role need a log, and not only a queue at each node."""
+        if self.forced in ("consensus", "local order"):
+            return self.forced == "consensus"
+        copies = self.copies(role)
+        # Whoever asks for several logs takes the nodes for replicas.
+        is_split = self.shards > 1 and copies.layout(role, [*entries]).kind == "followers"
+        is_kept = role in self.ladder.kept.logs
+        return is_kept or is_split or not copies.logged(role).isdisjoint(entries)
 
 
-def insert_logs(
-    before: CompiledCluster,
+@dataclass(frozen=True, slots=True)
+class Ordered:
+    """A deployment with the orders that were inserted so far."""
+
+    real: Inserted
+    sketch: CompiledCluster
+    """The same with the logs of trials, which the prover judges in a tenth of the time."""
+
+
+def insert_order(
+    before: Ordered,
     inference: Inference,
-    report: Report,
+    role: str,
     points: Sequence[Point],
     options: LogOptions,
-) -> Inserted:
-    """Insert a log for every role that has some of these points of order."""
-    deployed = before
-    insertions: list[Insertion] = []
-    refusals: list[Refusal] = []
-    by_role = _by_role(inference, points, options.agreed)
-    local = _in_local_orders(inference, {role: goals for role, (_, goals) in by_role.items()})
-    for role, (mine, goals) in by_role.items():
-        step, left = _Ordering(deployed, inference, role, mine, goals, options, local).insert()
-        if left:
-            # A log would not settle these points, so they are no reason to insert one.
-            refusals += (
-                refused(point, inference, goals, left=why, agreed=options.agreed)
-                for point, why in left.items()
-            )
-            rest = [point for point in mine if point not in left]
-            step = Inserted(deployed)
-            if rest:
-                _, goals = _by_role(inference, rest, options.agreed).get(role, (rest, goals))
-                step, _ = _Ordering(deployed, inference, role, rest, goals, options, local).insert()
-        deployed = step.deployed
-        insertions += step.insertions
-        refusals += step.refusals
-    links = between_local_orders(deployed) if insertions else Inserted(deployed)
-    return Inserted(links.deployed, (*insertions, *links.insertions), tuple(refusals))
+    beside: Set[str] = frozenset(),
+) -> Ordered:
+    """Insert a log or a queue at a role, for points of order whose rules need one there.
 
-
-def _in_local_orders(inference: Inference, goals: Mapping[str, Sequence[Unit]]) -> tuple[str, ...]:
-    """Return the collections that a node's local queue feeds, or will feed once it is inserted.
-
-    `goals` has the rules of each role that need an order.
+    The rules `beside` get an order of their own, so they may stay flagged.  The result has only the
+    insertion and the refusals of this call.
     """
-    system, found = inference.system, local_orders(inference.system)
-    for role, rules in goals.items():
-        entries = placement(inference, role, rules).entries
-        if entries and layout_of(inference, role, entries).kind in ("one node", "shards"):
-            readers = (unit for entry in entries for unit in system.readers[entry])
-            found += (one for one in entries if all(u.role == role for u in system.readers[one]))
-            found += (unit.head for unit in readers if unit.role == role and unit.op != "<~")
-    return tuple(found)
+
+    def ordering(points: Sequence[Point], options: LogOptions) -> _Ordering:
+        _, goals = by_role(inference, points, options.agreed)[role]
+        return _Ordering(before, inference, role, points, goals, options, beside)
+
+    first = ordering(points, options)
+    step, left = first.insert()
+    if not left:
+        return step
+    # A log would not settle these points, so they are no reason to insert one.
+    refusals = [
+        refused(point, inference, first.goals, left=why, agreed=options.agreed)
+        for point, why in left.items()
+    ]
+    rest = [point for point in points if point not in left]
+    step = ordering(rest, options).insert()[0] if rest else first.refusing(())
+    return replace(step, real=replace(step.real, refusals=(*refusals, *step.real.refusals)))
 
 
-def _by_role(
+def by_role(
     inference: Inference, points: Sequence[Point], agreed: bool
 ) -> dict[str, tuple[list[Point], list[Unit]]]:
     """Group points by the role that needs a log, with the rules that need an order.
@@ -174,7 +184,7 @@ def _by_role(
     from a join whose rows meet only by chance, that join needs it.
     """
     system = inference.system
-    by_role: dict[str, tuple[list[Point], list[Unit]]] = {}
+    found: dict[str, tuple[list[Point], list[Unit]]] = {}
     timed = {point.role for point in points if agreed and point.kind != PointKind.CLOCK.value}
     for point in points:
         units = system.stated(point.role, point.rule)
@@ -184,11 +194,11 @@ def _by_role(
         if point.kind == PointKind.UNGUARDED_JOIN.value:
             units = [join for unit in units for join in _joins(inference, unit)]
         for unit in units:
-            mine, goals = by_role.setdefault(unit.role, ([], []))
+            mine, goals = found.setdefault(unit.role, ([], []))
             goals.append(unit)
             if point not in mine:
                 mine.append(point)
-    return by_role
+    return found
 
 
 def _joins(inference: Inference, unit: Unit) -> list[Unit]:
@@ -236,6 +246,7 @@ class _Trial:
     restless: Unit | None
     """A rule that may never stop changing the state, so that the log cannot wait for it."""
     waits: bool
+    sketch: CompiledCluster
 
 
 @dataclass(frozen=True, slots=True)
@@ -246,29 +257,50 @@ class _Ordering:
     of the rules.  The search judges the result once more, with the real log.
     """
 
-    before: CompiledCluster
+    before: Ordered
     inference: Inference
     role: str
     points: Sequence[Point]
     goals: Sequence[Unit]
     options: LogOptions
-    local: Sequence[str]
-    """The collections of all roles that a local order feeds."""
+    beside: Set[str]
 
-    def insert(self) -> tuple[Inserted, dict[Point, str]]:
+    def insert(self) -> tuple[Ordered, dict[Point, str]]:
         """Return the insertion, and the points that it leaves flagged, each with the reason."""
         system, role, points, goals = self.inference.system, self.role, self.points, self.goals
         cut = placement(self.inference, role, goals)
         if cut.uncut or not cut.entries:
             refusals = (refused(point, self.inference, goals, cut.uncut) for point in points)
-            return Inserted(self.before, (), tuple(refusals)), {}
+            return self.refusing(refusals), {}
         reasons = {
             entry: f"{nearest(system, entry, goals).rule.name} depends on its order"
             for entry in cut.entries
         }
-        while True:  # repeat until no rule reads both ordered and unordered rows
+        trial, reasons = self._closed(self._kept() | reasons, self.options.agreed)
+        if trial.unguarded and not trial.agreed and agreement(self.inference, role, trial.entries):
+            # Time stamps change the commands that a log stores.  So only a log that needs them gets
+            # them.
+            stamped, more = self._closed(reasons, agrees=True)
+            if len(stamped.unguarded) < len(trial.unguarded):
+                trial, reasons = stamped, more
+        if why := _breaks_a_join(system, role, trial.entries) or self._why_not_fifo(trial):
+            refusals = (Refusal(point.id, point.rule, point.span, why) for point in points)
+            return self.refusing(refusals), {}
+        step = self._inserted(trial, reasons)
+        return Ordered(step, trial.sketch), self._left_open(trial)
+
+    def refusing(self, refusals: Iterable[Refusal]) -> Ordered:
+        return Ordered(Inserted(self.before.real.deployed, (), tuple(refusals)), self.before.sketch)
+
+    def _closed(self, reasons: dict[str, str], agrees: bool) -> tuple[_Trial, dict[str, str]]:
+        """Add entries until no rule reads both ordered and unordered rows.
+
+        Return the last trial, and the reason for each of its entries.
+        """
+        system, role = self.inference.system, self.role
+        while True:
             reasons = reasons | sharing_an_order(system, role, reasons)
-            trial = self._tried(tuple(reasons))
+            trial = self._tried(tuple(reasons), agrees)
             uncut = still_open(trial.after, [role], trial.unguarded)
             more = {
                 n: why for (_, n), why in uncut.items() if n not in reasons and n in system.nodes
@@ -277,26 +309,32 @@ class _Ordering:
                 break
             reasons |= more
         if trial.is_flagged and not trial.restless:
-            patient = self._tried(trial.entries, wait=True)
+            patient = self._tried(trial.entries, agrees, wait=True)
             helps = len(patient.unguarded) < len(trial.unguarded)
             # The log waits between commands, unless a proof shows that it need not.
             trial = patient if helps or trial.going_on else trial
-        if why := _breaks_a_join(system, role, trial.entries) or self._why_not_fifo(trial):
-            refusals = (Refusal(point.id, point.rule, point.span, why) for point in points)
-            return Inserted(self.before, (), tuple(refusals)), {}
-        return self._inserted(trial, tuple(reasons.values())), self._left_open(trial)
+        return trial, reasons
 
-    def _tried(self, entries: tuple[str, ...], wait: bool = False) -> _Trial:
+    def _kept(self) -> dict[str, str]:
+        """Return the arrivals that the node's store has in its log or queue, with that reason."""
+        system, commands = self.inference.system, self.options.ladder.kept.commands
+        declared = (one for one in system.program(self.role).collections if one.kind in SOURCES)
+        ids = (system.id(self.role, one.name) for one in declared if label_of(one) in commands)
+        read = (id for id in ids if any(unit.role == self.role for unit in system.readers[id]))
+        return dict.fromkeys(read, "the stored data has it in this order")
+
+    def _tried(self, entries: tuple[str, ...], agrees: bool, wait: bool = False) -> _Trial:
         """Insert a trial log for these entries, and analyse the result."""
         system, role, options = self.inference.system, self.role, self.options
-        agreed = agreement(self.inference, role, entries) if options.agreed else Agreement()
+        agreed = agreement(self.inference, role, entries) if agrees else Agreement()
         key = key_of(system, role, entries, self.goals[0].head, _shared_gate(self.points))
-        layout = layout_of(self.inference, role, entries)
-        log = self._log(layout, entries)
+        layout = options.copies(role).layout(role, entries)
+        is_log = options.wants_log(role, entries)
+        log = log_for(system.sizes[role], options.kind) if is_log else QUEUES
         may_split = key.names and not agreed and not any(map(self._is_fifo, entries))
-        paths = _paths(self.before, log, options.shards if may_split else 1)
+        paths = self._paths(log, options.shards if may_split else 1)
         tried = log_for(1, "contract") if log.outbox else log
-        deployed, _ = self._carried_out(tried, entries, agreed, key, paths)
+        deployed, _ = self._carried_out(self.before.sketch, tried, entries, agreed, key, paths)
         after = infer(System(deployed.deployment))
         names = (ordered_name(paths[0], system.nodes[e].collection.name) for e in entries)
         rules = going_on(after, role, (after.system.id(role, name) for name in names))
@@ -305,9 +343,8 @@ class _Ordering:
             after = infer(System(deployed.deployment))
         report = judged(after)
         if any(point.kind == PointKind.FORGOTTEN.value for point in self._mine(report)):
-            report = judged(
-                infer(System(_keep_state(deployed, after, role, paths, key).deployment))
-            )
+            kept = _keep_state(deployed, after, role, paths, key)
+            report = judged(infer(System(kept.deployment)))
         unguarded = self._mine(report if options.proved else report.races)
         flagged, restless = bool(self._mine(report)), endless(after, rules)
         return _Trial(
@@ -323,26 +360,25 @@ class _Ordering:
             rules,
             restless,
             wait,
+            deployed,
         )
 
-    def _log(self, layout: Layout, entries: Sequence[str]) -> Log:
-        """Return the cheapest module that gives the role the order which it needs."""
-        system, forced = self.inference.system, self.options.forced
-        if layout.kind == "shards" and forced != "consensus":
-            return QUEUES
-        if layout.sender and forced == "local order":
-            return FOLLOWERS
-        senders = (unit for one in entries for unit in senders_behind(system, self.local, one))
-        follows = any(unit.role != self.role for unit in senders) or any(
-            map(self._is_fifo, entries)
-        )
-        if layout.kind == "one node" and follows:
-            return QUEUES  # a FIFO channel is cheaper than a log's outbox
-        return log_for(system.sizes[self.role], self.options.kind)
+    def _paths(self, log: Log, shards: int) -> tuple[str, ...]:
+        """Return the path at which each log is embedded."""
+        kept, before = self.options.ladder.kept, self.before.real.deployed
+        reserved = {*kept.logs.values(), *kept.queues.values()}
+        if not log.outbox:
+            return (kept.queues.get(self.role) or free_path(before, "turn", reserved),)
+        base = kept.logs.get(self.role) or free_path(before, "order", reserved)
+        if shards == 1:
+            return (base,)
+        while free_path(before, f"{base}_1") != f"{base}_1":  # another role has these paths
+            base += "_"
+        return tuple(f"{base}_{n}" for n in range(1, shards + 1))
 
     def _why_not_fifo(self, trial: _Trial) -> str:
         """Return why FIFO channels cannot replace a shared log, as the user asked, or ""."""
-        if self.options.forced != "local order" or trial.layout.kind in ("one node", "shards"):
+        if self.options.forced != "local order" or trial.layout.kind not in REPLICAS:
             return ""
         if not trial.layout.sender:
             return (
@@ -357,7 +393,9 @@ class _Ordering:
         return ""
 
     def _mine(self, report: Report) -> tuple[Point, ...]:
-        return tuple(point for point in report.unguarded if point.role == self.role)
+        points = (point for point in report.unguarded if point.role == self.role)
+        points = (point for point in points if point.kind != PointKind.SENT_ONCE.value)
+        return tuple(point for point in points if point.rule not in self.beside)
 
     def _left_open(self, trial: _Trial) -> dict[Point, str]:
         left = {point.rule: unsettled(point) for point in trial.unguarded}
@@ -368,18 +406,24 @@ class _Ordering:
         return {p: left[p.rule] for p in self.points if p.role == self.role and p.rule in left}
 
     def _carried_out(
-        self, log: Log, nodes: Sequence[str], agreed: Agreement, key: Shard, paths: Sequence[str]
+        self,
+        deployed: CompiledCluster,
+        log: Log,
+        nodes: Sequence[str],
+        agreed: Agreement,
+        key: Shard,
+        paths: Sequence[str],
     ) -> tuple[CompiledCluster, Sending]:
         """Insert the logs with these entries: senders submit, replicas keep and deliver."""
-        system, role, deployed = self.inference.system, self.role, self.before
-        entries = [self._entry(node, key if len(paths) > 1 else NO_KEY) for node in nodes]
+        system, role = self.inference.system, self.role
+        entries = [self._entry(node, key if len(paths) > 1 else NO_KEY, log) for node in nodes]
         if agreed.beat:
             deployed = add(deployed, role, [agreed.beat.collection])
             entries.append(agreed.beat)
         sending = send_to_logs(deployed, role, paths, entries, log, ORIGIN, bool(agreed))
         deployed = sending.deployed
         if not log.outbox:
-            deployed = _into_queues(deployed, system, role, nodes, log is FOLLOWERS)
+            deployed = _into_queues(deployed, system, role, nodes)
         for path in paths:
             roles = {"replica": role} if log.outbox else {}
             deployed = embed(deployed, role, path, sending.keeper, roles, ORIGIN)
@@ -393,7 +437,7 @@ class _Ordering:
             deployed = with_agreed_values(deployed, role, paths[0], agreed, forms, ORIGIN)
         return deployed, sending
 
-    def _entry(self, node: str, key: Shard) -> Entry:
+    def _entry(self, node: str, key: Shard, log: Log) -> Entry:
         """Return the `Entry` for a collection, with the delivery guarantees that the log must keep.
 
         A log needs no durable outbox for a channel that only an earlier insertion made durable.
@@ -401,15 +445,24 @@ class _Ordering:
         system, role = self.inference.system, self.role
         found = next(c for c in system.program(role).collections if system.id(role, c.name) == node)
         is_channel = found.kind == "channel"
-        if is_channel and not found.fifo and label_of(found) in self.options.plain:
-            found = replace(found, durable=False)
+        if is_channel and log.outbox:
+            rung = self._rung(node)
+            found = replace(found, durable=rung is not None, fifo=rung == "fifo")
         return Entry(node, found, is_channel and node in system.external, key.of(node))
 
-    def _inserted(self, trial: _Trial, reasons: tuple[str, ...]) -> Inserted:
+    def _rung(self, entry: str) -> Rung | None:
+        """Return what the author has declared for an entry of a log, or what its rows need."""
+        ladder = self.options.ladder
+        declared = (ladder.system.nodes.get(entry) or self.inference.system.nodes[entry]).collection
+        needed = ladder.into_log(self.role, entry, self.options.logs)
+        return "fifo" if declared.fifo else needed or ("once" if declared.durable else None)
+
+    def _inserted(self, trial: _Trial, reasons: Mapping[str, str]) -> Inserted:
         """Insert the real log, with the entries and options that a trial has found."""
         role, options, after, paths = self.role, self.options, trial.after, trial.paths
         log, layout = trial.log, trial.layout
-        deployed, sending = self._carried_out(log, trial.entries, trial.agreed, trial.key, paths)
+        before, how = self.before.real.deployed, (trial.entries, trial.agreed, trial.key, paths)
+        deployed, sending = self._carried_out(before, log, *how)
         if log.module == CONTRACT and any(self._is_fifo(entry) for entry in trial.entries):
             program = role_of(deployed, role).program
             sent = [c for c in program.collections if c.name.endswith(".submission")]
@@ -423,32 +476,44 @@ class _Ordering:
             deployed = insert(deployed, role, (), rules, ORIGIN)
         deployed = _keep_state(deployed, after, role, paths, trial.key)
         whole = options.shards > 1 and len(paths) == 1
+        follows = bool(layout.sender) and not log.outbox and layout.kind != "shards"
+        system = options.ladder.system
+        # The plan names only the user's collections.
+        entries = tuple(one for one in trial.entries if one in system.nodes)
+        labels = {label_of(system.nodes[one].collection) for one in entries}
+        submitted = (
+            one
+            for one in entries
+            if log.outbox and any(unit.role not in options.logs for unit in system.producers[one])
+        )
         insertion = Insertion(
             log.mechanism,
             role,
             tuple(point.id for point in self.points),
             tuple(dict.fromkeys(point.rule for point in self.points)),
-            trial.entries,
+            entries,
             trial.key.names,
-            log.what,
-            log.price,
-            tuple(dict.fromkeys(new_rules(self.before, deployed))),
+            f"{log.what}, which follows the order of one sender" if follows else log.what,
+            FOLLOWING if follows else log.price,
+            tuple(dict.fromkeys(new_rules(before, deployed))),
             len(paths),
-            together,
+            tuple(one for one in together if one.removesuffix(FOR_SOME) in labels),
             _apart(after, role, paths[0], sending, trial.entries),
             whole,
-            reasons,
+            tuple(reasons[one] for one in entries),
             self._why_whole(trial) if whole else "",
             trial.agreed.rules,
             trial.waits,
             layout.kind,
             layout.why,
             layout.sender if log.outbox and not trial.agreed else "",
+            has_log=bool(log.outbox),
+            unordered=tuple(one for one in submitted if not self._is_fifo(one)),
         )
         return Inserted(deployed, (insertion,))
 
     def _is_fifo(self, entry: str) -> bool:
-        return self.inference.system.nodes[entry].collection.fifo
+        return self._rung(entry) == "fifo"
 
     def _why_whole(self, trial: _Trial) -> str:
         """Return the rule that keeps the log from being sharded, and the reason, as text."""
@@ -504,25 +569,12 @@ def _shared_gate(points: Sequence[Point]) -> tuple[str, ...]:
 # ------------------------------------------------------------------ carrying it out
 
 
-def _paths(before: CompiledCluster, log: Log, shards: int) -> tuple[str, ...]:
-    """Return the path at which each log is embedded."""
-    if not log.outbox:
-        return (free_path(before, "turn"),)
-    base = free_path(before, "order")
-    if shards == 1:
-        return (base,)
-    while free_path(before, f"{base}_1") != f"{base}_1":  # another role's logs have these paths
-        base += "_"
-    return tuple(f"{base}_{n}" for n in range(1, shards + 1))
-
-
 def _into_queues(
-    deployed: CompiledCluster, system: System, role: str, entries: Sequence[str], follows: bool
+    deployed: CompiledCluster, system: System, role: str, entries: Sequence[str]
 ) -> CompiledCluster:
-    """Change the channels that lead into the queues of a role.
+    """Remove the keys of the channels that lead into the queues of a role.
 
-    Two rows with one key may now arrive together, because the queue delivers them in turn.  If the
-    role `follows` one sender, its channels keep that sender's order.
+    Two rows with one key may now arrive together, because the queue delivers them in turn.
     """
     channels = [system.nodes[one] for one in entries if system.nodes[one].kind == "channel"]
     unkeyed = {
@@ -534,12 +586,7 @@ def _into_queues(
     def without_key(channel: ir.Collection) -> ir.Collection:
         return replace(channel, columns=tuple(replace(c, key=False) for c in channel.columns))
 
-    followed = {
-        label_of(one.collection)
-        for one in channels
-        if follows and any(system.sizes[unit.role] == 1 for unit in system.producers[one.id])
-    }
-    return with_fifo(with_channels(deployed, unkeyed, without_key), followed)
+    return with_channels(deployed, unkeyed, without_key)
 
 
 def _tell_submitters(

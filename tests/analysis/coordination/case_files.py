@@ -17,6 +17,8 @@ for `coordinate`; those of the first case hold for the whole paragraph.
 
 A role gets the declarations of `COLLECTIONS` that it uses and does not have. `servers` is the
 roster of the role `server`. The heading `wire:` is for other channels.
+
+The cases are about inserted logs, so they state "copies" wherever that question arises.
 """
 
 from __future__ import annotations

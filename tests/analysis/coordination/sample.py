@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from typing import Any
 from zlib import crc32
 
 import pytest
 
+from bloomish import ir
+from bloomish.analysis.checking import deployed_of
+from bloomish.analysis.coordination.ladder import Ladder
+from bloomish.analysis.coordination.splice import with_role
+from bloomish.analysis.graph import System
+from bloomish.analysis.replicated import target_of
 from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
@@ -31,3 +38,25 @@ def sampled(
 def simulated(deployed):
     """Return the nodes of a deployment."""
     return cluster_of_target(Target(TargetSpec(deployed.deployment.name), (), deployed), ())
+
+
+def as_copies(target, nodes=1):
+    """Return a cluster that asks for a log wherever a row reaches two nodes, or a role has one."""
+    deployed = deployed_of(target, nodes)
+    system = System(deployed.deployment)
+    ways = Ladder(system).ways
+    for role in deployed.deployment.roles:
+        tables = tuple(
+            one.name
+            for one in role.program.collections
+            for touches in (ways.touches.get(system.id(role.name, one.name), ()),)
+            if any(t.writes and (role.size == 1 or ways.at_two_nodes(v, t)) for v, t in touches)
+        )
+        program = replace(role.program, intents=(ir.Intent("copies", tables),))
+        deployed = with_role(deployed, role.name, program, deployed.externals[role.name])
+    return target_of(TargetSpec(deployed.deployment.name), deployed)
+
+
+def settling(made):
+    """Return the insertions that settle rules, without the channels that only lead to them."""
+    return [one for one in made.plan.insertions if one.rules]

@@ -29,6 +29,7 @@ LEASES = """  server * 3:
 TIMED_LEASES = LEASES.replace("(n < now())", "(n < now()) & beat(_)")
 STAMPS = """  server * 3:
     made = table(k=int, v=int, at=float)
+    assume("copies", made)
     made(k, v, now()) <= a(_, k, v)
 """
 DRAWS = """  server * 3:

@@ -15,6 +15,7 @@ from bloomish.analysis.coordination.commit.claims import Transactions
 from bloomish.analysis.coordination.commit.effects import Effects
 from bloomish.analysis.coordination.commit.vote import Voting
 from bloomish.analysis.coordination.cut import Rates, placement
+from bloomish.analysis.coordination.ladder import Ladder
 from bloomish.analysis.coordination.log.shard import key_columns
 from bloomish.analysis.coordination.log.sharing import sharing
 from bloomish.analysis.coordination.meeting import never_together
@@ -25,7 +26,7 @@ from bloomish.ir.text import Writer
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case, cases
-from tests.analysis.coordination.sample import sampled, simulated
+from tests.analysis.coordination.sample import as_copies, sampled, settling, simulated
 
 
 def listed(texts: Iterable[str], between: str = ", ") -> str:
@@ -45,7 +46,7 @@ class Answers:
 
     @cached_property
     def made(self) -> Coordinated:
-        return coordinate(self.cluster, **self.options)
+        return coordinate(as_copies(self.cluster), **self.options)
 
     @cached_property
     def world(self) -> World:
@@ -55,7 +56,7 @@ class Answers:
 
     def transaction(self) -> str:
         """Return the channels whose messages belong together, and the triggers that do."""
-        claim = Transactions(System(self.before.deployment)).claim
+        claim = Transactions(Ladder(System(self.before.deployment))).claim
         home = sorted(f"{node} at home" for _, node in claim.home)
         return listed([*sorted(claim.channels), *home])
 
@@ -111,16 +112,16 @@ class Answers:
             + f" by {listed(one.gate)}" * bool(one.gate)
             + f" in {one.shards} logs" * (one.shards > 1)
             + " in one log" * one.whole
-            for one in self.made.plan.insertions
+            for one in settling(self.made)
         ]
         return listed([*steps, *(f"refused {one.rule}" for one in self.made.plan.refusals)], "; ")
 
     def whole(self) -> str:
         """Return why a log has no shards."""
-        return listed(one.why_whole for one in self.made.plan.insertions)
+        return listed(one.why_whole for one in settling(self.made))
 
     def settles(self) -> str:
-        return listed(rule for one in self.made.plan.insertions for rule in one.rules)
+        return listed(rule for one in settling(self.made) for rule in one.rules)
 
     def proposals(self) -> str:
         """Return the rule of each change that is proposed to the author."""
@@ -131,16 +132,16 @@ class Answers:
 
     def text(self) -> str:
         """Return what the last insertion says about itself."""
-        one = self.made.plan.insertions[-1]
+        one = settling(self.made)[-1]
         return f"{one.what}. {one.price.formula}. {one.price.stops}."
 
     def price(self) -> str:
-        price = self.made.plan.insertions[-1].price
+        price = settling(self.made)[-1].price
         return f"{price.messages:g} messages, {price.round_trips:g} round trips"
 
     def apart(self) -> str:
         """Return the entries that change only some replicas."""
-        return listed(name for one in self.made.plan.insertions for name in one.apart)
+        return listed(name for one in settling(self.made) for name in one.apart)
 
     # ------------------------------------------------------------------ the inserted rules
 
@@ -196,7 +197,8 @@ class Answers:
 
     def keys(self) -> str:
         """Return the keys of each kind of command; the others are applied alone."""
-        _, rules = sharing(infer(System(self.made.deployed.deployment)), self.role.name, ["order"])
+        path = "order" if self.has(self.role.name, "order.deliver") == "yes" else "turn"
+        _, rules = sharing(infer(System(self.made.deployed.deployment)), self.role.name, [path])
         found: list[str] = []
         for rule in rules:
             assert isinstance(rule.args[1], ir.TupleExpr)
@@ -207,7 +209,7 @@ class Answers:
 
     def shares(self) -> str:
         """Return the kinds of commands that share ticks, as the plan lists them."""
-        return listed(label for one in self.made.plan.insertions for label in one.together)
+        return listed(label for one in settling(self.made) for label in one.together)
 
     def calls(self, role: str) -> str:
         """Return the Python functions that a role needs."""
@@ -215,7 +217,11 @@ class Answers:
 
     def waits(self) -> str:
         """Return whether the log waits for late effects of a command."""
-        return "yes" if any(rule.head == "order.busy" for rule in self._rules()) else "no"
+        return (
+            "yes"
+            if any(rule.head in ("order.busy", "turn.busy") for rule in self._rules())
+            else "no"
+        )
 
     # ------------------------------------------------------------------ a run
 

@@ -17,7 +17,7 @@ from bloomish.runtime.simulation.world.workload import overlapping_inserts
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
-from tests.analysis.coordination.sample import sampled
+from tests.analysis.coordination.sample import sampled, settling
 from tests.programs.micro import asking, growing, racing, sealed, shapes, unsettled
 
 WITHOUT_SENDERS = {
@@ -63,7 +63,7 @@ def test_it_is_settled_or_the_plan_says_why_not(name: str) -> None:
 def test_what_no_seal_can_answer_beside_others_goes_through_one_log() -> None:
     """One rule asks for the votes of a ballot, and another one for all votes on that answer."""
     made = coordinate(asking.polls)
-    (insertion,) = made.plan.insertions
+    (insertion,) = settling(made)
     assert insertion.mechanism == "local order"
     assert insertion.entries == ("Polls.vote",)
 
@@ -80,7 +80,7 @@ def test_no_log_is_put_before_what_belongs_to_a_seal() -> None:
 def test_what_came_before_the_end_counts() -> None:
     """A seal would accept bids only for what is never closed."""
     made = coordinate(asking.auction)
-    (insertion,) = made.plan.insertions
+    (insertion,) = settling(made)
     assert insertion.mechanism == "local order"
     world = World(cluster_of_target(Target(TargetSpec("auction"), (), made.deployed)), 1)
     for node, collection, row in (
@@ -96,7 +96,7 @@ def test_what_came_before_the_end_counts() -> None:
 
 @pytest.mark.slow
 def test_where_a_seal_does_not_help_there_is_a_log() -> None:
-    (insertion,) = coordinate(asking.dispensed).plan.insertions
+    (insertion,) = settling(coordinate(asking.dispensed))
     assert insertion.mechanism == "local order"
     assert insertion.entries == ("Items.item", "taker.ask")
 

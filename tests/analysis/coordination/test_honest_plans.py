@@ -102,7 +102,7 @@ def test_coordinate_refuses_what_the_schedules_of_check_refute(monkeypatch, caps
         return replace(report, verdicts=(first,))
 
     command = ["coordinate", "bloomish.programs.cart:lattice", "--plan"]
-    monkeypatch.setattr("bloomish.cli.coordinate.without_refuted", refuted)
+    monkeypatch.setattr("bloomish.runtime.simulation.explore.refusing.without_refuted", refuted)
     assert run(command) == 1 and "no flagged rule is left" in capsys.readouterr().out
 
 

@@ -19,6 +19,7 @@ k, v = variables("k v")
 class Server(Program):
     put, note = channel(to=Address, k=int, v=int), channel(to=Address, k=int)
     value, notes = table(k=Key(int), v=int, durable=True), table(k=int, durable=True)
+    assume("copies", value)
     value(k, v) <+- put(_, k, v)
     notes(k) <= note(_, k)
 cluster = Cluster(server=Server)

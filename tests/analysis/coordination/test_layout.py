@@ -5,8 +5,7 @@ from __future__ import annotations
 import pytest
 
 from bloomish import coordinate, simulate
-from bloomish.analysis.coordination.log import order
-from bloomish.analysis.coordination.plan import Inserted
+from bloomish.analysis.coordination.ladder import Ladder
 from bloomish.analysis.report.plan import render
 from bloomish.programs import backups, chain, sharded_names
 from bloomish.targets.load import load
@@ -79,8 +78,8 @@ LAYOUTS = {
         "join = input(to=Address); known = table(to=Address, durable=True); known(to) <= join(to); "
         + (PUT + "write(k, v) & known(to)"),
     ),
-    "forwarded": (
-        "replicas",
+    "forwarded by the key's own node": (
+        "followers",
         BY_KEY,
         "tell = channel(to=Address, k=int, v=int); store(k, v) <+- tell(_, k, v); "
         "tell(to, k, v) <~ Wire.put(_, k, v) & Wire.servers(to) & (to != here)",
@@ -88,12 +87,17 @@ LAYOUTS = {
     "both": (
         "replicas and shards",
         BY_KEY + "; drop = input(k=int); Wire.ask(to, k) <~ drop(k) & Wire.servers(to)",
+        "assume('copies', store); store(k, 0) <+- Wire.ask(_, k)",
+    ),
+    "a deletion at all": (
+        "independent",
+        BY_KEY + "; drop = input(k=int); Wire.ask(to, k) <~ drop(k) & Wire.servers(to)",
         "store(k, v) <- Wire.ask(_, k) & store(k, v)",
     ),
 }
 
 
-def written(folder, client, server="", channel="", servers=3, clients=1):
+def written(folder, client, server="", channel="", servers=3, clients=2):
     path = folder / "program.py"
     path.write_text(PROGRAM.format(**locals()))
     return str(path)
@@ -111,19 +115,20 @@ def test_the_plan_says_what_a_role_is(name, tmp_path):
     made = coordinate(written(tmp_path, *rules))
     found = order_at(made, "server")
     assert (found.layout, made.after.status) == (kind, 0)
-    assert found.mechanism == ("local order" if kind == "shards" else "consensus")
+    assert found.mechanism == ("consensus" if "replicas" in kind else "local order")
     assert f"nodes    {kind}: " in render(made)
 
 
-def test_a_queue_adds_no_channel_and_changes_no_sender():
+def test_a_queue_adds_no_channel_and_changes_no_rule_of_a_sender():
     before = {
         role.name: role.program for role in load(sharded_names.__name__).cluster.deployment.roles
     }
     made = coordinate(sharded_names.cluster)
     registry, client = (role.program for role in made.deployed.deployment.roles)
-    channels = [one for one in before["registry"].collections if one.kind == "channel"]
-    assert client == before["client"] and order_at(made, "registry").price.messages == 0
-    assert [one for one in registry.collections if one.kind == "channel"] == channels
+    channels = {one.name for one in before["registry"].collections if one.kind == "channel"}
+    assert client.rules == before["client"].rules and order_at(made, "registry").price.messages == 0
+    assert {one.name for one in registry.collections if one.kind == "channel"} == channels
+    assert [one.name for one in client.collections if one.fifo] == ["claim"]
 
 
 @pytest.mark.slow
@@ -146,7 +151,9 @@ NETWORK = "loss=0.1,duplicate=0.1,reorder=0.5"
 
 @pytest.mark.slow(quick=["chain"])
 @pytest.mark.parametrize(
-    ("target", "mechanism"), [(chain.cluster, ""), (backups.cluster, "fifo")], ids=["chain", "fifo"]
+    ("target", "mechanism"),
+    [(chain.cluster, ""), (backups.cluster, "fifo"), (backups.cluster, "")],
+    ids=["chain", "fifo", "backups"],
 )
 def test_all_nodes_end_with_the_same_rows(target, mechanism):
     simulate(target, coordinate=True, mechanism=mechanism, seeds=8, faults=NETWORK)(overwrite)()
@@ -154,7 +161,7 @@ def test_all_nodes_end_with_the_same_rows(target, mechanism):
 
 @pytest.mark.slow
 def test_a_chain_with_local_orders_alone_diverges(monkeypatch):
-    monkeypatch.setattr(order, "between_local_orders", Inserted)
+    monkeypatch.setattr(Ladder, "needs", lambda *arguments: [])
     with pytest.raises(AssertionError, match="different rows"):
         simulate(chain.cluster, coordinate=True, seeds=20, faults=NETWORK)(overwrite)()
 
@@ -170,10 +177,8 @@ def test_fifo_is_proposed_and_never_taken_unasked():
 
 
 @pytest.mark.slow
-def test_subscribers_of_one_sender_can_follow_it_and_are_not_called_equal(tmp_path):
-    target = written(tmp_path, LAYOUTS["to subscribers"][1])
-    assert "`--with fifo` lets each node follow" in " ".join(render(coordinate(target)).split())
-    asked = coordinate(target, "fifo")
+def test_subscribers_of_one_sender_follow_it_and_are_not_called_equal(tmp_path):
+    asked = coordinate(written(tmp_path, LAYOUTS["to subscribers"][1], clients=1))
     assert order_at(asked, "server").mechanism == "local order" and not asked.after.status
     assert asked.after.verdict("server.store").own
 

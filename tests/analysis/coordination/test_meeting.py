@@ -23,6 +23,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_targe
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
+from tests.analysis.coordination.sample import settling
 from tests.programs.micro import racing
 
 item, to, user = variables("item to user")
@@ -64,8 +65,8 @@ def kept(made: Coordinated) -> set[str]:
 
 @pytest.mark.parametrize("shops", [1, 3])
 def test_what_is_cancelled_are_the_orders_so_far(shops: int) -> None:
-    made = coordinate(Cluster(shop=Shop * shops, customer=Customer), log="contract")
-    (insertion,) = made.plan.insertions
+    made = coordinate(Cluster(shop=Shop * shops, customer=Customer * 2), log="contract")
+    (insertion,) = settling(made)
     assert insertion.mechanism == ("local order" if shops == 1 else "consensus")
     assert insertion.entries == ("Orders.cancel", "Orders.order")
     assert made.after.status == 0
@@ -106,7 +107,7 @@ class Bank(Refunds):
 
 def test_the_log_stands_where_messages_race_and_not_where_the_result_is_kept() -> None:
     made = coordinate(Cluster(shop=RefundingShop, bank=Bank, customer=Customer))
-    (insertion,) = made.plan.insertions
+    (insertion,) = settling(made)
     assert (insertion.role, insertion.entries) == ("shop", ("Orders.cancel", "Orders.order"))
     assert made.after.status == 0
 

@@ -65,7 +65,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_targe
 from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.targets.load import Target, load
 from bloomish.targets.spec import TargetSpec
-from tests.analysis.coordination.sample import sampled
+from tests.analysis.coordination.sample import as_copies, sampled, settling
 from tests.programs.micro import racing, shapes
 
 PROGRAMS = Path(__file__).parents[3] / "programs"
@@ -127,7 +127,7 @@ class Standing(Register):
 
 def cluster(sender: type[Program], replicas: int = 3) -> Cluster:
     """Return a replicated register with its writers."""
-    return Cluster(replica=Replica * replicas, sender=sender)
+    return as_copies(Cluster(replica=Replica * replicas, sender=sender))
 
 
 @cache
@@ -250,7 +250,7 @@ def test_a_broadcast_is_submitted_once_for_all() -> None:
 
 
 def test_a_message_to_some_names_them_and_is_one_command() -> None:
-    made = coordinate(cluster(ToSome), log="contract")
+    made = coordinate(cluster(ToSome * 2), log="contract")
     heads = {r.head for r in rules(made, "sender").values()}
     assert {"order.submit", "order.sent_write", "order.nodes_write"} <= heads
     delivered = rules(made, "replica")["order.ordered_write_1"]
@@ -291,7 +291,7 @@ class Twofold(Register):
 @pytest.mark.slow
 @pytest.mark.parametrize("shards", [1, 2])
 def test_an_image_replaces_what_its_log_has_written_to_each_table(shards: int) -> None:
-    made = coordinate(Cluster(replica=Twofold * 3, sender=ToAll), shards=shards)
+    made = coordinate(as_copies(Cluster(replica=Twofold * 3, sender=ToAll)), shards=shards)
     program = role_of(made.deployed, "replica").program
     given = ("order.imaged", "order.installed", "order_1.imaged", "order_1.installed")
     images = replace(
@@ -357,7 +357,7 @@ def test_the_cut_is_at_what_arrives_and_counts_its_rows() -> None:
         Register.write(replica, here, key, value) <~ asked(key, value) & replicas(replica)
 
     for sender, asked in ((ToAll, 1), (Asking, 2)):
-        inference = infer(System(cluster(sender).compile().deployment))
+        inference = infer(System(cluster(sender).cluster.deployment))
         units = [u for u in inference.system.units if u.rule.name == "register_1"]
         cut = placement(inference, "replica", units)
         assert cut.entries == ("Register.write",)
@@ -381,7 +381,7 @@ def test_what_a_node_concludes_from_its_own_clock_is_refused() -> None:
 
 def test_a_clock_that_is_sent_is_settled_where_it_arrives() -> None:
     made = coordinate(racing.M20, nodes=2, log="contract")
-    (insertion,) = made.plan.insertions
+    (insertion,) = settling(made)
     assert insertion.entries == ("stamped",)
     assert made.after.status == 0
 
@@ -463,7 +463,7 @@ def test_a_timer_that_fires_at_one_replica_prompts_them_all() -> None:
         heard(key) <= Door.first(_, key)
         two(key, value) <= heard(key) & heard(value) & (key < value)
 
-    made = coordinate(Cluster(desk=Desk * 2, visitor=Visitor), log="contract")
+    made = coordinate(as_copies(Cluster(desk=Desk * 2, visitor=Visitor)), log="contract")
     assert made.plan.insertions[0].entries == ("Door.enter", "desk.timer")
     simulated = cluster_of_target(Target(TargetSpec("desks"), (), made.deployed), ())
     inserts = [Insert(0, "visitor-0", "come", (name,)) for name in "ab"]
@@ -545,7 +545,7 @@ class ToOne(Asked):
 
 
 def test_the_plan_says_what_only_some_nodes_keep() -> None:
-    made = coordinate(Cluster(replica=Replica * 3, sender=ToSome), log="contract")
+    made = coordinate(as_copies(Cluster(replica=Replica * 3, sender=ToSome * 2)), log="contract")
     assert made.plan.insertions[0].apart == ("Register.write",)
     assert "warning  Register.write: rows for some of the nodes change only these" in rendered(made)
     assert made.after.verdict("replica.register").label == "Diverge"

@@ -42,6 +42,7 @@ from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_targe
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
+from tests.analysis.coordination.sample import as_copies, settling
 
 account, at, card, deal, have, n, place, source, target, topic, who, x, y = variables(
     "account at card deal have n place source target topic who x y"
@@ -50,7 +51,7 @@ account, at, card, deal, have, n, place, source, target, topic, who, x, y = vari
 
 def mechanisms(made: Coordinated) -> list[tuple[str, str]]:
     assert made.after.status == 0, [refusal.why for refusal in made.plan.refusals]
-    return [(one.mechanism, one.role) for one in made.plan.insertions]
+    return [(one.mechanism, one.role) for one in settling(made)]
 
 
 def ends(made: Coordinated, inserts: list[Insert]) -> list[list[ExploredOutcome]]:
@@ -105,7 +106,7 @@ def test_who_subscribes_late_misses_what_came_before() -> None:
     """The broker joins a message with a table, and must not keep it for later subscribers."""
     made = coordinate(Cluster(broker=Broker, reader=Reader, writer=Writer), log="contract")
     assert mechanisms(made) == [("local order", "broker")]
-    (insertion,) = made.plan.insertions
+    (insertion,) = settling(made)
     assert insertion.entries == ("Bus.publish", "Bus.subscribe")
     inserts = [
         Insert(0, "reader-0", "follow", (("news",),)),
@@ -182,7 +183,7 @@ class Operator(Links):
 
 
 def test_a_delete_and_what_it_races_with_share_a_log() -> None:
-    made = coordinate(Cluster(router=Router * 2, operator=Operator), log="contract")
+    made = coordinate(as_copies(Cluster(router=Router * 2, operator=Operator)), log="contract")
     assert mechanisms(made) == [("consensus", "router")]
     assert made.plan.insertions[0].entries == ("Links.down", "Links.up")
     inserts = [
@@ -496,7 +497,7 @@ class Porter(Rooms):
 
 
 def test_what_is_beside_the_log_in_a_cycle_is_found_and_ordered() -> None:
-    made = coordinate(Cluster(warden=Warden * 2, porter=Porter), log="contract")
+    made = coordinate(as_copies(Cluster(warden=Warden * 2, porter=Porter)), log="contract")
     assert mechanisms(made) == [("consensus", "warden")]
     assert set(made.plan.insertions[0].entries) == {"Rooms.enter", "Rooms.leave"}
     inserts = [
@@ -752,7 +753,7 @@ class Setter(Setting):
 
 @pytest.mark.slow
 def test_a_batch_that_takes_the_place_of_another_is_not_waited_for() -> None:
-    made = coordinate(Cluster(cell=Cell * 2, setter=Setter), log="contract")
+    made = coordinate(as_copies(Cluster(cell=Cell * 2, setter=Setter)), log="contract")
     assert mechanisms(made) == [("consensus", "cell")]
     inserts = [Insert(0, "setter-0", "write", ((value,),)) for value in (1, 2)]
     found = [rows(end, "current") for (end,) in ends(made, inserts)]

@@ -40,6 +40,7 @@ from bloomish.runtime.simulation.world.workload import Insert
 from bloomish.runtime.simulation.world.world import World
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
+from tests.analysis.coordination.sample import as_copies
 
 at, k, n, other, s, to, x = variables("at k n other s to x")
 
@@ -170,7 +171,7 @@ def hasty(made: Coordinated) -> Coordinated:
 @pytest.mark.slow(quick=1)
 @pytest.mark.parametrize("program", PROGRAMS)
 def test_replicas_with_equal_logs_are_equal(program: type[Program]) -> None:
-    made = coordinate(Cluster(replica=program * 2, client=Client), log="contract")
+    made = coordinate(as_copies(Cluster(replica=program * 2, client=Client)), log="contract")
     assert made.after.status == 0
     rows = ((1, 1), (1, 2))
     assert not differences(made, rows)
@@ -179,7 +180,7 @@ def test_replicas_with_equal_logs_are_equal(program: type[Program]) -> None:
 
 def test_no_commit_has_half_of_a_command() -> None:
     """Apply 300 commands, which take several series of ticks."""
-    made = coordinate(Cluster(replica=Passing * 2, client=Client), log="contract")
+    made = coordinate(as_copies(Cluster(replica=Passing * 2, client=Client)), log="contract")
     run = World(cluster_of_target(Target(TargetSpec("settling"), (), made.deployed), ()), 1)
     run.insert("client-0", "say", [(key, 0) for key in range(300)])
     sizes = set()
@@ -194,7 +195,8 @@ def test_no_commit_has_half_of_a_command() -> None:
 
 @pytest.mark.slow
 def test_each_of_several_logs_waits() -> None:
-    made = coordinate(Cluster(replica=Closing * 2, client=Client), log="contract", shards=2)
+    closing = as_copies(Cluster(replica=Closing * 2, client=Client))
+    made = coordinate(closing, log="contract", shards=2)
     assert made.plan.insertions[0].shards == 2
     assert not differences(made, ((2, 1), (2, 2)))
 
@@ -207,7 +209,7 @@ def test_a_command_that_is_complete_in_the_next_tick_is_not_waited_for() -> None
         value(k, n) <+- Wire.cmd(_, k, n)
         before(k, other) <= Wire.cmd(_, k, _) & value(k, other)
 
-    made = coordinate(Cluster(replica=Register * 2, client=Client), log="contract")
+    made = coordinate(as_copies(Cluster(replica=Register * 2, client=Client)), log="contract")
     heads = {rule.head for rule in role_of(made.deployed, "replica").program.rules}
     assert "order.deliver" in heads and "order.busy" not in heads
 
@@ -228,7 +230,7 @@ def test_what_may_never_end_is_not_waited_for() -> None:
         count(0, n + 1) <+- count(0, n) & notin(Wire.cmd(_, _, _))
         seen(n) <= Wire.cmd(_, _, _) & count(0, n)
 
-    made = coordinate(Cluster(replica=Counting * 2, client=Client), log="contract")
+    made = coordinate(as_copies(Cluster(replica=Counting * 2, client=Client)), log="contract")
     assert made.after.status == 1
     assert any("goes on by itself" in refusal.why for refusal in made.plan.refusals)
 

@@ -1,0 +1,285 @@
+"""Which tables are copies, and which arrivals must therefore share a log.
+
+A table may have copies if one input row can write one key at two nodes.  Whether these nodes must
+agree is the author's intent.  Without a line, the guess is yes, except in these cases:
+
+- The order of the writes changes nothing, and the table gives no unsigned answer.
+- All writes to a key pass one node, the *lead*.  The others can then follow its order.  But a whole
+  roster still counts as copies if its nodes answer a client as one, or if their own clocks would
+  make them differ.
+- The author reconciles the nodes: each stores its own rows first, and peers merge them, or keep the
+  greater one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from functools import cache
+from itertools import combinations, combinations_with_replacement
+from typing import Literal as OneOf
+
+from bloomish import ir
+from bloomish.analysis.coordination.intent import Stated
+from bloomish.analysis.coordination.ways.terms import Term
+from bloomish.analysis.coordination.ways.visits import Touch, Visit
+from bloomish.analysis.coordination.ways.ways import Ways
+from bloomish.analysis.graph import Unit
+from bloomish.checks.ephemeral import is_volatile
+from bloomish.ir.walk import conjuncts, variables_of
+
+Stop = tuple[str, Term]
+"""A node on the way of a row: its role, and its address as a function of a table's key."""
+Write = tuple[Visit, Touch]
+REPLICAS = ("replicas", "replicas and shards")
+"""The layouts that need a log."""
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """Whether the nodes of a role hold the same rows or different ones, and why."""
+
+    kind: OneOf["one node", "shards", "followers", "independent", "replicas", "replicas and shards"]
+    why: str = ""
+    sender: str = ""
+    """The single-node role that sends all rows which change the role's tables, or ""."""
+
+
+@dataclass(frozen=True, slots=True)
+class Table:
+    """What is known of one table whose writes or answers depend on an order."""
+
+    id: str
+    role: str
+    spread: str
+    """How one input row may write a key at two nodes, or "" if none can."""
+    lead: str
+    """The role of the node that all those writes pass, or ""."""
+    can_follow: bool
+    """Whether the lead's order makes copies equal.  Copies at a whole roster still get a log, which
+    can restore a lost disk."""
+    guess: OneOf["copies", "varies"]
+    reason: str
+    stated: str
+
+    @property
+    def needs_log(self) -> bool:
+        return (self.stated or self.guess) == "copies" and not self.can_follow
+
+
+class Copies:
+    """Answers for each table whether its nodes must agree on one order."""
+
+    def __init__(self, ways: Ways, stated: Stated) -> None:
+        self.ways, self.system, self.stated = ways, ways.system, stated
+        invariants = (id for id, node in self.system.nodes.items() if node.kind == "invariant")
+        self._watched = {table for id in invariants for table in ways.known.tables_behind(id)}
+        volatile = (u.head for u in self.system.units if is_volatile(u.rule) and u.op != "<~")
+        self._timed = self.system.downstream(volatile, lambda unit: unit.op != "<~")
+        self.tables = {id: self._judged(id) for id in ways.touches if self._depends_on_order(id)}
+        self.logged = cache(self._logged)
+
+    def _logged(self, role: str) -> frozenset[str]:
+        """Return the arrivals that must share a log at a role.
+
+        These are the arrivals that touch copies, and those that touch the other tables of such an
+        arrival.  A timer that only reads is left out, and so is a table that is stated to vary.
+        """
+        tables = [one.id for one in self.tables.values() if one.role == role and one.needs_log]
+        arrivals: set[str] = set()
+        for table in tables:  # the list grows while it is read
+            for visit, touch in self.ways.touches[table]:
+                is_timer = self.system.nodes[visit.arrival].kind == "periodic"
+                if is_timer and "answer" in touch.how:
+                    continue
+                arrivals.add(visit.arrival)
+                more = dict.fromkeys(one.table for one in self.ways.clashes(visit))
+                tables += (t for t in more if t not in tables and self.stated.says(t) != "varies")
+        return frozenset(arrivals)
+
+    def misled(self, role: str) -> Iterator[tuple[str, Touch]]:
+        """Yield each table that is stated to vary, with a write to copies which it decides."""
+        for visit in (one for one in self.ways.visits if one.role == role):
+            for read in (touch for touch in visit.touches if touch.how == "decide"):
+                table = self.tables.get(read.unit.head)
+                if table and table.needs_log and self.stated.says(read.table) == "varies":
+                    yield read.table, read
+
+    def touched(self, role: str, entries: Collection[str]) -> list[Table]:
+        """Return the tables that rows of some entries touch at a role."""
+        ids = (touch.table for visit in self.ways.at(role, entries) for touch in visit.touches)
+        return [self.tables[id] for id in dict.fromkeys(ids) if id in self.tables]
+
+    def layout(self, role: str, entries: Sequence[str]) -> Layout:
+        """Describe the nodes of a role, as far as rows of these entries change them."""
+        if self.system.sizes[role] == 1:
+            return Layout("one node")
+        visits = self.ways.at(role, entries)
+        arrivals = [v for v in visits if self.system.nodes[v.arrival].kind != "periodic"]
+        changing = [visit for visit in arrivals if any(visit.writes())] or arrivals
+        spread: dict[str, str] = {}
+        for visit in changing:
+            whys = (self.ways.at_two_nodes(visit, touch) for touch in visit.writes())
+            spread[visit.arrival] = spread.get(visit.arrival) or next(filter(None, whys), "")
+        several = "; ".join(dict.fromkeys(filter(None, spread.values())))
+        single = ", ".join(arrival for arrival, why in spread.items() if not why)
+        single = single and f"each row of {single} goes to one node"
+        why, sender = "; ".join(filter(None, (several, single))), self._only_sender(visits)
+        if not self.logged(role).isdisjoint(entries):
+            return Layout("replicas and shards" if several and single else "replicas", why, sender)
+        if not several:
+            is_single = not any(visit.at.is_several for visit in changing)
+            return Layout("shards", why) if is_single or single else Layout("independent")
+        has_leads = all(table.lead for table in self.touched(role, entries) if table.spread)
+        return Layout("followers" if has_leads else "independent", why, sender)
+
+    def _only_sender(self, visits: Sequence[Visit]) -> str:
+        writing = [visit for visit in visits if any(visit.writes())] or visits
+        senders = {visit.sender.role if visit.sender else "" for visit in writing}
+        is_timed = any(self.system.nodes[visit.arrival].kind == "periodic" for visit in visits)
+        sender = senders.pop() if len(senders) == 1 and not is_timed else ""
+        return sender if self.system.sizes.get(sender) == 1 else ""
+
+    # ------------------------------------------------------------------ one table
+
+    def _depends_on_order(self, table: str) -> bool:
+        touches = [touch for _, touch in self.ways.touches[table]]
+        only_merges = all(touch.how == "merge" for touch in touches) and table not in self._timed
+        return any(touch.writes for touch in touches) and not only_merges
+
+    def _judged(self, id: str) -> Table:
+        role = self.system.nodes[id].role
+        writes = [(visit, touch) for visit, touch in self.ways.touches[id] if touch.writes]
+        whys = [self.ways.at_two_nodes(*write) for write in writes]
+        shared = [write for write, why in zip(writes, whys, strict=True) if why]
+        spread = next(filter(None, whys), "")
+        lead = self._lead(shared) if shared else None
+        can_follow = (
+            lead is not None
+            and len(shared) == len(writes)
+            and not any(visit.at.kind == "every" for visit, _ in shared)
+            and not self._is_timed(writes)
+        )
+        is_timed = self._is_timed(writes) and any(
+            visit.at.kind == "every" and not visit.is_repeated for visit, _ in shared
+        )
+        why_not = "no row reaches two nodes" if not shared else ""
+        why_not = why_not or ("" if is_timed else self._why_no_copies(id, shared, lead))
+        return Table(
+            id,
+            role,
+            spread,
+            lead.role if lead else "",
+            can_follow,
+            "varies" if why_not else "copies",
+            why_not or spread,
+            self.stated.says(id),
+        )
+
+    def _is_timed(self, writes: Sequence[Write]) -> bool:
+        """Return whether a timer, the clock or chance decides some of these writes."""
+        return any(
+            self.system.nodes[visit.arrival].kind == "periodic" or touch.table in self._timed
+            for visit, touch in writes
+        )
+
+    def _why_no_copies(self, id: str, shared: Sequence[Write], lead: Visit | None) -> str:
+        """Return why a table that one row writes at two nodes is guessed to vary, or ""."""
+        if not self._is_contested(id, shared):
+            return "the nodes only merge what they share, or each answers for itself"
+        if id not in self._watched and self._is_reconciled(shared):
+            return "your own rules reconcile the nodes"
+        if lead is not None and not self._is_client(lead, shared):
+            return f"all writes to a key pass one node of {lead.role}, whose order is kept"
+        return ""
+
+    def _is_contested(self, id: str, shared: Sequence[Write]) -> bool:
+        """Return whether it can show that two nodes took the same rows in different orders."""
+        visits = {visit for visit, _ in shared}
+        touches = [
+            touch
+            for visit, touch in self.ways.touches[id]
+            if visit in visits
+            or visit.at.is_several
+            or (touch.how == "decide" and id in self._watched)
+        ]
+        answers = any(touch.how == "answer" for _, touch in self.ways.touches[id])
+        pairs = combinations_with_replacement(touches, 2)
+        return answers or any(first.clashes(second) for first, second in pairs)
+
+    def _is_client(self, lead: Visit, shared: Sequence[Write]) -> bool:
+        """Return whether a lead makes no order of its own, and gets unsigned answers from all."""
+        answers = (one for visit, _ in shared for one in visit.effects if one.role == lead.role)
+        is_bare = not lead.causes and not any(one.how == "replace" for one in lead.touches)
+        return is_bare and any(not one.is_signed for one in answers)
+
+    def _lead(self, writes: Sequence[Write]) -> Visit | None:
+        """Return a visit at the node that all writes to one key pass, on ways that do not cross."""
+        common = set.intersection(*(set(touch.key) for _, touch in writes))
+        routes = [
+            self._route(visit, {place: touch.key[place] for place in common})
+            for visit, touch in writes
+        ]
+        for stop, visit in reversed(routes[0]):
+            stops = [[one for one, _ in route] for route in routes]
+            if stop[1].is_several or not all(stop in one for one in stops):
+                continue
+            relays = [one[one.index(stop) : -1] for one in stops]
+            if all(a[: len(b)] == b[: len(a)] for a, b in combinations(relays, 2)):
+                return visit
+        return None
+
+    def _route(self, last: Visit, key: dict[int, Term]) -> list[tuple[Stop, Visit]]:
+        """Return the nodes that a row passes, as far back as its key alone decides which."""
+        route: list[tuple[Stop, Visit]] = []
+        way = last.way
+        for visit, onward in zip(way, [*way[1:], None], strict=True):
+            at = visit.at.by_key(key)
+            if onward is None:
+                is_fixed = at.is_several or not at.has("origin", "column", "stored") or bool(route)
+            else:
+                speaks_alone = onward.is_signed and self.ways.is_logged(visit)
+                is_fixed = not (at.has("origin", "column", "stored") or at.is_several)
+                is_fixed &= not speaks_alone
+            route = [*route, ((visit.role, at), visit)] if is_fixed else []
+        return route
+
+    def _is_reconciled(self, shared: Sequence[Write]) -> bool:
+        """Return whether peers get a table's rows from each other, and keep the best of them."""
+        from_peers, first = list[Write](), list[Write]()
+        for visit, touch in shared:
+            earlier = (one for one in visit.earlier() if one.role == visit.role)
+            is_passed_on = any(t.table == touch.table for one in earlier for t in one.touches)
+            (from_peers if is_passed_on else first).append((visit, touch))
+        if any(visit.at.is_several for visit, _ in first):
+            return False
+        kinds = {_kind_of_write(touch) for _, touch in from_peers}
+        return kinds in ({"merge"}, {"better"}, {"better", "missing"})
+
+
+def _kind_of_write(touch: Touch) -> str:
+    """Return whether a write merges, replaces a worse row, adds a missing one, or is "blind"."""
+    unit = touch.unit
+    if touch.how == "merge":
+        return "merge"
+    if touch.how == "replace" and _compares_with_the_old_row(unit):
+        return "better"
+    is_missing = touch.how != "delete" and any(use.node == unit.head for use in unit.negatives)
+    return "missing" if is_missing else "blind"
+
+
+def _compares_with_the_old_row(unit: Unit) -> bool:
+    """Return whether a rule replaces a row only by a greater one, or only by a smaller one."""
+    read = (use.atom for use in unit.positives if use.node == unit.head)
+    new = {name for argument in unit.rule.args for name in variables_of(argument)}
+    old = {name for atom in read for name in variables_of(atom)} - new
+    for test in (test for one in unit.conditions for test in conjuncts(one.test)):
+        if isinstance(test, ir.Binary) and test.op in ("<", ">", "<=", ">="):
+            left, right = variables_of(test.left), variables_of(test.right)
+            if (
+                left
+                and right
+                and any(a <= old and b <= new for a, b in ((left, right), (right, left)))
+            ):
+                return True
+    return False

@@ -1,0 +1,115 @@
+"""What a plan has guessed about the author's intent, and where it cannot do what was meant."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bloomish.analysis.coordination.commit.claims import Group, Transactions
+from bloomish.analysis.coordination.copies import Table
+from bloomish.analysis.coordination.intent import line_text, written
+from bloomish.analysis.coordination.ladder import Ladder, logs_of
+from bloomish.analysis.coordination.plan import Answer, Guess, Insertion, Refusal
+from bloomish.analysis.graph import System
+
+TOGETHER = "two-phase commit: they take effect at all nodes or at none, and wait for these nodes"
+APART = "no commit: one may take effect although another is refused"
+
+
+def guesses(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[Guess]:
+    """Yield the questions whose other answer would change the plan."""
+    system, logs = ladder.system, logs_of(insertions)
+    for role in dict.fromkeys(one.role for one in insertions if one.layout):
+        copies = ladder.copies(logs, role)
+        entries = [e for one in insertions if one.role == role and one.layout for e in one.entries]
+        tables = copies.touched(role, entries)
+        tables = [one for one in tables if one.spread and not (one.stated or one.can_follow)]
+        logged = copies.touched(role, logs.get(role, ()))
+        if found := [one for one in tables if one in logged and one.guess == "copies"]:
+            yield _about_tables(system, role, found, "copies", found[0].reason)
+        if found := [one for one in tables if one in logged and one.guess == "varies"]:
+            yield _about_tables(
+                system, role, found, "copies", "rules use them together with copies"
+            )
+        if found := [one for one in tables if one not in logged]:
+            yield _about_tables(system, role, found, "varies", found[0].reason)
+    has_commit = any(one.mechanism == "atomic commit" for one in insertions)
+    groups = (one for one in Transactions(ladder).groups if one.guessed)
+    about = (_about_messages(system, one) for one in groups if has_commit or not one.is_transaction)
+    yield from {one.taken.line: one for one in about if insertions}.values()
+
+
+def _about_tables(
+    system: System, role: str, tables: Sequence[Table], guess: str, why: str
+) -> Guess:
+    program, size = system.program(role), system.sizes[role]
+    names = [written(program, system.nodes[one.id].collection) for one in tables]
+    nodes_differ = "each takes the rows in its own order, so they may differ for good"
+    if all(one.lead for one in tables):
+        lead = "the node that gets a key first" if tables[0].lead == role else tables[0].lead
+        nodes_differ = f"each follows the order of {lead}, and a lost disk is not restored"
+    answers = {
+        "copies": f"one log: {3 * size - 1} messages per operation, and {size // 2 + 1} of the "
+        f"{size} nodes must be up",
+        "varies": f"a queue at each node: no node waits for another; {nodes_differ}",
+    }
+    taken, other = (
+        Answer(line_text(kind, names), answers[kind])
+        for kind in sorted(answers, key=lambda kind: kind != guess)
+    )
+    question = f"must the nodes of {role} agree on {', '.join(names)}?"
+    return Guess(role, program.name, question, why, taken, other)
+
+
+def _about_messages(system: System, group: Group) -> Guess:
+    role = group.cause.role
+    program = system.program(role)
+    declared = {system.id(role, one.name): one for one in program.collections}
+    names = [written(program, declared[id]) for id in group.collections]
+    together = Answer(line_text("together", names), TOGETHER)
+    apart = Answer(line_text("apart", names), APART)
+    trigger = declared[group.cause.arrival].name
+    question = f"must the messages of one {trigger} take effect together?"
+    answers = (together, apart) if group.is_transaction else (apart, together)
+    return Guess(role, program.name, question, group.guessed, *answers)
+
+
+def broken(ladder: Ladder, insertions: Sequence[Insertion], forced: str) -> Iterator[Refusal]:
+    """Yield a refusal for each way in which a plan goes against the intent.
+
+    `forced` is the value of `--with`.
+    """
+    logs = logs_of(insertions)
+    for role in logs:
+        for table, write in ladder.copies(logs, role).misled(role):
+            rule = write.unit.rule
+            why = (
+                f"{table} is stated to vary, but it decides what {rule.name} writes to the copies "
+                f"of {write.unit.head}, so these would differ: let the message bring that value "
+                'along, or state "copies" for both tables'
+            )
+            yield Refusal("", rule.name, rule.span, why)
+    ordered = {entry for one in insertions if one.layout for entry in one.entries}
+    for group in Transactions(ladder).groups if forced else ():
+        if group.is_transaction and not ordered.isdisjoint(group.collections):
+            sender = next(part.sender for part in group.parts if part.sender)
+            apart = _about_messages(ladder.system, group).other.line
+            why = (
+                f"{' and '.join(group.collections)} form a transaction, and with `--with {forced}` "
+                "one part may take effect without the others: leave out `--with`"
+            )
+            why += f", or write `{apart}`" if group.guessed else ""
+            yield Refusal("", sender.rule.name, sender.rule.span, why)
+
+
+def warnings(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
+    """Yield the guarantees that a plan cannot give."""
+    yield from ladder.gaps(insertions)
+    for commit in (one for one in insertions if one.mechanism == "atomic commit"):
+        for role in sorted(Transactions(ladder).claim.roles):
+            listed = (v.arrival for v in ladder.ways.at(role, commit.entries) if v.at.has("each"))
+            tables = ladder.copies({}).touched(role, {*commit.entries} - {*listed})
+            if names := ", ".join(one.id for one in tables if one.needs_log and one.spread):
+                yield (
+                    f"each copy of {names} votes in the commit, so one node that is down stops all "
+                    "transactions on its rows: more copies make the commit less available"
+                )

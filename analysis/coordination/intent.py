@@ -1,0 +1,66 @@
+"""What the author has said about copies and transactions, and what is guessed instead.
+
+The rules do not say whether "store it, and send it to a peer" makes a replica or a spare copy.  So
+there are two questions, and each has two answers of one line: see `ir.Intent`.
+"""
+
+from __future__ import annotations
+
+from bloomish import ir
+from bloomish.analysis.graph import System
+from bloomish.ir.errors import ProgramError
+
+
+class Stated:
+    """The lines of the author, with the names that collections have in the analyser's graph.
+
+    Raise ProgramError if two lines contradict each other.
+    """
+
+    def __init__(self, system: System) -> None:
+        self.tables: dict[str, ir.Intent] = {}
+        self.together: list[frozenset[str]] = []
+        self.apart: list[frozenset[str]] = []
+        for name, role in system.roles.items():
+            declared = {one.name for one in role.program.collections}
+            for line in role.program.intents:
+                ids = [system.id(name, one) for one in line.collections if one in declared]
+                if line.kind in ("copies", "varies"):
+                    self._add_tables(ids, line)
+                else:
+                    self._add_messages(frozenset(ids), line)
+
+    def says(self, table: str) -> str:
+        """Return "copies" or "varies", or "" if the author has not said which a table is."""
+        return self.tables[table].kind if table in self.tables else ""
+
+    def _add_tables(self, tables: list[str], line: ir.Intent) -> None:
+        for table in tables:
+            if self.tables.setdefault(table, line).kind != line.kind:
+                raise _contradiction(line, f'{table} is stated to be both "copies" and "varies"')
+
+    def _add_messages(self, channels: frozenset[str], line: ir.Intent) -> None:
+        (self.together if line.kind == "together" else self.apart).append(channels)
+        for apart in self.apart:
+            if any(apart <= together for together in self.together):
+                names = ", ".join(sorted(apart))
+                raise _contradiction(line, f'{names}: stated to be both "together" and "apart"')
+
+
+def _contradiction(line: ir.Intent, text: str) -> ProgramError:
+    return ProgramError(line.span, text, "remove one of the two lines", code="PRO05")
+
+
+def line_text(kind: str, names: list[str]) -> str:
+    """Return a line as the author would write it."""
+    return f'assume("{kind}", {", ".join(names)})'
+
+
+def written(program: ir.Program, collection: ir.Collection) -> str:
+    """Return how the class of a program names a collection: `owners`, or `Wire.debit`."""
+    classes = [one for one in program.classes if one.span.file == collection.span.file]
+    above = [one for one in classes if 0 < one.span.line <= collection.span.line]
+    owner = max(reversed(above), key=lambda one: one.span.line, default=None)
+    if owner is None or owner == program.classes[-1] or "." in collection.name:
+        return collection.name
+    return f"{owner.source.rpartition(':')[2].rpartition('.')[2]}.{collection.name}"

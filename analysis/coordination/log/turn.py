@@ -1,0 +1,148 @@
+"""In which turn the roles get their orders, and what must come before an order.
+
+Logs come first, beginning with the one that is nearest to the inputs.  Its replicas then count as
+one node, so the roles behind it may need only a queue.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
+from functools import partial
+
+from bloomish.analysis.coordination.bundles import insert_voice, with_whole_messages
+from bloomish.analysis.coordination.cut import placement, sharing_an_order
+from bloomish.analysis.coordination.ladder import logs_of
+from bloomish.analysis.coordination.log.order import LogOptions, Ordered, by_role, insert_order
+from bloomish.analysis.coordination.plan import Inserted
+from bloomish.analysis.coordination.splice import without_unused_channels
+from bloomish.analysis.graph import System
+from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.result import Point, Report
+from bloomish.notation.cluster import CompiledCluster
+
+
+def insert_orders(
+    before: CompiledCluster,
+    inference: Inference,
+    report: Report,
+    points: Sequence[Point],
+    options: LogOptions,
+    parts: Collection[str],
+) -> Inserted:
+    """Give a log or a queue to each role that has some of these points of order.
+
+    `parts` are the channels of transactions.
+    """
+    roles = by_role(inference, points, options.agreed)
+    entries = {
+        role: placement(inference, role, goals).entries for role, (_, goals) in roles.items()
+    }
+    turns = _Turns(before, inference, options, parts)
+    while roles:
+        logs = [role for role in roles if turns.options.wants_log(role, entries[role])]
+        nearest = min(logs, key=lambda one: options.ladder.depth(one, entries[one]), default=None)
+        role = nearest or next(iter(roles))
+        mine, _ = roles.pop(role)
+        if nearest and options.forced is None:
+            turns.log(role, mine)
+        else:
+            turns.order(role, mine)
+    return turns.done.real
+
+
+class _Turns:
+    """Inserts one order after the other."""
+
+    def __init__(
+        self,
+        before: CompiledCluster,
+        inference: Inference,
+        options: LogOptions,
+        parts: Collection[str],
+    ) -> None:
+        self.done = Ordered(Inserted(before), before)
+        self.options, self._inference, self._parts = options, inference, parts
+        self._unordered = before
+        """The deployment that `_inference` is about: it has the new channels, but no order."""
+
+    def log(self, role: str, points: Sequence[Point]) -> None:
+        """Insert a log, with one voice for what its replicas send."""
+        system, options = self._inference.system, self.options
+        beside = self._beside_the_log(role)
+        mine = [point for point in points if point.role != role or point.rule not in beside]
+        logs = {**options.logs, role: options.copies(role).logged(role)}
+        # Several logs have no common order, and so cannot number their messages.
+        has_one_log = system.sizes[role] > 1 and options.shards == 1
+        voiced = options.ladder.voiced(role, logs, self._parts) if has_one_log else {}
+        voiced = {id: why for id, why in voiced.items() if system.producers.get(id)}
+        if voiced:
+            voice = partial(insert_voice, system=system, speaker=role, reasons=voiced)
+            self._prepared(voice, lambda: self.order(role, mine or points, beside))
+        else:
+            self.order(role, mine or points, beside)
+        if mine and (rest := [point for point in points if point not in mine]):
+            self.order(role, rest, {point.rule for point in mine})
+
+    def _beside_the_log(self, role: str) -> set[str]:
+        """Return the rules that stay out of a role's log, because they use tables that vary."""
+        copies = self.options.copies(role)
+        logged, says = copies.logged(role), copies.stated.says
+        visits = [visit for visit in copies.ways.visits if visit.role == role]
+        behind = {rule for visit in visits if visit.arrival in logged for rule in visit.rules}
+        varying = (v for v in visits if any(says(touch.table) == "varies" for touch in v.touches))
+        return {rule for visit in varying for rule in visit.rules} - behind
+
+    def order(self, role: str, points: Sequence[Point], beside: Collection[str] = ()) -> bool:
+        """Insert a log or a queue, and return whether that was done.
+
+        A FIFO message that the order would tear becomes one row first.
+        """
+        system = self._inference.system
+        step = insert_order(self.done, self._inference, role, points, self.options, {*beside})
+        entries = [entry for one in step.real.insertions for entry in one.entries]
+        if not (torn := self.options.ladder.torn(role, entries)):
+            return self._take(step)
+        channels = (*sorted(torn), *sharing_an_order(system, role, torn))
+
+        def whole(deployed: CompiledCluster) -> Inserted:
+            bundled = with_whole_messages(deployed, system, channels)
+            return Inserted(without_unused_channels(deployed, bundled))
+
+        def again() -> bool:
+            step = insert_order(self.done, self._inference, role, points, self.options, {*beside})
+            insertions = tuple(
+                replace(one, entries=(*one.entries, *channels), bundled=channels)
+                for one in step.real.insertions
+            )
+            return self._take(replace(step, real=replace(step.real, insertions=insertions)))
+
+        return self._prepared(whole, again)
+
+    def _prepared(
+        self, change: Callable[[CompiledCluster], Inserted], order: Callable[[], bool]
+    ) -> bool:
+        """Change the channels, and then insert an order.  If that fails, undo the change."""
+        done, unordered, inference = self.done, self._unordered, self._inference
+        changed = change(done.real.deployed)
+        self.done = Ordered(
+            replace(done.real, deployed=changed.deployed), change(done.sketch).deployed
+        )
+        self._unordered = change(unordered).deployed
+        self._inference = infer(System(self._unordered.deployment))
+        if order():
+            now = self.done.real
+            insertions = (*now.insertions, *changed.insertions)
+            self.done = replace(self.done, real=replace(now, insertions=insertions))
+            return True
+        self.done = replace(done, real=replace(done.real, refusals=self.done.real.refusals))
+        self._unordered, self._inference = unordered, inference
+        return False
+
+    def _take(self, step: Ordered) -> bool:
+        """Add a step to what is done.  Return whether it has inserted anything."""
+        old, new = self.done.real, step.real
+        insertions, refusals = (*old.insertions, *new.insertions), (*old.refusals, *new.refusals)
+        self.done = Ordered(Inserted(new.deployed, insertions, refusals), step.sketch)
+        self.options = replace(self.options, logs={**self.options.logs, **logs_of(new.insertions)})
+        return bool(new.insertions)

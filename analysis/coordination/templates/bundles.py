@@ -1,0 +1,40 @@
+"""Rules that put the rows of several channels into one message, and take them out again.
+
+In these templates, `row` stands for the columns of the user's channel, and "entry" for its name.
+"""
+
+from bloomish import Address, Any, Program, _, channel, field, here, scratch, variables
+
+item, node, row = variables("item node row")
+
+
+class Bundle(Program):
+    """What the module at the other end of these rules offers."""
+
+    say = scratch(to=Address, item=Any)
+    take = scratch(number=int, item=Any)
+
+
+class Said(Bundle):
+    """The user's rules derive `sent` instead of sending."""
+
+    sent = scratch(node=Address, row=Any)
+
+    Bundle.say(node, ("entry", row)) <= sent(node, row)
+
+
+class Heard(Bundle):
+    """The receiver sends each row to itself, so its own rules read the channel as before."""
+
+    entry = channel(to=Address, row=Any)
+
+    entry(here, field(item, 1, Any)) <~ Bundle.take(_, item) & (field(item, 0, str) == "entry")
+
+
+class Unpacked(Program):
+    """The user's rules read `taken` instead of the channel."""
+
+    take = scratch(item=Any)
+    taken = scratch(to=Address, row=Any)
+
+    taken(here, field(item, 1, Any)) <= take(item) & (field(item, 0, str) == "entry")

@@ -1,0 +1,302 @@
+"""The ways of all input rows through a cluster.
+
+A row starts at an input, a timer, or a channel from outside.  It is followed through views, and
+through the tables that it writes, to each rule that sends.  It does not enter a protocol.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from bloomish import ir
+from bloomish.analysis.coordination.ways.matching import Collections, Match
+from bloomish.analysis.coordination.ways.terms import (
+    ANY_NODE,
+    ORIGIN,
+    Kind,
+    Term,
+    Test,
+    exclude,
+    only_node,
+)
+from bloomish.analysis.coordination.ways.visits import How, Touch, Visit
+from bloomish.analysis.graph import SOURCES, System, Unit, Use
+from bloomish.analysis.proofs.promises import covers
+from bloomish.analysis.properties.dependencies import Level
+from bloomish.analysis.verdicts.repetition import Repetition
+from bloomish.ir.walk import mentions
+
+LAPS = 2
+"""How often one way may pass the same channel."""
+FORMS = 12
+"""In how many forms one input row is followed through one rule.  Later forms lose their terms."""
+
+Logs = Mapping[str, Collection[str]]
+"""For each role that has a log: the arrivals that go through it."""
+Read = tuple[str, tuple[tuple[int, Term], ...]]
+"""A table that a rule has read, with the key columns that it has asked for."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Row:
+    """A symbolic row on its way through the rules of one node."""
+
+    collection: str
+    terms: tuple[Term, ...]
+    tests: frozenset[Test]
+    reads: frozenset[Read] = frozenset()
+    table: str = ""
+    """The table that the row has passed, or "".  The rules behind a table are standing rules."""
+
+
+class Ways:
+    """All visits of all input rows.  Replicas behind one of the `logs` count as one node."""
+
+    def __init__(self, system: System, logs: Logs | None = None) -> None:
+        self.system, self._logs = system, logs or {}
+        self.known = Collections(system)
+        self._repetition = Repetition(system)
+        self.runs: list[list[Visit]] = []
+        """The visits of each input row."""
+        for id, node in system.nodes.items():
+            if id in system.external or node.kind == "periodic":
+                self._start(id)
+        for id, node in system.nodes.items():  # what protocols and facts send
+            if node.kind in SOURCES and not any(v.arrival == id for run in self.runs for v in run):
+                self._start(id)
+        self.visits = [visit for run in self.runs for visit in run]
+        self._run_of = {visit: run for run in self.runs for visit in run}
+        self.touches: dict[str, list[tuple[Visit, Touch]]] = defaultdict(list)
+        """The touches of each table."""
+        for visit in self.visits:
+            for touch in visit.touches:
+                self.touches[touch.table].append((visit, touch))
+
+    # ------------------------------------------------------------------ questions
+
+    def at(self, role: str, arrivals: Collection[str]) -> list[Visit]:
+        """Return the visits by which rows of these collections arrive at a role."""
+        return [one for one in self.visits if one.role == role and one.arrival in arrivals]
+
+    def is_logged(self, visit: Visit) -> bool:
+        return visit.arrival in self._logs.get(visit.role, ())
+
+    def clashes(self, visit: Visit) -> Iterator[Touch]:
+        """Yield the touches of a visit whose order among other touches decides what is stored."""
+        for touch in visit.touches:
+            if any(touch.clashes(other) for _, other in self.touches[touch.table]):
+                yield touch
+
+    def at_two_nodes(self, visit: Visit, touch: Touch) -> str:
+        """Say how one input row may make this write, with one key, at two nodes; or return ""."""
+        if self.system.sizes[visit.role] == 1:
+            return ""
+        sender = visit.sender or next(iter(self.system.producers[visit.arrival]), None)
+        rule = sender.rule.name if sender else ""
+        if visit.node_of(touch).by_key(touch.key).is_several:
+            if not rule:
+                return f"{visit.arrival} comes from outside, and is meant for all nodes"
+            if visit.at.kind == "every":
+                return f"{rule} sends {visit.arrival} to all nodes"
+            return f"{rule} may send a row of {visit.arrival} to several nodes"
+        for other in self._run_of[visit]:
+            if other.role == visit.role and other.at != visit.at:
+                if any(_may_be_the_same(touch, write) for write in other.writes()):
+                    rules = dict.fromkeys(v.sender.rule.name for v in (visit, other) if v.sender)
+                    if len(rules) == 2 and visit.causes == other.causes:
+                        return f"{' and '.join(rules)} send one row to two nodes"
+                    return f"{[*rules][-1]} passes a row on to another node"
+        return ""
+
+    # ------------------------------------------------------------------ from node to node
+
+    def _start(self, source: str) -> None:
+        node = self.system.nodes[source]
+        row = tuple(Term("column", place) for place in range(len(node.columns)))
+        for role in self._readers(source):
+            at = self._address(role, source, ANY_NODE if node.kind == "channel" else ORIGIN)
+            row = (at, *row[1:]) if node.kind == "channel" else row
+            self.runs.append(run := [Visit(role, source, at, row)])
+            run[0].is_repeated = node.kind == "periodic"
+            for visit in run:  # the list grows while it is read
+                sent = [*self._follow(visit)]
+                for unit, message in sent:
+                    self._send(run, visit, unit, message)
+
+    def _readers(self, collection: str) -> list[str]:
+        units = self.system.readers[collection]
+        return [*dict.fromkeys(unit.role for unit in units if not self._is_protocol(unit))]
+
+    def _is_protocol(self, unit: Unit) -> bool:
+        return any(covers(guard, unit.rule) for guard in self.system.program(unit.role).guards)
+
+    def _address(self, role: str, arrival: str, at: Term) -> Term:
+        is_one = self.system.sizes[role] == 1 or arrival in self._logs.get(role, ())
+        return only_node(role) if is_one else at
+
+    def _send(self, run: list[Visit], cause: Visit, unit: Unit, message: _Row) -> None:
+        """Add the visits of a message to the run of its input row."""
+        if sum(one.arrival == unit.head for one in cause.way) >= LAPS:
+            return
+        is_repeated = self._is_repeated(cause, unit, message)
+        for role in self._readers(unit.head):
+            at = self._address(role, unit.head, message.terms[0])
+            row, tests = (at, *message.terms[1:]), message.tests
+            alike = [one for one in run if one.sender is unit and one.role == role]
+            if len(alike) >= FORMS:
+                row, tests = _without_terms(unit, len(row)), frozenset()
+                at = self._address(role, unit.head, row[0])
+            form = (at, row, tests, is_repeated)
+            visit = next((v for v in alike if (v.at, v.row, v.tests, v.is_repeated) == form), None)
+            if visit is None:
+                visit = Visit(role, unit.head, at, row, unit, [], tests, message.table)
+                visit.is_repeated, visit.is_signed = is_repeated, _is_signed(unit)
+                visit.is_for_all = message.terms[0] in (Term("every", role), only_node(role))
+                run.append(visit)
+            if visit not in cause.effects:
+                visit.causes.append(cause)
+                cause.effects.append(visit)
+
+    def _is_repeated(self, cause: Visit, unit: Unit, message: _Row) -> bool:
+        """Return whether a lost message is sent again.
+
+        A timer that sends a total and resets it repeats nothing.  Nor does a node that acts only on
+        the first of several equal requests.
+        """
+        if message.table:
+            return not self._repetition.stops_by_itself(unit)
+        read = {table for table, _ in message.reads}
+        ends = (touch for touch in cause.writes() if touch.table in read)
+        return cause.is_repeated and not any(self._ends(touch, unit) for touch in ends)
+
+    def _ends(self, write: Touch, sender: Unit) -> bool:
+        """Return whether a write may keep a rule from sending the same row again."""
+        if write.how in ("replace", "delete"):
+            return True
+        return any(write.table in self.known.tables_behind(use.node) for use in sender.negatives)
+
+    # ------------------------------------------------------------------ within a node
+
+    def _follow(self, visit: Visit) -> Iterator[tuple[Unit, _Row]]:
+        """Note what a row does at its node.  Yield the messages that it sends, with their rules."""
+        first = _Row(visit.arrival, visit.row, visit.tests)
+        rows = {visit.arrival: [first]}
+        steps = [
+            (unit, use, first, frozenset[int]()) for unit, use in self._triggered(visit, first)
+        ]
+        triggers: dict[tuple[int, str], Use] = {}
+        seen: set[tuple[int, _Row]] = set()
+        forms = Counter[int]()
+        while steps:
+            # A join of two views waits for both, if the message can still reach the other one.
+            ready = (step for step in steps if self._has_events(step[0], rows))
+            steps.remove(step := next(ready, steps[0]))
+            unit, use, row, passed = step
+            if unit.id in passed or triggers.setdefault((unit.id, row.table), use) is not use:
+                continue
+            derived = self._derived(visit, unit, use, row, rows)
+            if forms[unit.id] >= FORMS:
+                terms = _without_terms(unit, len(derived.terms))
+                reads = frozenset((table, ()) for table, _ in derived.reads)
+                derived = replace(derived, terms=terms, tests=frozenset(), reads=reads)
+            if (unit.id, derived) in seen:
+                continue
+            seen.add((unit.id, derived))
+            forms[unit.id] += 1
+            self._note(visit, unit, derived)
+            if unit.op == "<~":
+                yield unit, derived
+            elif unit.op != "<-":
+                if self.system.nodes[unit.head].persisted:
+                    derived = replace(derived, reads=frozenset(), table=unit.head)
+                elif not derived.table:
+                    rows.setdefault(unit.head, []).append(derived)
+                onward = self._triggered(visit, derived)
+                steps += ((*one, derived, passed | {unit.id}) for one in onward)
+        visit.touches = [*dict.fromkeys(visit.touches)]
+
+    def _has_events(self, unit: Unit, rows: Collection[str]) -> bool:
+        return all(use.node in rows for use in unit.positives if use.node in self.known.events)
+
+    def _triggered(self, visit: Visit, row: _Row) -> Iterator[tuple[Unit, Use]]:
+        """Yield the atoms that read a row.  A stored row triggers no rule that needs an event."""
+        for unit in self.system.readers[row.collection]:
+            if unit.role != visit.role or self._is_protocol(unit):
+                continue
+            if not (row.table and any(u.node in self.known.events for u in unit.positives)):
+                yield from ((unit, use) for use in unit.positives if use.node == row.collection)
+
+    def _derived(
+        self, visit: Visit, unit: Unit, trigger: Use, row: _Row, rows: Mapping[str, Sequence[_Row]]
+    ) -> _Row:
+        """Return the row that a rule derives.  `rows` has the events of this visit so far."""
+        events = {id: forms[0].terms for id, forms in rows.items() if len(forms) == 1}
+        match = Match(self.known, unit, trigger, row.terms, visit.at, events)
+        reads = set(row.reads)
+        # A standing join sees every row sooner or later, so only its negations depend on order.
+        for use in unit.negatives if row.table else unit.uses:
+            if use is not trigger and not self.system.is_own_row(unit, use):
+                for table in self.known.tables_behind(use.node):
+                    columns = match.columns(use) if table == use.node else {}
+                    reads.add((table, self._key(table, columns)))
+        tests = row.tests.union(match.tests())
+        return _Row(unit.head, match.head(), tests, frozenset(reads), row.table)
+
+    def _key(self, table: str, columns: Mapping[int, Term]) -> tuple[tuple[int, Term], ...]:
+        keys = self.system.nodes[table].keys
+        return tuple((place, term) for place, term in columns.items() if place in keys or not keys)
+
+    def _note(self, visit: Visit, unit: Unit, row: _Row) -> None:
+        """Record the touches of a rule that derives `row`."""
+        visit.rules.add(unit.rule.name)
+        head = self.system.nodes[unit.head]
+        how: How
+        if head.persisted:
+            key = self._key(head.id, dict(enumerate(row.terms)))
+            visit.touches.append(Touch(head.id, self._write(unit), key, unit, row.tests))
+            how = "decide"
+        elif unit.op == "<~":
+            how = "signed answer" if _is_signed(unit) else "answer"
+        elif head.kind == "output" and not row.table:
+            visit.shown.add(head.id)
+            how = "answer"
+        else:
+            return
+        reads = sorted(row.reads, key=repr)
+        visit.touches += (Touch(table, how, key, unit, row.tests) for table, key in reads)
+
+    def _write(self, unit: Unit) -> How:
+        if unit.op in ("<-", "<+-"):
+            return "delete" if unit.op == "<-" else "replace"
+        head = self.system.nodes[unit.head]
+        determined = self.known.dependencies.determined(head.id, head.keys, Level.RUN)
+        return "merge" if determined.issuperset(head.plain_values) else "fill"
+
+
+def _is_signed(sender: Unit) -> bool:
+    return any(mentions(argument, ir.Here) for argument in sender.rule.args[1:])
+
+
+def _without_terms(unit: Unit, columns: int) -> tuple[Term, ...]:
+    """Return a row of a rule of which nothing is known."""
+    return tuple(Term("some", (unit.id, place)) for place in range(columns))
+
+
+def _may_be_the_same(first: Touch, second: Touch) -> bool:
+    """Return whether one input row may make two writes to the same key of a table.
+
+    Keys that are computed in different ways, such as the source and the target of a transfer, count
+    as different.
+    """
+    mine, theirs = first.key, second.key
+    unknown: tuple[Kind, ...] = ("stored", "some")
+    return (
+        first.table == second.table
+        and not exclude(first.tests, second.tests)
+        and all(
+            term == theirs[place] or (term.has(*unknown) and theirs[place].has(*unknown))
+            for place, term in mine.items()
+        )
+    )

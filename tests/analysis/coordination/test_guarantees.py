@@ -1,0 +1,155 @@
+"""Simulated runs of coordinated programs: once, in order, whole, and with one voice."""
+
+from dataclasses import replace
+
+import pytest
+
+from bloomish import coordinate, ir, simulate
+from bloomish.analysis.coordination.splice import role_of, with_role
+from bloomish.runtime.node.status.health import health
+from bloomish.runtime.node.status.voices import accept_gaps, voice_status
+from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
+from bloomish.runtime.simulation.world.world import World
+from tests.analysis.coordination.case_files import Case
+from tests.analysis.coordination.sample import simulated
+from tests.runtime.node.status.test_health import status as status_of
+
+FAULTS = "loss=0.1,duplicate=0.2,reorder=0.3"
+ADDS = "    value <= [(0, 0)]\n    value(k, n + v) <+- {}(_, k, v) & value(k, n)\n"
+BROKERS = """  server * 3:
+    assume("copies", value)
+    value(k, v) <+- a(_, k, v)
+    b(x, k, v) <~ a(_, k, v) & workers(x)
+  worker:
+    other <= [(0, 0)]
+    other(0, n + 1) <+- b(_, _, _) & other(0, n)
+    value(k, v) <+- b(_, k, v)
+    done(k, v) <= b(_, k, v)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+
+
+def cluster(text):
+    return Case("", text, {}).cluster()
+
+
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize("servers", [1, 2])
+def test_a_queue_takes_each_message_once_and_in_its_senders_order(servers):
+    text = f"""  server * {servers}:
+{ADDS.format("a")}    other(k, v) <+- a(_, k, v)
+  client:
+    first = scratch(x=Address); first(min_(x)) <= servers(x)
+    a(x, k, v) <~ put(k, v) & first(x)
+"""
+
+    @simulate(cluster(text), coordinate=True, seeds=5, faults=FAULTS)
+    def deposits(run):
+        for amount in (*[1] * 10, 5, 3):
+            run.insert("client-0", "put", (0, amount))
+            run.go(0.01)
+        run.quiet()
+        assert run.rows("server-0", "value") == [(0, 18)]
+        assert run.rows("server-0", "other") == [(0, 3)]
+
+    deposits()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("servers", [1, 3])
+def test_the_rows_of_a_fifo_message_take_effect_together(servers):
+    text = f"""  server * {servers}:
+    value(k, v) <+- d(_, k, v)
+  client * 2:
+    d(x, 0, v) <~ put(_, v) & servers(x)
+    d(x, 1, -v) <~ put(_, v) & servers(x)
+"""
+
+    @simulate(cluster(text), coordinate=True, seeds=3, schedule="pause server-0 0-1")
+    def pairs(run):
+        run.insert("client-0", "put", (0, 1))
+        run.insert("client-1", "put", (0, 2))
+        run.quiet()
+        assert dict(run.rows("server-0", "value")) in ({0: 1, 1: -1}, {0: 2, 1: -2})
+
+    pairs()
+
+
+@pytest.mark.slow
+def test_three_replicas_hand_each_row_out_once_and_in_the_order_of_their_log():
+    faults, outage = FAULTS, "restart server-1 0.3-2.0; restart worker-0 0.5-0.9"
+
+    def hand_out(run):
+        for number in range(12):
+            run.insert(f"client-{number % 2}", "put", (number % 2, number))
+            run.go(0.1)
+        run.quiet()
+        assert run.rows("worker-0", "other") == [(0, 12)]
+        assert run.rows("worker-0", "value") == run.rows("server-0", "value")
+        assert not any(run.rows(f"server-{n}", "voice_server.outbox") for n in range(3))
+
+    simulate(cluster(BROKERS), coordinate=True, seeds=3, faults=faults)(hand_out)()
+    simulate(cluster(BROKERS), coordinate=True, seeds=2, schedule=outage)(hand_out)()
+
+
+@pytest.fixture(scope="module")
+def brokers():
+    return coordinate(cluster(BROKERS)).deployed
+
+
+def put(world, numbers):
+    for number in numbers:
+        world.insert("client-0", "put", [(0, number)])
+        world.run(world.now + SECOND // 20)
+
+
+@pytest.mark.slow
+def test_a_replica_that_caught_up_by_snapshot_speaks_for_the_others(brokers):
+    """The worker hears only the replica that was away while the commands were applied."""
+    others, end = ("server-0", "server-1"), 60 * SECOND
+    planned = [
+        LinkFault("partition", ("worker-0",), others, 0, end),
+        NodeFault("restart", "server-2", 1, 12 * SECOND),
+    ]
+    world = World(simulated(brokers), 1, planned=planned)
+    world.run(SECOND)
+    put(world, range(150))
+    assert world.rows("worker-0", "other") == [(0, 0)]
+    world.run(20 * SECOND)
+    assert world.rows("worker-0", "other") == [(0, 150)]
+    assert world.rows("worker-0", "value") == [(0, 149)]
+
+
+@pytest.mark.slow
+def test_a_full_outbox_drops_its_oldest_messages_and_the_receiver_sees_the_gap(brokers):
+    program = role_of(brokers, "server").program
+    facts = (
+        ir.Facts(one.collection, ((4,),)) if one.collection.endswith(".limit") else one
+        for one in program.facts
+    )
+    small = replace(program, facts=tuple(facts))
+    deployed = with_role(brokers, "server", small, brokers.externals["server"])
+    world = World(simulated(deployed), 1, planned=[NodeFault("restart", "worker-0", 1, 4 * SECOND)])
+
+    def status(node):
+        return voice_status(world.nodes[node].member.program, world.nodes[node].evaluator)["voice"]
+
+    world.run(SECOND)
+    put(world, range(10))
+    assert status("server-1")["outboxes"] == {"worker-0": [4, 4]}
+    world.run(9 * SECOND)
+    assert world.rows("worker-0", "other") == [(0, 4)] and status("worker-0")["missed"] == 6
+    assert status("server-1")["outboxes"] == {"worker-0": [0, 4]}
+    worker = world.nodes["worker-0"]
+    assert accept_gaps(worker.member.program, worker.evaluator)
+    world.run(11 * SECOND)
+    assert status("worker-0")["missed"] == 0 and not world.violations
+
+
+def test_status_warns_of_a_half_full_outbox_and_fails_for_a_gap():
+    speaker = status_of("server-0", logs=[], voice={"outboxes": {"worker-0": [5, 10]}, "missed": 0})
+    receiver = status_of("worker-0", logs=[], voice={"outboxes": {}, "missed": 3})
+    found = health({"server-0": speaker, "worker-0": receiver})
+    assert "keeps 5 messages for worker-0" in found.warnings[0]
+    assert "worker-0: has missed 3 messages" in found.problems[0]
