@@ -57,6 +57,8 @@ EXCEPTIONS = {
     # Which names `from bloomish import ...` offers: asked for messages and for printed programs.
     ("bloomish/notation/names.py", "bloomish"),
     ("bloomish/notation/program.py", "bloomish"),
+    # A start refuses the plans that `coordinate` refuses after a few runs.
+    ("runtime/node/refuted.py", "bloomish.runtime.simulation.explore.refusing"),
     # Old names of modules.
     ("programs/__init__.py", "bloomish.deprecated.log"),
     ("programs/serving/__init__.py", "bloomish.deprecated.serving"),

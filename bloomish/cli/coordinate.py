@@ -10,9 +10,7 @@ import click
 
 from bloomish import ir
 from bloomish.analysis.checking import deployed_of
-from bloomish.analysis.coordinate import Coordinated
 from bloomish.analysis.coordinate import coordinate as insert
-from bloomish.analysis.coordination.plan import Refusal
 from bloomish.analysis.load import missing_coordination
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.report.plan import as_data, render
@@ -23,7 +21,8 @@ from bloomish.cli.show import printed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import to_json
 from bloomish.runtime.simulation.explain.targets import Parts, parts_of
-from bloomish.runtime.simulation.explore.checking import with_races, without_refuted
+from bloomish.runtime.simulation.explore.checking import with_races
+from bloomish.runtime.simulation.explore.refusing import tested
 from bloomish.targets.load import Target, load
 
 ALONE = "nothing is inserted into a cluster that has a service; give it a cluster of its own"
@@ -93,16 +92,16 @@ def coordinate(
         )
     with showing_progress():
         coordinated = insert(loaded, mechanism or "", nodes=replicas, shards=shards)
-        coordinated = _without_refuted(coordinated, loaded)
+        coordinated = tested(coordinated, loaded)
     only_plan = plan or form == "json"
-    if only_plan or output is not None or coordinated.after.status:  # the plan is printed
+    if only_plan or output is not None or coordinated.status:  # the plan is printed
         original = target_of(loaded.spec, deployed_of(loaded, replicas))
         coordinated = replace(coordinated, before=with_races(coordinated.before, original))
     if form == "json":
         print_json(as_data(coordinated))
     elif plan or output is not None:
         click.echo(render(coordinated), nl=False)
-    if coordinated.after.status and not only_plan and output is None:
+    if coordinated.status and not only_plan and output is None:
         click.echo(render(coordinated), err=True, nl=False)
     if not coordinated.runs:
         if output is not None:
@@ -115,24 +114,7 @@ def coordinate(
         for one in coordinated.plan.insertions:
             if one.whole:
                 click.echo(f"bloomish: {one.role} has one log: {one.why_whole}", err=True)
-    return coordinated.after.status
-
-
-def _without_refuted(coordinated: Coordinated, target: Target) -> Coordinated:
-    """Refuse the result if `check` finds a counterexample for it, so that both commands agree."""
-    if coordinated.after.status:
-        return coordinated
-    result = coordinated.deployed.deployment if coordinated.plan.insertions else target
-    after = without_refuted(coordinated.after, result)
-    why = "no flagged rule is left to settle, but {}: see `bloomish check --coordinate`"
-    refusals = tuple(
-        Refusal("", one.collection, one.span, why.format(one.advice))
-        for one in after.verdicts
-        if one.counterexample is not None
-    )
-    before = coordinated.before if coordinated.plan.insertions else after
-    plan = replace(coordinated.plan, refusals=refusals)
-    return replace(coordinated, plan=plan, before=before, after=after)
+    return coordinated.status
 
 
 def _services(

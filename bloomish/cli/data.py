@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 
 import click
 
+from bloomish.analysis.load import CannotBeCoordinated
 from bloomish.cli.terminal import write_data
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.visible import visible
 from bloomish.readers.text import input_lines
+from bloomish.runtime.input.records import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.versions import adopt
+from bloomish.runtime.node.replica.versions import Version, adopt
 from bloomish.runtime.node.start import node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.imported import own_rows, signed
@@ -59,10 +64,33 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             return 0
         if cluster_file is None:
             raise BloomishError("`import` needs the program\n  help: add `--cluster cluster.toml`")
-        _, version = node_program(ClusterFile.read(cluster_file), store.stem)
-        lines = own_rows(input_lines(), store, version.program)
+        version, given = _version_for(ClusterFile.read(cluster_file), store.stem, input_lines())
+        lines = own_rows(given, store, version.program)
         count = import_rows(store, version.program, TABLES, lines, adopt(version), allow_empty)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     click.echo(f"{store}: {counted(count, 'row')}", err=True)
     return 0
+
+
+def _version_for(
+    file: ClusterFile, node: str, lines: Iterable[str]
+) -> tuple[Version, Iterable[str]]:
+    """Return the program that takes the lines of an export, and those lines.
+
+    An export may have the tables of a log that a new cluster would not get.  The node keeps it.
+    """
+    version = node_program(file, node)[1]
+    if not file.spec.coordinate or file.spec.mechanism:
+        return version, lines
+    lines = list(lines)
+    records = (value for _, value, _ in json_records(enumerate(lines, 1)))
+    tables = {str(one.get("table")) for one in records if isinstance(one, dict) and "row" in one}
+    if lacking := tables - {one.name for one in (*version.program.collections, *TABLES)}:
+        with suppress(CannotBeCoordinated):
+            logged = node_program(replace(file, spec=replace(file.spec, mechanism="paxos")), node)[
+                1
+            ]
+            if lacking <= {one.name for one in logged.program.collections}:
+                return logged, lines
+    return version, lines

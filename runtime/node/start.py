@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import logging
 import os
 import resource
 import signal
@@ -49,6 +50,7 @@ from bloomish.runtime.node.guards.greetings import Greetings, Needs
 from bloomish.runtime.node.guards.needs import fixed_rosters, needs_its_disk
 from bloomish.runtime.node.guards.rosters import check_rosters
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.refuted import unrefuted
 from bloomish.runtime.node.replica.comparing import compare_for_ever
 from bloomish.runtime.node.replica.founding import RETRY, Founding
 from bloomish.runtime.node.replica.kept_commands import (
@@ -155,7 +157,7 @@ def make_node(
     restarts = handover is not None
     handover, prepared = handover or Handover(), None
     if handover.store is None:
-        version, store = _open_store(newest, name, options)
+        version, store = _open_store(newest, name, options, file.spec.coordinate)
     else:
         version, prepared, store = newest, handover.evaluator, _take_store(handover, newest)
     program = version.program
@@ -251,7 +253,7 @@ def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tupl
     """Load all roles, and the program of one node.  `data` is the folder of its store."""
     refusal = None
     try:
-        target = load_target(file.spec)
+        target = unrefuted(load_target(file.spec))
     except CannotBeCoordinated as error:  # an earlier release may have found a plan
         target, refusal = load(file.spec.text), error
     declared = roles(target, tuple(file.nodes))
@@ -259,7 +261,7 @@ def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tupl
     newest = version_of(role.program, role.externals)
     try:
         version = with_kept_windows(newest, file, name, data)
-        version = with_kept_plan(version, file, name, data)
+        version = with_kept_plan(version, file, name, data, refusal is not None)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     if refusal is not None and version is newest:
@@ -267,8 +269,13 @@ def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tupl
     return declared, version
 
 
-def _open_store(newest: Version, name: str, options: NodeOptions) -> tuple[Version, Store | None]:
-    """Return the version of the program that the node runs, and the store of its durable tables."""
+def _open_store(
+    newest: Version, name: str, options: NodeOptions, is_coordinated: bool
+) -> tuple[Version, Store | None]:
+    """Return the version of the program that the node runs, and the store of its durable tables.
+
+    A plan may make the channels of a node durable.  Such a node still starts without a folder.
+    """
     if not any(collection.durable for collection in newest.program.collections):
         return newest, None
     if options.data is not None:
@@ -278,6 +285,15 @@ def _open_store(newest: Version, name: str, options: NodeOptions) -> tuple[Versi
         except StoreError as fault:
             raise BloomishError(str(fault)) from fault
     if options.in_memory:
+        return newest, None
+    if is_coordinated and not any(
+        c.durable and c.kind == "table" for c in newest.program.collections
+    ):
+        logging.getLogger("bloomish.coordination").warning(
+            "%s keeps its unsent messages in memory, so a crash may lose them\n"
+            "  help: add `--data DIR` (`data=` in Python)",
+            name,
+        )
         return newest, None
     raise BloomishError(
         f"{name} has durable tables, and no folder to keep them in\n"

@@ -97,7 +97,8 @@ class Replicas:
             raise BloomishError(
                 f"{'several roles keep logs' if keeping else 'no role keeps a replicated log'}, so "
                 "no single node has a consistent state of this cluster\n"
-                "  help: stop all nodes, and copy all their data folders"
+                "  help: stop all nodes, and copy all their data folders. If their stores have a "
+                'log that a new cluster would not get, write `with = "paxos"` into the cluster file'
             )
         if empty := [role.name for role in keeping if not role.nodes]:
             raise BloomishError(

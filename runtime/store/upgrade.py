@@ -26,6 +26,7 @@ from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS, SERVING, moved_ro
 from bloomish.ir.signatures import EARLIER, Change, changed_signatures, forgotten_keys
 from bloomish.ir.upgraded_calls import misread_calls, misread_state
 from bloomish.lattices.values import Misfit, Values
+from bloomish.programs.log.interface import LOCAL_ORDER
 from bloomish.runtime.evaluate.changes import pack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.evaluate.selection import Comparison
@@ -289,7 +290,9 @@ def upgraded(
     before, after = durable_tables(old), durable_tables(new)
     sources = {name: old_name(table, before) for name, table in after.items()}
     problems = _all_misfits(old, new)
-    for name in before.keys() - sources.values() - FEATURE_TABLES:
+    queues = [guard.scope for guard in old.guards if LOCAL_ORDER in guard.by]
+    counters = {f"{queue}.{name}" for queue in queues for name in ("free", "applied")}
+    for name in before.keys() - sources.values() - FEATURE_TABLES - counters:
         if count := len(list(tables.get(name, ()))):
             has = f"has {counted(count, 'row')}"
             problems.append(_gone(before[name], has, "let the old program delete the rows first"))

@@ -145,9 +145,24 @@ def test_a_printed_service_with_a_task_and_a_timer_loads(release, tmp_path, monk
     assert {"serving.due", "serving.work"} <= {rule.head for rule in printed.program.rules}
 
 
-def test_a_store_keeps_coordination_that_is_no_longer_inserted(tmp_path, monkeypatch, caplog):
-    """This release plays one that has proved that the log is not needed."""
-    monkeypatch.setattr("bloomish.runtime.node.start.load_target", lambda spec: load(spec.text))
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize("release", ["0.7.0", "0.1.0-format3"])
+def test_a_store_keeps_its_log_through_a_change_of_the_rules(release, tmp_path, caplog):
+    """A new cluster with one desk gets a queue instead."""
+    folder = unpacked(HERE / release, "one_desk-killed", tmp_path)
+    writes = json.loads((folder / "writes.json").read_text())
+    changed = tmp_path / f"seats_{len(release)}.py"
+    added = "    buyers = table(buyer=int, durable=True)\n    buyers(buyer) <= sold(_, buyer, _)\n"
+    text = (PROGRAMS / "seats.py").read_text()
+    changed.write_text(text.replace("    first_free <=", f"{added}    first_free <="))
+    scenario = type("Changed", (SCENARIOS["one_desk"],), {"target": f"{changed}:one_desk"})
+    asyncio.run(open_and_write(scenario, folder, **writes))
+    assert caplog.text.count("keeps the coordination") == 2
+
+
+def test_a_store_keeps_coordination_that_no_plan_has(tmp_path, monkeypatch, caplog):
+    """This release plays one that can no longer plan the log."""
+    monkeypatch.setattr("bloomish.runtime.node.replica.kept_plans.with_kept", lambda *_: None)
     folder = unpacked(HERE / "0.1.0-format3", "one_desk-killed", tmp_path)
     writes = json.loads((folder / "writes.json").read_text())
     asyncio.run(open_and_write(SCENARIOS["one_desk"], folder, **writes))

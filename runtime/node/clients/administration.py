@@ -27,6 +27,7 @@ from bloomish.runtime.node.status.clocks import clock_status
 from bloomish.runtime.node.status.frontiers import frontiers, late_rows
 from bloomish.runtime.node.status.recorder import Recorder
 from bloomish.runtime.node.status.service_status import service_status
+from bloomish.runtime.node.status.voices import accept_gaps, voice_status
 from bloomish.runtime.node.step.loop import Loop
 from bloomish.runtime.node.step.upkeep import Upkeep
 from bloomish.runtime.store.errors import StoreError
@@ -116,6 +117,7 @@ class Administration:
             "undecided_seconds": core.logs.waited(self._loop.now()),
             "frontiers": frontiers(self._program, evaluator),
             **({"kept_plan": context.kept_plan} if context.kept_plan else {}),
+            **voice_status(self._program, evaluator),
             "late_rows": late_rows(self._program, evaluator),
             "snapshot": core.snapshots.status(),
             "suspended": sorted(core.suspended.views),
@@ -237,8 +239,10 @@ class Administration:
             )
 
         async def accept() -> bool:
+            if has_gaps := accept_gaps(self._program, self._node.core.evaluator):
+                self._loop.wake()
             try:
-                return await greetings.accept_loss()
+                return await greetings.accept_loss() or has_gaps
             except StoreError as fault:
                 raise RequestError(str(fault)) from fault
 

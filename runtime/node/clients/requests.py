@@ -16,6 +16,7 @@ import asyncio
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from math import inf
 from secrets import token_hex
 from typing import Any, NamedTuple, Protocol
 
@@ -24,6 +25,7 @@ from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
 from bloomish.deprecated import VERBS
 from bloomish.ir.errors import with_article
 from bloomish.lattices.values import Values
+from bloomish.programs.log.interface import LOCAL_ORDER
 from bloomish.runtime.evaluate.evaluator import (
     RejectedRow,
     Row,
@@ -106,6 +108,15 @@ class _Insert:
     rows: Sequence[Row]
 
 
+class _Undecided(NamedTuple):
+    """A request `decided`, with the commands and messages that the node had sent before it."""
+
+    client: ClientConnection
+    request: int
+    commands: list[int]
+    messages: Mapping[str, int]
+
+
 class ClientRequests:
     """The clients of one node, what they have asked for, and what they watch."""
 
@@ -162,7 +173,7 @@ class ClientRequests:
         offered = Clients(self._find, self.replies, commits.for_clients, self._watch_changed)
         self._ranges = Ranges(program, node.core.evaluator, values, self._reading, offered)
         self.verbs |= {"range": self._ranges.read, "range_changes": self._ranges.changes}
-        self._undecided: list[tuple[ClientConnection, int, list[int]]] = []
+        self._undecided: list[_Undecided] = []
         """Requests that wait until all commands below the given numbers are in a log."""
         ephemeral = ephemeral_collections(program)
         self._views = {
@@ -259,7 +270,7 @@ class ClientRequests:
                 session.forgetting = loop.call_later(REMEMBERED, self._forget, session)
             else:
                 self._forget(session)
-        self._undecided = [entry for entry in self._undecided if entry[0] is not client]
+        self._undecided = [one for one in self._undecided if one.client is not client]
         self._watched_queries.remove_client(client)
         self._postponed = deque(entry for entry in self._postponed if entry[0] is not client)
         for watchers in tuple(self._watchers.values()):
@@ -539,24 +550,36 @@ class ClientRequests:
         self.replies.reply_later(client, request, send())
 
     def _decided(self, client: ClientConnection, request: int) -> None:
-        """Reply once all commands that this node has sent to logs so far are decided."""
-        if not self._core.logs.sends_commands:
+        """Reply once the logs and queues have all rows that this node has sent to them so far."""
+        core = self._core
+        has_queue = any(LOCAL_ORDER in guard.by for guard in self._program.guards)
+        durable = {
+            one.name for one in self._program.collections if one.kind == "channel" and one.durable
+        }
+        sends = any(rule.head in durable for rule in self._program.rules)
+        if not (core.logs.sends_commands or sends or has_queue):
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"
             )
-        _check_room(sum(entry[0] is client for entry in self._undecided), "`decided` requests")
-        self._undecided.append((client, request, self._core.logs.next_numbers()))
-        for waiting, number in self._take_decided():
-            reply(waiting, number, None)
+        _check_room(sum(one.client is client for one in self._undecided), "`decided` requests")
+        messages = core.delivery.last_numbers() if core.delivery.sends else {}
+        self._undecided.append(_Undecided(client, request, core.logs.next_numbers(), messages))
+        self._answer_decided()
+
+    def _answer_decided(self) -> None:
+        for client, request in self._take_decided():
+            reply(client, request, None)
 
     def _take_decided(self) -> list[tuple[ClientConnection, int]]:
-        """Return the requests whose commands are decided now, and forget them."""
+        """Return the requests whose rows have arrived now, and forget them."""
         waiting, decided = [], []
-        for client, request, ends in self._undecided:
-            if self._core.logs.is_undecided(ends):
-                waiting.append((client, request, ends))
+        oldest = self._core.delivery.unacknowledged()
+        for one in self._undecided:
+            is_under_way = any(oldest.get(to, inf) <= last for to, last in one.messages.items())
+            if is_under_way or self._core.logs.is_undecided(one.commands):
+                waiting.append(one)
             else:
-                decided.append((client, request))
+                decided.append((one.client, one.request))
         self._undecided = waiting
         return decided
 
@@ -592,6 +615,8 @@ class ClientRequests:
         acknowledge an insert without having its rows.
         """
         self.questions.send_unsent()
+        if self._undecided and not self._core.logs.sends_commands:
+            self._answer_decided()  # an acknowledgement brings no tick
         if self._postponed:
             asyncio.get_running_loop().call_soon(self._take_postponed)
 

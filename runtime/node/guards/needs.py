@@ -22,6 +22,7 @@ from bloomish.targets.roles import Role, Roles
 STREAMS = "bloomish.programs.streams"
 REMEMBERING = {
     "bloomish.programs.log.turns:Turns",
+    "bloomish.programs.log.voice:Ear",
     *(f"{STREAMS}:{name}" for name in ("Rising", "Closing", "Frontier", "Rounds")),
     *(
         f"bloomish.programs.{module}:{name}"

@@ -1,8 +1,10 @@
-"""Lets a node keep the coordination that an earlier release has inserted into its program.
+"""Lets a node keep the coordination that is in its store.
 
-A later release may plan otherwise: it proves that some messages need no log, or prefers a log to a
-seal.  But the inserted tables hold data, such as commands that only some replicas have applied.  So
-a node goes on with the program in its store, for as long as the user's rules are the same.
+A later release may plan otherwise: it proves that some messages need no log, or gives a role a
+queue instead.  So may a new version of the user's rules.  But the inserted tables hold data, such
+as commands that only some replicas have applied.  So the stored logs and commits count as the
+author's word, and the program is planned again with them.  If even that plan lacks some of them,
+the node goes on with the program in its store, for as long as the user's rules are the same.
 
 If the new plan only adds coordination, no data is lost.  So all nodes use the new plan, including
 nodes without a store.
@@ -11,36 +13,45 @@ nodes without a store.
 from __future__ import annotations
 
 import logging
+import re
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 
 from bloomish import ir
+from bloomish.analysis.coordination.kept import Kept
+from bloomish.analysis.load import with_kept
 from bloomish.ir.walk import atoms_of, walk
+from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.node.replica.versions import Version, saved_version
+from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.replica.versions import Version, saved_version, version_of
 from bloomish.runtime.store.upgrade import saved_program
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 
 log = logging.getLogger("bloomish.coordination")
+ORDER, COMMIT = "coordination: order", "coordination: atomic commit"
+KEPT = "keeps the coordination that its data was written with ({}), unlike a new cluster"
 
 
-def with_kept_plan(newest: Version, file: ClusterFile, name: str, data: Path | None) -> Version:
-    """Return the stored version of the program if `newest` drops some of its coordination.
+def with_kept_plan(
+    newest: Version, file: ClusterFile, name: str, data: Path | None, is_refused: bool = False
+) -> Version:
+    """Return a version with the stored coordination if `newest` drops some of it.
 
-    Otherwise return `newest`.
+    Otherwise return `newest`.  If its plan `is_refused`, `newest` has no coordination at all.
     """
-    if data is None or not file.spec.coordinate or file.spec.mechanism:
+    if data is None or not file.spec.coordinate or (file.spec.mechanism and not is_refused):
         return newest
     path = data / f"{name}.sqlite"
     saved = saved_program(path)
     if saved is None:
         return newest
-    before, after = _commands(saved), _commands(newest.program)
-    gone = _modules(saved) - _modules(newest.program) or before - after
-    if not gone:
-        if after and not before:
+    gone = _gone(saved, newest.program)
+    if not (gone or is_refused):
+        if kept_in(newest.program, name).logs and not kept_in(saved, name).logs:
             log.warning(
                 "%s gets a log, and keeps the rows that it stored without one\n"
                 "  help: if the nodes of its role hold different rows, they go on to differ; move "
@@ -48,32 +59,95 @@ def with_kept_plan(newest: Version, file: ClusterFile, name: str, data: Path | N
                 name,
             )
         return newest
-    source = roles(load(file.spec.text), tuple(file.nodes)).of(name).program
-    if not _was_made_of(saved, source):
-        return newest  # `open_version` reports what does not fit
-    log.warning(
-        "%s keeps the coordination that its data was written with (%s), which this release would "
-        "not insert\n  help: to change the program or to add a node, first move the data to a new "
-        "cluster, with `bloomish data export` and `import`",
-        name,
-        ", ".join(sorted(gone)),
+    version = None if is_refused else planned_like(saved, file, name)
+    remark = KEPT.format(", ".join(sorted(gone)) or "its plan is refused now")
+    cure = (
+        "a node that you add with an empty disk needs the same plan: start all nodes `--with paxos`"
     )
-    return saved_version(path, saved, newest)
+    if version is None:
+        source = roles(load(file.spec.text), tuple(file.nodes)).of(name).program
+        if not _was_made_of(saved, source):
+            return newest  # `open_version` reports what does not fit
+        version = saved_version(path, saved, newest)
+        remark += "; its queues may take a repeated message twice" * _has_plain_queue(saved)
+        cure = "to change the program or to add a node, first move the data to a new cluster, with "
+        cure += "`bloomish data export` and `import`"
+    log.warning("%s %s\n  help: %s", name, remark, cure)
+    return replace(version, remark=remark)
+
+
+def planned_like(saved: ir.Program, file: ClusterFile, name: str) -> Version | None:
+    """Plan a node's program with the coordination of `saved`.  Return None if some is lost."""
+    target = with_kept(file.spec, kept_in(saved, name))
+    if target is None:
+        return None
+    role = roles(target, tuple(file.nodes)).of(name)
+    return None if _gone(saved, role.program) else version_of(role.program, role.externals)
+
+
+def kept_in(program: ir.Program, node: str) -> Kept:
+    """Return the logs, queues and commits that were inserted into the program of a node."""
+    paths = {rule.head.partition(".")[0] for rule in program.rules if rule.origin == ORDER}
+    logs = {
+        one.role: re.sub(r"_\d+$", "", path)  # the shards of a log are numbered
+        for one in program.collections
+        for path in (one.name.partition(".")[0],)
+        if one.kind == "roster" and path in paths and one.name.endswith(f".{FOUNDERS}")
+    }
+    queues = {role_name(node): path for path in _queues(program) & paths}
+    commands = frozenset(label.removesuffix("@") for label in _commands(program))
+    return Kept(logs, queues, commands, frozenset(_parts(program)))
+
+
+def _gone(saved: ir.Program, program: ir.Program) -> set[str]:
+    """Return the stored modules, commands and parts of transactions that a program lacks.
+
+    A queue may give way to a log, because the senders of a queue have no store that could keep it.
+    """
+    modules = _modules(saved) - _modules(program) - _queues(saved)
+    before, after = _commands(saved), _commands(program)
+    if _queues(saved) - _queues(program):
+        modules |= _queues(saved) if _queues(program) else set()
+        before, after = ({one.removesuffix("@") for one in own} for own in (before, after))
+    return modules or (before - after) | (_parts(saved) - _parts(program))
 
 
 def _modules(program: ir.Program) -> set[str]:
     """Return the names of the embedded programs that have durable tables."""
-    return {c.name.partition(".")[0] for c in program.collections if c.durable and "." in c.name}
+    tables = (one for one in program.collections if one.durable and one.kind == "table")
+    return {one.name.partition(".")[0] for one in tables if "." in one.name}
+
+
+def _queues(program: ir.Program) -> set[str]:
+    return {guard.scope for guard in program.guards if LOCAL_ORDER in guard.by}
+
+
+def _has_plain_queue(program: ir.Program) -> bool:
+    """Return whether a queue reads a channel that may repeat or reorder its rows."""
+    plain = {one.name for one in program.collections if one.kind == "channel" and not one.fifo}
+    submit = {f"{path}.submit" for path in _queues(program)}
+    rules = (rule for rule in program.rules if rule.head in submit)
+    return any(atom.collection in plain for rule in rules for atom in atoms_of(rule))
 
 
 def _commands(program: ir.Program) -> set[str]:
     """Return the kinds of commands that a program submits to an inserted log, or reads from one."""
-    found: set[object] = set()
-    for rule in (rule for rule in program.rules if rule.origin == "coordination: order"):
+    found: set[str] = set()
+    for rule in (rule for rule in program.rules if rule.origin == ORDER):
         submits = rule.head.endswith((".submit", ".keep"))
         if submits or any(atom.collection.endswith(".deliver") for atom in atoms_of(rule)):
-            found |= {part.value for part in walk(rule) if isinstance(part, ir.Const)}
-    return {label for label in found if isinstance(label, str)}
+            found |= _texts(rule)
+    return found
+
+
+def _parts(program: ir.Program) -> set[str]:
+    """Return the channels whose rows a program sends, or takes, as parts of transactions."""
+    texts = {text for rule in program.rules if rule.origin == COMMIT for text in _texts(rule)}
+    return {text for text in texts if "." in text}
+
+
+def _texts(rule: ir.Rule) -> set[str]:
+    return {x.value for x in walk(rule) if isinstance(x, ir.Const) and isinstance(x.value, str)}
 
 
 def _was_made_of(coordinated: ir.Program, source: ir.Program) -> bool:

@@ -115,6 +115,8 @@ def version_of(program: ir.Program, externals: Externals) -> Version:
     For a replica of a log, the version includes the digests of its functions, and leaves out the
     parts of the program that do not matter to the log.
     """
+    if program.intents:  # they decide only the plan, which the program already has
+        program = once_per_key(program, "without intents", lambda: replace(program, intents=()))
     if not membership_inputs(program, NEW_DISK):
         return Version(program, externals)
     functions = tuple(

@@ -124,6 +124,7 @@ def health(statuses: Statuses) -> Health:
             found += (Finding(*one, name, is_warning=True) for one in warnings)
     found += _of_identities({name: one for name, one in statuses.items() if name not in spare})
     found += _of_guards({name: one["guards"] for name, one in up.items() if one.get("guards")})
+    found += _of_gaps(up)
     found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
     found += (*_of_migrations(up), *_of_hidden(up), *_of_repairs(up), *_of_backup(up))
     found += (Finding(text, CORRECT_CLOCK, name, True) for name, text in wrong_clocks(up))
@@ -276,6 +277,19 @@ def _of_guards(guards: Mapping[str, Status]) -> Iterator[Finding]:
             text = f"{one} runs with {found[0]}, but {other} with {found[1]}"
             yield Finding(f"{text}, so they exchange no rows", SAME_NODES)
             return
+
+
+def _of_gaps(up: Mapping[str, Status]) -> Iterator[Finding]:
+    """Yield the nodes that have missed messages which the replicas of a log no longer have."""
+    for name, one in up.items():
+        if missed := one.get("voice", {}).get("missed"):
+            yield Finding(
+                f"has missed {counted(missed, 'message')} of a log's replicas: it was away for too "
+                "long, or has lost its disk",
+                f"compare its tables with those of the replicas. Then accept the loss: `bloomish "
+                f"members replace {name} --empty`",
+                name,
+            )
 
 
 def _of_differences(up: Mapping[str, Status]) -> Iterator[Finding]:
@@ -502,7 +516,17 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
     if snapshot := status.get("snapshot"):
         yield snapshot_text(snapshot), "wait; it starts to follow the log when it has the state"
     if kept := status.get("kept_plan"):
-        yield kept, "to change that, insert the stream again into a cluster with empty data folders"
+        yield (
+            kept,
+            "to change that, import its data, or insert its stream again, into a new cluster",
+        )
+    for receiver, (kept, limit) in status.get("voice", {}).get("outboxes", {}).items():
+        if 2 * kept >= limit:
+            yield (
+                f"keeps {counted(kept, 'message')} for {receiver}, and drops the oldest "
+                f"beyond {limit:,}",
+                f"start {receiver} if it is down",
+            )
     for input, rows in status.get("late_rows", {}).items():
         yield (
             f"has refused {counted(rows, 'row')} of {input} that came behind the watermark",

@@ -278,6 +278,10 @@ class DurableDelivery:
         """Return the first number in the outbox for each receiver that has not taken everything."""
         return {receiver: one.numbers[0] for receiver, one in self._outgoing.items() if one.numbers}
 
+    def last_numbers(self) -> dict[str, int]:
+        """Return the last number in the outbox for each receiver that has not taken everything."""
+        return {to: one.numbers[-1] for to, one in self._outgoing.items() if one.numbers}
+
     def behind(self) -> list[str]:
         """Return the receivers that have too much to acknowledge."""
         return [receiver for receiver, one in self._outgoing.items() if len(one.numbers) > BACKLOG]

@@ -36,6 +36,7 @@ from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile, located
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.tls import Credentials
+from bloomish.runtime.node.refuted import unrefuted
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.runtime.operate.cluster.launcher import (
     Launcher,
@@ -541,7 +542,7 @@ def roles_to_launch(spec: TargetSpec, data: str | Path | None) -> Roles:
     If that is refused, an earlier release may have stored a plan.  Then each node decides.
     """
     try:
-        return roles(load_target(spec))
+        return roles(unrefuted(load_target(spec)))
     except CannotBeCoordinated:
         declared = roles(replace(load(spec.text), spec=spec))
         if data is None or not any(_has_store(Path(data), node) for node in declared.nodes):

@@ -31,6 +31,7 @@ from bloomish.runtime.simulation.explore.outcomes import (
     by_fifo_order,
     compare_replicas,
     endings,
+    remembering_decisions,
 )
 from bloomish.runtime.simulation.explore.promises import (
     can_keep_promises,
@@ -190,7 +191,8 @@ class Experiment:
 
         Return how many states were explored.
         """
-        nodes = explored_nodes(self.cluster)
+        cluster = remembering_decisions(self.cluster)
+        nodes = explored_nodes(cluster)
         taken = 0
         for workload in small_workloads(self.cluster):
             still_open = self.wanted.keys() - refuted.keys()
@@ -198,7 +200,7 @@ class Experiment:
                 break
             inserts = honest(self.cluster, workload)
             limits = ExplorationLimits(states=min(STATES_OF_INPUT, states - taken), samples=SAMPLES)
-            space = explored(self.cluster, inserts, limits, known=nodes)
+            space = explored(cluster, inserts, limits, known=nodes)
             taken += len(space.states)
             ends = endings(space)
             found = [

@@ -11,14 +11,16 @@ and Linear Graph Algorithms", 1972).
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+from bloomish import ir
 from bloomish.ir.order import order_key
 from bloomish.runtime.simulation.explore.nodes import FAILING, REJECTED
 from bloomish.runtime.simulation.explore.queues import Queues, pushed
 from bloomish.runtime.simulation.explore.space import StateSpace
 from bloomish.runtime.simulation.world.agreement import Disagreement, Replicated, disagreement
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 
 Content = tuple[tuple[str, str, tuple[Any, ...]], ...]
 """What the nodes hold and have handed over: node, collection, rows."""
@@ -233,6 +235,29 @@ def by_decided_log(
         decided = tuple(part for part in outcome.content if _is_decided(space, *part[:2]))
         groups.setdefault(_content_key(decided), []).append(outcome)
     return groups
+
+
+def remembering_decisions(cluster: SimulatedCluster) -> SimulatedCluster:
+    """Return a cluster whose protocols keep all that they have delivered, for `by_decided_log`.
+
+    Atomic commit forgets a transaction once all nodes know its outcome.  Two runs that have
+    committed in different orders would then seem to have decided the same.
+    """
+    programs: dict[int, ir.Program] = {}
+    for program in {id(one.program): one.program for one in cluster.members}.values():
+        ordered = {name for guard in program.guards if guard.scope for name in guard.ordered}
+        tables, rules = [], []
+        for one in (c for c in program.collections if c.name in ordered and c.kind != "table"):
+            name, row = f"{one.name}_so_far", tuple(ir.Var(c.name) for c in one.columns)
+            tables.append(
+                ir.Collection(name, "table", tuple(replace(c, key=False) for c in one.columns))
+            )
+            rules.append(ir.Rule(name, name, row, "<=", (ir.Atom(one.name, row),)))
+        programs[id(program)] = replace(
+            program, collections=(*program.collections, *tables), rules=(*program.rules, *rules)
+        )
+    members = (replace(one, program=programs[id(one.program)]) for one in cluster.members)
+    return replace(cluster, members=tuple(members))
 
 
 def by_fifo_order(

@@ -1,0 +1,26 @@
+"""Keeps a node from starting with a plan that `bloomish coordinate` refuses after trying it."""
+
+from __future__ import annotations
+
+from bloomish.analysis.load import reasons, refusal
+from bloomish.analysis.remembered import file_for, remembered_data
+from bloomish.analysis.shipped_plan import SPEC
+from bloomish.targets.load import Target, load
+
+
+def unrefuted(target: Target) -> Target:
+    """Return a loaded target.  Raise CannotBeCoordinated if runs contradict its plan."""
+    spec = target.spec
+    if not spec.coordinate or spec == SPEC or any(one.program.service for one in target.programs):
+        return target
+
+    def why() -> str:
+        # Late: the explorer is slow to import, and only the first start of a program needs it.
+        from bloomish.runtime.simulation.explore.refusing import refusals_of
+
+        refusals = refusals_of(target)
+        return reasons(refusals) if refusals else ""
+
+    if found := remembered_data(f"refuted\n{file_for(load(spec.text), spec, 'paxos').name}", why):
+        raise refusal(spec, found)
+    return target

@@ -1,0 +1,55 @@
+"""Reports how full the outboxes of one voice are, and what a receiver has missed.
+
+See `programs/log/voice.py`.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from bloomish import ir
+from bloomish.runtime.evaluate.evaluator import Evaluator
+
+SAID = "Speech.said"
+"""Ends the name that the channel of one voice has on the wire."""
+ACCEPT = "accept_gaps"
+
+
+def voice_status(program: ir.Program, evaluator: Evaluator) -> dict[str, Any]:
+    """Return the entry "voice" of a node's status, or nothing if the node has no voice and no ear.
+
+    "outboxes" has, for each receiver, how many messages wait for it, and the limit.
+    """
+    voices, ears = _paths(program, "outbox"), _paths(program, "missed")
+    outboxes: dict[str, list[int]] = {}
+
+    def rows(path: str, collection: str) -> list[Any]:
+        return evaluator.contents(f"{path}.{collection}")
+
+    for path in voices:
+        oldest = dict(rows(path, "oldest"))
+        for (limit,) in rows(path, "limit"):
+            outboxes |= {to: [end - oldest.get(to, 0), limit] for to, end in rows(path, "next")}
+    gaps = [row for path in ears for row in rows(path, "missed")]
+    missed = sum(below - first for first, below in gaps)
+    return {"voice": {"outboxes": outboxes, "missed": missed}} if voices or ears else {}
+
+
+def accept_gaps(program: ir.Program, evaluator: Evaluator) -> bool:
+    """Let the next tick forget the node's gaps.  Return whether it has any."""
+    paths = [path for path in _paths(program, "missed") if evaluator.count(f"{path}.missed")]
+    for path in paths:
+        evaluator.insert(f"{path}.{ACCEPT}", [(True,)])
+    return bool(paths)
+
+
+def accepting_inputs(program: ir.Program) -> list[str]:
+    """Return the inputs through which an operator accepts gaps."""
+    return [f"{path}.{ACCEPT}" for path in _paths(program, ACCEPT)]
+
+
+def _paths(program: ir.Program, collection: str) -> list[str]:
+    """Return the paths of the modules of one voice that have a collection of this name."""
+    names = {one.name for one in program.collections}
+    said = (one.name for one in program.collections if one.wire.endswith(SAID))
+    return [path for name in said if f"{(path := name.rpartition('.')[0])}.{collection}" in names]

@@ -1,0 +1,93 @@
+"""Refuses a plan of coordination if a few runs of the result contradict it.
+
+`coordinate` and the start of a cluster both ask here, so they refuse the same plans.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish.analysis.checking import Checkable, check, loaded
+from bloomish.analysis.coordinate import Coordinated
+from bloomish.analysis.coordination.plan import Refusal
+from bloomish.analysis.graph import System
+from bloomish.analysis.replicated import target_of
+from bloomish.analysis.result import Report
+from bloomish.ir.text import row_text
+from bloomish.ir.waits import reclaimed_tables
+from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.simulation.explore.checking import FLAGGED, without_refuted
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
+from bloomish.runtime.simulation.world.simulated_cluster import cluster_of_target
+from bloomish.runtime.simulation.world.workload import random_inserts
+from bloomish.runtime.simulation.world.world import World
+from bloomish.targets.load import Target
+from bloomish.targets.spec import TargetSpec
+
+CONTRADICTED = "no flagged rule is left to settle, but {}: see `bloomish check --coordinate`"
+NOT_FINAL = "it is declared `final=True`, but a simulated run hands out {}, and then takes it back"
+RUNS, ROWS, TICKS = 3, 4, 2_000
+"""How many runs try the final outputs, with how many rows for each input, and for how long."""
+
+
+def tested(coordinated: Coordinated, original: Checkable) -> Coordinated:
+    """Return a result of `coordinate`, with a refusal for each verdict that runs contradict."""
+    if not coordinated.runs:
+        return coordinated
+    result = target_of(TargetSpec(coordinated.plan.name), coordinated.deployed)
+    after, refusals = _refusals(
+        coordinated.after, result if coordinated.plan.insertions else original
+    )
+    if not refusals:
+        return coordinated
+    before = coordinated.before if coordinated.plan.insertions else after
+    refused = {one.rule for one in refusals}
+    gaps = tuple(gap for gap in coordinated.plan.not_proved if gap.collection not in refused)
+    plan = replace(coordinated.plan, refusals=refusals, not_proved=gaps)
+    return replace(coordinated, plan=plan, before=before, after=after)
+
+
+def refusals_of(result: Checkable) -> tuple[Refusal, ...]:
+    """Return a refusal for each verdict on a coordinated program that runs contradict."""
+    return _refusals(check(result), result)[1]
+
+
+def _refusals(report: Report, result: Checkable) -> tuple[Report, tuple[Refusal, ...]]:
+    if not report.status:
+        report = without_refuted(report, result)
+        refuted = (one for one in report.verdicts if one.counterexample is not None)
+        return report, tuple(
+            Refusal("", one.collection, one.span, CONTRADICTED.format(one.advice))
+            for one in refuted
+        )
+    # What only lacks a proof runs with a warning.  But nobody can take back a final row.
+    system = System(loaded(result).data)
+    flagged = (one for one in report.verdicts if one.word == FLAGGED)
+    final = [one for one in flagged if system.is_final_view(one.collection)]
+    wrong = _wrong_rows(result) if final and isinstance(result, Target) else {}
+    return report, tuple(
+        Refusal("", one.collection, one.span, NOT_FINAL.format(wrong[one.collection]))
+        for one in final
+        if one.collection in wrong
+    )
+
+
+def _wrong_rows(result: Target) -> dict[str, str]:
+    """Return, for each final output, a row that a simulated run hands out and takes back."""
+    cluster = cluster_of_target(result, ())
+    if any(reclaimed_tables(member.program) for member in cluster.members):
+        return {}  # the rows of closed windows leave their outputs, too
+    wrong: dict[str, str] = {}
+    for seed in range(RUNS):
+        world = World(cluster, seed)
+        for one in random_inserts(cluster, seed, ROWS, SECOND):
+            world.at(one.time, world.insert, one.node, one.collection, one.rows)
+        world.run(4 * SECOND, TICKS)
+        for member, output in cluster.collections("output"):
+            node, name = member.node, output.name
+            if output.final and world.nodes[node].up:
+                for row in {*world.outputs(node, name)} - {*world.rows(node, name)}:
+                    text = row_text(name, row)
+                    id = f"{role_name(node)}.{name}"
+                    wrong[id] = min(wrong.get(id, text), text)
+    return wrong
