@@ -1,0 +1,51 @@
+"""Programs that were written from the manual alone, in batches of ten.
+
+Each has a model-labelled plan in `ORDERS`, which was noted before any plan was seen, and an oracle
+of its own in `play`.  The lines that the first plan proposed were added afterwards.
+"""
+
+import importlib
+from pathlib import Path
+
+import pytest
+
+from bloomish import coordinate, simulate
+
+NAMES = sorted(
+    f"{path.parent.name}.{path.stem}" for path in Path(__file__).parent.glob("*/[a-z]*.py")
+)
+WARNED = {"second.certificates": "each replica of authority sends Wire.publish"}
+"""The programs that do not get what their authors meant, and how their plans say so."""
+WORDS = {"consensus": "log", "local order": "queue", "atomic commit": "commit"}
+
+
+def program(name):
+    return importlib.import_module(f"tests.ordinary.{name}")
+
+
+@pytest.mark.slow
+@pytest.mark.sample(6)
+@pytest.mark.parametrize("name", NAMES)
+def test_the_plan_is_the_expected_one(name):
+    made = coordinate(program(name).cluster)
+    assert made.runs and not made.plan.guesses
+    found = {
+        one.role: WORDS[one.mechanism] for one in made.plan.insertions if one.mechanism in WORDS
+    }
+    expected = program(name).ORDERS
+    if "commit" in found.values():  # a commit is listed only at the role of its coordinator
+        found = {role: word for role, word in expected.items() if word == "commit"} | found
+    # A queue makes no node wait for another, so not all authors list the queues of clients.
+    assert dict.fromkeys(found, "queue") | expected == found
+    assert [one.partition(",")[0] for one in made.plan.warnings] == (
+        [WARNED[name]] if name in WARNED else []
+    )
+
+
+@pytest.mark.slow
+@pytest.mark.sample(6)
+@pytest.mark.parametrize("name", [name for name in NAMES if name not in WARNED])
+def test_the_oracle_holds_under_faults(name):
+    simulate(program(name).cluster, coordinate=True, seeds=3, faults="network")(
+        program(name).play
+    )()
