@@ -217,6 +217,11 @@ async def add_member(
     async with AsyncExitStack() as stack:
         node = await _connected(file, name, log.say)
         stack.push_async_callback(node.close)
+        if not any(collection.endswith(NEW_DISK) for collection in node.collections):
+            raise BloomishError(
+                f"{name} keeps no log, so it cannot be a member of one\n"
+                f"  help: to accept the loss of its disk, `bloomish members replace {name} --empty`"
+            )
         ((disk,),) = await node.contents(log.path + DISK)
         await _check_disk(file, log, name)
         before = await log.members()

@@ -175,6 +175,7 @@ def test_first_and_due_read_an_ordered_index():
         "newest": 6,  # a cursor depends on the row after the page
         "oldest": 5,
         "go_off": 0,
+        "log": 0,  # the range of slots that a replica lacks
     }
     assert orders["newest"].most and orders["go_off"].most
 

@@ -17,7 +17,7 @@ from bloomish.runtime.node.guards import greetings
 from bloomish.runtime.node.start import NodeOptions, keep_running
 from bloomish.runtime.node.status.health import health
 from bloomish.runtime.operate.cluster.statuses import statuses_of
-from bloomish.runtime.operate.members import accept_loss
+from bloomish.runtime.operate.members import RunningLog, accept_loss, add_member
 from bloomish.runtime.operate.preview import preview
 from bloomish.runtime.store.store import Store
 from tests.runtime.node.support import async_test, until
@@ -167,6 +167,8 @@ async def test_a_guarded_node_takes_no_rows_until_the_loss_is_accepted(tmp_path)
             await nodes.insert(SHARD, "direct", 3)
         assert await nodes.keys() == []
 
+        with pytest.raises(BloomishError, match=CURE):
+            await add_member(nodes.file, RunningLog(None, "order.", print), SHARD, True, print)
         words = ["members", "replace", SHARD, "--empty", "--cluster", str(nodes.file.path)]
         assert await asyncio.to_thread(run, words) == 0
         await nodes.start(CLIENT)
