@@ -45,7 +45,7 @@ class Sender:
             self._traffic.sent(frames)
         for peer, body in frames:
             if peer == context.address:
-                self._send_to_self(body, resend)
+                self._send_to_self(body)
                 continue
             outbound = transport.outbound.get(peer)
             if outbound is None or len(body) > FRAME_MAXIMUM:
@@ -80,14 +80,13 @@ class Sender:
             context.warn("undeliverable", f"{counted(rows, 'row')} lost: {why}")
         return False
 
-    def _send_to_self(self, body: bytes, resend: bool) -> None:
+    def _send_to_self(self, body: bytes) -> None:
         """Pass on rows that the node sends to itself.
 
         They cannot get lost.  But rules may have ignored them, so standing sends are repeated, too.
+        So are durable messages: after a start, their numbers jump, and a FIFO message behind that
+        gap is taken only when it is repeated.
         """
-        if body.startswith(START_OF_DURABLE):
-            if resend:
-                return
-        elif self._recorder is not None:
+        if self._recorder is not None and not body.startswith(START_OF_DURABLE):
             self._recorder.sent_to_self(body)
         self._to_self(body)

@@ -112,3 +112,47 @@ async def test_a_copy_of_the_data_goes_on_with_new_rules_but_not_with_new_window
             await results(rules, copy, 15, 20)
     summed = "result(t // 10, sum_(k)) <= rows(_, k, t)"
     assert await results(summed, copy, 15, 20) == [(0, 10), (1, 20)]
+
+
+COUNTING = """
+from bloomish import *
+n, m = variables("n m")
+class Node(Program):
+    start = input(n=int)
+    step = channel(to=Address, n=int, fifo=True)
+    hello = channel(to=Address, n=int, fifo=True)
+    highest = table(n=Max(int), durable=True)
+    highest(n) <= step(here, n)
+    step(here, n) <~ start(n)
+    step(here, n + 1) <~ step(here, n)
+    hello(here, 0) <~ highest(n) & (n >= 0)
+cluster = Cluster(node=Node)
+"""
+
+
+@pytest.mark.slow
+@async_test
+async def test_the_fifo_messages_of_a_node_to_itself_go_on_after_a_kill(tmp_path):
+    """Rounds and rest need this.  `hello` is sent again at the start, with a much higher number."""
+    (tmp_path / "counting.py").write_text(COUNTING)
+
+    async def highest():
+        async with cluster.connect("node-0", timeout=60) as node:
+            return max((n for (n,) in await node.contents("highest")), default=0)
+
+    async def is_above(least):
+        return await highest() > least
+
+    async def is_down():
+        return cluster.members["node-0"].state in ("dead", "stopped")
+
+    async with launch(
+        str(tmp_path / "counting.py"), data=tmp_path / "data", check=False
+    ) as cluster:
+        async with cluster.connect("node-0", timeout=60) as node:
+            await node.insert("start", [(0,)])
+        await until(partial(is_above, 20))
+        cluster.kill("node-0")
+        await until(is_down)
+        await cluster.restart("node-0")
+        await until(partial(is_above, await highest() + 20))
