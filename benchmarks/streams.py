@@ -32,10 +32,13 @@ from bloomish.runtime.client.client import RemoteNode
 log = logging.getLogger(__name__)
 ROOT = Path(__file__).parent.parent
 PROGRAM = ROOT / "benchmarks" / "programs" / "auctions.py"
+TOTALS = PROGRAM.with_name("totals.py")
 PEERS = ROOT / "build" / "stream-peers" / "bin" / "python"
 UNIT = "events/s"
 FAR = 1 << 40
 """A watermark that closes all windows."""
+MINUTE = 5_000
+"""How many events come between two watermarks, in the comparison of time order with windows."""
 WINDOWED = ("placed", "hops", "best")
 
 
@@ -57,6 +60,7 @@ def run(quick: bool) -> Iterable[Row]:
     ours, name = rates["inserted"], "batches of 100"
     yield beside(name, UNIT, ours, "Bytewax 0.21, windows", rates["Bytewax"], at_least=0.5)
     yield from asyncio.run(_memory(20 * events))
+    yield from _in_time_order(events // 5)
 
 
 def _rates(events: int, size: int, turns: int, *systems: str) -> dict[str, float]:
@@ -155,3 +159,36 @@ async def _memory(events: int) -> list[Row]:
         beside(f"rows of windows {after}", "rows", rows[1], before, rows[0], at_most=1.1),
         beside(f"the worker's memory {after}", "MiB", memory[1], before, memory[0]),
     ]
+
+
+def _in_time_order(events: int) -> Iterable[Row]:
+    """Compare a running total in the order of time with a sum over windows."""
+    windowed, _ = asyncio.run(_totals("windowed", 1_000, events))
+    many, rows = asyncio.run(_totals("running", 1_000, events))
+    single, _ = asyncio.run(_totals("running", 1, events))
+    _, later = asyncio.run(_totals("running", 1_000, 10 * events))
+    yield beside(
+        "a running total, 1,000 keys", UNIT, many, "a windowed sum", windowed, at_least=0.35
+    )
+    yield beside("a running total, one key", UNIT, single, "1,000 keys", many, at_least=0.25)
+    name = f"rows in time order after {10 * events:,} events"
+    yield beside(name, "rows", later, f"after {events:,}", rows, at_most=1.0)
+
+
+async def _totals(form: str, keys: int, events: int) -> tuple[float, int]:
+    """Return the worker's events per processor second, and the rows in its tables afterwards."""
+    given = [(n, n % keys, 1, n * 60 // MINUTE) for n in range(events)]
+    with TemporaryDirectory() as data:
+        async with launch(f"{TOTALS}:{form}", coordinate=True, data=data, check=False) as cluster:
+            source, worker = await cluster.connect("source-0"), await cluster.connect("worker-0")
+            process = psutil.Process(cluster.members["worker-0"].process.pid)
+            before = sum(process.cpu_times()[:2])
+            for first in range(0, events, MINUTE):
+                await source.insert("event", given[first : first + MINUTE])
+                await source.insert("watermark", [((first // MINUTE + 1) * 60,)])
+            await cluster.quiet()
+            used = sum(process.cpu_times()[:2]) - before
+            sums = await worker.contents("sums")
+            assert sum(row[-1] for row in sums) == events
+            queue = ("stream_order.held",) if form == "running" else ()
+            return events / used, len(sums) + sum([len(await worker.contents(x)) for x in queue])

@@ -16,13 +16,13 @@ System" (SOSP 2013); Malewicz et al., "Pregel" (SIGMOD 2010).
 """
 
 from bloomish import (
-    Address, Any, Key, Program, _, channel, const, here, index, max_, min_, notin, scratch, table,
+    Address, Any, Key, Program, _, channel, const, field, here, max_, min_, notin, scratch, table,
     variables,
 )
 from bloomish.programs.log.rounds import InRounds
 
-command, key, name, node, old, rank, rows, stamp, step, time, window = variables(
-    "command key name node old rank rows stamp step time window"
+command, key, name, node, old, rows, stamp, step, time, window = variables(
+    "command key name node old rows stamp step time window"
 )
 
 FIRST, LAST, NEVER = -(1 << 60), 1 << 60, 1 << 61
@@ -199,48 +199,26 @@ class InTimeOrder(InRounds):
     A command is a tuple that begins with its time. Each tick delivers the least command of each
     key. As in any log, a command whose tick fails is skipped.
 
-    The queue works towards one frontier, its `goal`. It sorts the commands below the goal into a
-    `line` for each key, and takes the next goal when all lines are empty. A timer is a command that
-    a delivered command has caused. It joins no line, because it may lie before the goal.
+    The queue works towards one frontier, its `goal`, and takes the next one when no command below
+    the goal is left. A timer is a command that a delivered command submits.
     """
 
     frontier = scratch(time=Any)
-    submit = scratch(key=Any, time=Any, command=Any)
-    set_timer = scratch(key=Any, time=Any, command=Any)
+    submit = scratch(key=Any, command=Any)
     passed = scratch(time=Any)      # all commands before this time have been delivered
     never = const(yes=bool)         # keeps the channel of a timer from being open to clients
 
-    held = table(key=Any, time=Any, command=Any, durable=True)
-    timers = table(key=Any, time=Any, command=Any, durable=True)
+    held = table(key=Any, command=Any, durable=True)
     goal = table(one=Key(int), time=Any, durable=True)
-    line = table(key=Any, rank=int, before=int, command=Any, durable=True)
-
-    begins = scratch(time=Any)
-    ranked = scratch(key=Any, rank=int, command=Any)
-    front = scratch(key=Any, rank=int, command=Any)
-    soonest = scratch(key=Key(Any), timer=(Any, Any))
+    least = scratch(key=Key(Any), command=Any)
     ripe = scratch(key=Any, command=Any)
-    chosen = scratch(key=Key(Any), command=Any)
 
     held <+ submit
-    timers <+ set_timer
+    least(key, min_(command)) <= held(key, command)
+    ripe(key, command) <= least(key, command) & goal(_, time) & (field(command, 0, Any) < time)
+    InRounds.due(0, command) <= ripe(_, command)
+    held <- ripe
 
-    begins(time) <= frontier(time) & notin(goal(_, _))
-    begins(time) <= frontier(time) & passed(old) & (time > old)
-    goal(0, time) <+- begins(time)
-    ranked(key, index(command, per=key), command) <= (
-        begins(stamp) & held(key, time, command) & (time < stamp)
-    )
-    held(key, time, command) <- begins(stamp) & held(key, time, command) & (time < stamp)
-    line(key, rank, rank - 1, command) <+ ranked(key, rank, command)
-
-    front(key, rank, command) <= line(key, rank, old, command) & notin(line(key, old, _, _))
-    soonest(key, min_((time, command))) <= timers(key, time, command)
-    ripe(key, command) <= front(key, _, command)
-    ripe(key, command) <= soonest(key, (time, command)) & goal(_, stamp) & (time < stamp)
-    chosen(key, min_(command)) <= ripe(key, command)
     passed(time) <= goal(_, time) & notin(ripe(_, _))
-
-    InRounds.due(0, command) <= chosen(_, command)
-    line(key, rank, rank - 1, command) <- chosen(key, command) & front(key, rank, command)
-    timers(key, time, command) <- chosen(key, command) & soonest(key, (time, command))
+    goal(0, time) <+ frontier(time) & notin(goal(_, _))
+    goal(0, time) <+- frontier(time) & passed(old) & (time > old)

@@ -15,14 +15,16 @@ from dataclasses import replace
 from functools import partial
 
 from bloomish.analysis.coordination.plan import Insertion, Price, Proposal, Refusal
+from bloomish.analysis.coordination.rewrite import rewritten
 from bloomish.analysis.coordination.search import Analysed, Attempt, Request, analysed
 from bloomish.analysis.coordination.splice import new_rules
 from bloomish.analysis.graph import System
 from bloomish.analysis.streams.checked_keys import with_checked_keys
+from bloomish.analysis.streams.earliest import with_earliest_rows
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.ordered import ordering_rules
-from bloomish.analysis.streams.rest import with_rest
+from bloomish.analysis.streams.rest import with_merging_channels, with_rest
 from bloomish.analysis.streams.rounds import END, with_rounds
 from bloomish.analysis.streams.splice import Waiting
 from bloomish.analysis.streams.survey import Column, Queue, Survey, Untimed, Wait
@@ -51,6 +53,10 @@ GIVE_A_TIME = (
     ". Give it a time column, and insert it where the watermark is. If it only asks for rows, "
     "show these in an output instead"
 )
+IN_A_CYCLE = (
+    ". In a cycle, merge the values into a table such as `table(vertex=Key(int), best=Min(int))`, "
+    "and send what that table has"
+)
 NO_ORDER = "Its rows cannot have the order of time"
 NO_REST = "It cannot wait for the cluster to rest"
 ENDLESS = (
@@ -75,7 +81,7 @@ def with_streams(
     best = search(start, request)
     if request.mechanism is None and (best.result.whole.status or _orders(best)):
         best = _or_rounds(best, start, request, search, is_narrow)
-    if request.mechanism is None and not is_narrow and _open_finals(best.result):
+    if request.mechanism is None and not is_narrow and _wants_rest(start, best):
         best = _or_rest(best, start, request, search)
     best.insertions = [_with_warning(one, start) for one in best.insertions]
     return best
@@ -84,6 +90,11 @@ def with_streams(
 def _with_watermarks(start: Analysed, request: Request, search: Search, is_narrow: bool) -> Attempt:
     """Return the best attempt for a program with a watermark.  The order of time comes first."""
     flow, unordered = Flow(start.deployed.deployment), dict[str, str]()
+    survey = survey_of(flow, marked_columns(flow))
+    if not is_narrow and (earliest := with_earliest_rows(start.deployed, survey)):
+        changed = Flow(earliest.deployment)
+        if len(survey_of(changed, marked_columns(changed)).waits()) > len(survey.waits()):
+            start, flow = replace(start, deployed=earliest), changed
     stream = flow.downstream(one.of for one in marked_columns(flow))
 
     def best_with(ordered: Sequence[str]) -> Attempt:
@@ -100,7 +111,7 @@ def _with_watermarks(start: Analysed, request: Request, search: Search, is_narro
     roles = [] if is_narrow or request.mechanism else _needing_order(flow, stream, flagged)
     best = best_with(roles)
     if best.result.whole.status and len(unordered) < len(roles):
-        if _left(plain := best_with(())) < _left(best) and not _open_finals(plain.result):
+        if _left(plain := best_with(())) < _left(best) and not _finals(plain.result, FLAGGED):
             left = "; ".join(f"{one.rule}: {one.why}" for one in best.all_refusals())
             best, unordered = plain, dict.fromkeys(roles, left) | unordered
     ids = {flow.ids[name] for name in stream}
@@ -152,11 +163,21 @@ def _or_rounds(
     return best
 
 
-def _open_finals(result: Analysed) -> list[str]:
-    """Return the final outputs that may hand out a wrong row."""
+def _wants_rest(start: Analysed, best: Attempt) -> bool:
+    """Return whether a final output is flagged, or depends on order although all inputs end."""
+    if _finals(best.result, FLAGGED):
+        return True
+    programs = [role.program for role in start.deployed.deployment.roles]
+    with_inputs = (one for one in programs if any(c.kind == "input" for c in one.collections))
+    have_ends = all(any(x.kind == "ends" for x in one.assumptions) for one in with_inputs)
+    return have_ends and bool(_finals(best.result, "ordered"))
+
+
+def _finals(result: Analysed, word: str) -> list[str]:
+    """Return the final outputs that have this verdict."""
     nodes = result.inference.system.nodes
-    flagged = (one.collection for one in result.whole.verdicts if one.word == FLAGGED)
-    return [id for id in flagged if id in nodes and nodes[id].collection.final]
+    found = (one.collection for one in result.whole.verdicts if one.word == word)
+    return [id for id in found if id in nodes and nodes[id].collection.final]
 
 
 def _or_rest(best: Attempt, start: Analysed, request: Request, search: Search) -> Attempt:
@@ -164,15 +185,28 @@ def _or_rest(best: Attempt, start: Analysed, request: Request, search: Search) -
     roles = start.deployed.deployment.roles
     if any(one.kind == "ends" and one.key for role in roles for one in role.program.assumptions):
         return best  # the input ends job by job, and rest comes only once
-    start = replace(start, deployed=_with_same_ends(start.deployed, best.result.deployed))
+    deployed = with_merging_channels(_with_same_ends(start.deployed, best.result.deployed))
     try:
+        # A rewrite may change a view, so it must come before the copies of that view.
+        waits, rewrites = analysed(with_rest(deployed).deployed), []
+        while found := rewritten(deployed, waits.inference.system, waits.report):
+            deployed, waits = found[0], analysed(with_rest(found[0]).deployed)
+            rewrites.append(found[1])
+        start, attempts = replace(start, deployed=deployed), []
         for waiting, keys in _forms(start, with_rest):
-            rest = _after(start, waiting, request, search, keys)
-            best = rest if (*_left(rest), _orders(rest)) <= (*_left(best), _orders(best)) else best
-            if not best.result.whole.status:
+            attempts.append(_after(start, waiting, request, search, keys))
+            if not attempts[-1].result.whole.status:
                 break
-    except Untimed as why:
-        _explain(best, {role.name: f"{NO_REST}: {why}" for role in roles})
+        rest = min(attempts, key=_left)
+        rest.insertions[1:1] = rewrites
+        if (*_left(rest), _orders(rest)) < (*_left(best), _orders(best)):
+            return rest
+        if _left(rest) == _left(best) and _finals(best.result, FLAGGED):
+            return rest  # it is not proved either, but it hands out no row too early
+        why = "; ".join(f"{one.rule}: {one.why}" for one in rest.unguarded) + IN_A_CYCLE
+    except Untimed as fault:
+        why = str(fault)
+    _explain(best, {role.name: f"{NO_REST}: {why}" for role in roles})
     return best
 
 

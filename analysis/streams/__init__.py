@@ -10,6 +10,7 @@ emits the rows of each window once, when no row can change that window any more.
 | `intervals.py` | which times do the conditions of a rule keep near each other? |
 | `delays.py` | which of several windows closes first? |
 | `survey.py` | which columns follow the time, which rules wait, and which rows can go? |
+| `earliest.py` | rewrites a minimum over a time, so that it has a window |
 | `splice.py` | inserts the wait of one rule, and the deletions |
 | `guards.py` | lets that rule and its views compute only the windows that close |
 | `unguarded.py` | the waits in files that earlier releases have printed |

@@ -57,6 +57,26 @@ def intervals(
     return found | {(a, b): Interval(-n, None) for (b, a), n in most.items() if (a, b) not in found}
 
 
+def ordered_columns(rule: ir.Rule, type_of: Callable[[ir.Expr], ir.Type]) -> set[tuple[int, int]]:
+    """Return the pairs of head columns of which the first is never greater than the second.
+
+    One of the two may be a `min_` or a `max_`, because that is the value of some match.
+    """
+    bounds = intervals(rule, type_of)
+    pairs = {pair for pair, ends in bounds.items() if ends.least >= ends.least * 0}
+    plain = {n: arg for n, arg in enumerate(rule.args) if not isinstance(arg, ir.Aggregate)}
+    values = plain | {
+        n: arg.value
+        for n, arg in enumerate(rule.args)
+        if isinstance(arg, ir.Aggregate) and arg.name in ("min", "max") and arg.value
+    }
+    return {
+        (low, high)
+        for low, high in product(values, values)
+        if (values[high], values[low]) in pairs and (low in plain or high in plain)
+    }
+
+
 def _closed(most: dict[Pair, Any]) -> dict[Pair, Interval]:
     return {(a, b): Interval(-most[b, a], n) for (a, b), n in most.items() if (b, a) in most}
 

@@ -14,18 +14,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 
 import networkx as nx
 
 from bloomish import ir
-from bloomish.analysis.coordination.splice import replace_rules
+from bloomish.analysis.coordination.splice import replace_rules, with_channels
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.rounds import FIRST, PATH, Barrier, Stamps
 from bloomish.analysis.streams.splice import YES, Waiting, any_row, finished, merges
 from bloomish.analysis.streams.survey import WHOLE, Survey, Untimed, Wait
 from bloomish.analysis.wiring import Unit
-from bloomish.ir.walk import atoms_of, mentions
+from bloomish.ir.walk import atoms_of, mentions, walk
 from bloomish.notation.cluster import CompiledCluster
 
 
@@ -63,6 +64,38 @@ def with_rest(deployed: CompiledCluster) -> Waiting:
     found = finished(splice, survey, [*stamps.offsets], channels)
     found.ends, found.mechanism, found.growing = ends, "rest", ()
     return found
+
+
+def with_merging_channels(deployed: CompiledCluster) -> CompiledCluster:
+    """Give the last column of a channel in a cycle the lattice into which all its readers merge it.
+
+        best(vertex, distance) <= offer(_, vertex, distance)
+
+    No result changes.  But the prover can then see that a sender's earlier values do not matter.
+    """
+    flow = Flow(deployed.deployment)
+    for name in sorted(name for name in _behind_finals(flow) if not name.role):
+        *others, last = flow.declared[name].columns
+        lattices = {_merged_into(flow, one, name) for one in flow.readers[name]}
+        is_cyclic = any(_feeds(flow, one, one) for one in flow.makers[name])
+        extremes = [{ir.Lattice(one, (last.type,))} for one in ("Min", "Max")]
+        is_plain = not merges(others) and not any(one.key for one in others)
+        if is_cyclic and is_plain and lattices in extremes:
+            keys = tuple(replace(one, key=True) for one in others)
+            columns = (*keys, ir.Column(last.name, lattices.pop() or last.type))
+            deployed = with_channels(deployed, {name.name}, partial(replace, columns=columns))
+    return deployed
+
+
+def _merged_into(flow: Flow, reader: Unit, channel: Name) -> ir.Type | None:
+    """Return the type of the table's column to which a rule only copies a channel's last value."""
+    rule, head = reader.rule, flow.declared[flow.head(reader)]
+    value = atoms_of(rule)[flow.reads(reader).index(channel)].args[-1]
+    is_copied = isinstance(value, ir.Var) and value in rule.args and [*walk(rule)].count(value) == 2
+    is_merged = (
+        head.kind == "table" and rule.op in ("<=", "<+") and not mentions(rule, ir.Aggregate)
+    )
+    return head.columns[rule.args.index(value)].type if is_copied and is_merged else None
 
 
 def _behind_finals(flow: Flow) -> set[Name]:

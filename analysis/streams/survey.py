@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import cache, cached_property, partial
 from operator import attrgetter
 from typing import NamedTuple
@@ -21,6 +21,7 @@ from bloomish import ir
 from bloomish.analysis.streams.delays import Scale, delay, scale_of
 from bloomish.analysis.streams.expressions import Rise, rise_of
 from bloomish.analysis.streams.flow import Flow, Name
+from bloomish.analysis.streams.intervals import ordered_columns
 from bloomish.analysis.wiring import Unit
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.checks.watermarks import is_time
@@ -29,6 +30,10 @@ from bloomish.ir.walk import atoms_of, mentions
 
 NO_TIME, MIXES = "there is no time in ", "it mixes windows: "
 """The beginnings of the two least informative reasons why a rule cannot wait."""
+KEEP_TIME = (
+    "Keep the time, or a window such as `time // 60`, in a column of each collection on the way "
+    "from the input, and of"
+)
 LOOK_UP = "look it up in the rule that takes each row of the stream from its channel or input"
 WHOLE = ir.Const(0)
 """The window of a rule that has only one."""
@@ -147,7 +152,7 @@ class Survey:
         self._ordered = {rule for one in queues for rule in one.rules}
         self.flow, self.stream, self._settled = flow, stream, settled
         self._has_watermarks, self._is_narrow = bool(marked), is_narrow
-        self._rise = cache(self._find_rise)
+        self._rise, self._implied = cache(self._find_rise), cache(self._find_implied)
         bases = [name for name in stream if flow.kind(name) in ("table", "channel")]
         self.timed = set(marked) | {
             Column(name, place)
@@ -194,9 +199,19 @@ class Survey:
                     reasons.append(why)
         if found:
             return found[0] if self._is_narrow or len(found) == 1 else min(found, key=self._cost)
-        raise _most_telling(reasons) or Untimed(
-            f"{rule.name} has no window: none of its values or groups is computed from the time"
-        )
+        best = _most_telling(reasons) or Untimed(f"{NO_TIME}the head of {rule.name}")
+        if str(best).startswith(NO_TIME) and KEEP_TIME not in str(best):
+            raise Untimed(f"{best}. {KEEP_TIME} {rule.head}")
+        raise best
+
+    def follows_time(self, one: Unit, value: ir.Expr) -> bool:
+        """Return whether a bound on the times to come is a bound on a value in a rule."""
+        try:
+            return is_time(self.flow.type_of(one, value)) and bool(
+                self._trace(one, value, ()).paths
+            )
+        except Untimed:
+            return False
 
     def _cost(self, wait: Wait) -> tuple[int, float]:
         endless = _endless_reads(wait.trace) if wait.trace else 0
@@ -327,7 +342,8 @@ class Survey:
                 raise Untimed(
                     f"in {one.rule.name}, it mixes windows: rows of {atom.collection} of any later "
                     f"time may change the result for `{expr_text(value)}`. Give {atom.collection} "
-                    f"a time, and add a condition such as `its_time <= {expr_text(value)}`"
+                    f"a column for the time, if it has none. Read it with `{expr_text(value)}` "
+                    "there, or with a time that a condition keeps from being later"
                 )
             raise fault
         return Trace(one, value, tuple(reads), tuple(dict.fromkeys(paths)))
@@ -387,7 +403,22 @@ class Survey:
             return self.flow.name(one.role, atom.collection) not in self.flow.changing
 
         type_of = partial(self.flow.type_of, one)
-        return rise_of(one.rule, value, time, is_constant, type_of, self._is_narrow)
+        implied = () if self._is_narrow else self._implied(one)
+        rule = replace(one.rule, body=(*one.rule.body, *implied))
+        return rise_of(rule, value, time, is_constant, type_of, self._is_narrow)
+
+    def _find_implied(self, one: Unit) -> list[ir.Condition]:
+        """Return the order of two times that a rule reads from a view, if the view ensures it."""
+        flow, found = self.flow, []
+        for atom, name in zip(atoms_of(one.rule), flow.reads(one), strict=True):
+            has_facts = any(x.collection == name.name for x in flow.programs[one.role].facts)
+            if atom.negated or has_facts or name not in self.stream or flow.kind(name) != "scratch":
+                continue
+            orders = [ordered_columns(x.rule, partial(flow.type_of, x)) for x in flow.makers[name]]
+            for low, high in sorted(set.intersection(*orders)):
+                if isinstance(atom.args[low], ir.Var) and isinstance(atom.args[high], ir.Var):
+                    found.append(ir.Condition(ir.Binary("<=", atom.args[low], atom.args[high])))
+        return found
 
     def _mixing(self, one: Unit, value: ir.Expr, time: str) -> Untimed:
         return Untimed(

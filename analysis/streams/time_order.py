@@ -4,7 +4,7 @@
 
 becomes
 
-    stream_order.submit(item, time, (time, 0, "priced", item, cents, time)) <= priced(...)
+    stream_order.submit(item, (time, 0, "priced", item, cents, time)) <= priced(...)
     stream_order.next_priced(here, ...) <= stream_order.deliver(_, command) & ...
     prices(item, cents) <+- stream_order.next_priced(_, item, cents, time)
 
@@ -100,8 +100,7 @@ def insert_queue(splice: Splice, queue: Queue) -> None:
         label = ir.Const(declared.name)
         command = ir.TupleExpr((row[queue.times[name]], ir.Const(rank), label, *row[first:]))
         key = row[keys[declared.name]] if keys else ir.Const(0)
-        head = f"{ORDER}.set_timer" if name in queue.timers else f"{ORDER}.submit"
-        splice.rule(role, head, [key, row[queue.times[name]], command], atom(source, *row))
+        splice.rule(role, f"{ORDER}.submit", [key, command], atom(source, *row))
         values = [ir.Field(COMMAND, n, c.type) for n, c in enumerate(declared.columns[first:], 3)]
         splice.scratch(role, delivered, *unkeyed(declared.columns))
         is_its_own = test(ir.Field(COMMAND, 2, STR), "==", label)

@@ -60,7 +60,7 @@ def _bounds(program: ir.Program) -> set[tuple[str, object]]:
         if f"{path}.{sign}" in names
     }
     if ORDER in inserted_paths(program):  # the rows in the queue must keep their form and order
-        heads |= {f"{ORDER}.{name}" for name in ("frontier", "submit", "set_timer")}
+        heads |= {f"{ORDER}.{name}" for name in ("frontier", "submit")}
         heads |= {name for name in names if name.startswith(NEXT)}
     # In `Closing`, one rule for the bound only makes it depend on `windows`.
     rules = (one for one in program.rules if one.head in heads)

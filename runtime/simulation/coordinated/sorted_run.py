@@ -1,7 +1,7 @@
 """Runs the original rules of a role on its rows, one by one and sorted by time.
 
 That is what a queue in the order of time promises.  Only the time column and the rank of each entry
-are taken from the coordinated program.  This file knows nothing of frontiers, keys or lines.
+are taken from the coordinated program.  This file knows nothing of frontiers or keys.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.checks.ephemeral import ephemeral_collections, is_ephemeral
 from bloomish.ir.order import order_key
-from bloomish.ir.waits import ORDER
+from bloomish.ir.waits import ORDER, path_in
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.simulation.coordinated.original import wire_of
@@ -33,15 +33,11 @@ class SortedRun:
         self._entries: dict[str, tuple[int, object]] = {}
         """For each entry: its time column, and its rank at equal times."""
         self.timers: set[str] = set()
-        for rule in after.rules:
-            match rule.head.removeprefix(f"{ORDER}."), rule.args:
-                case "submit" | "set_timer" as kind, (
-                    _,
-                    ir.Var() as time,
-                    ir.TupleExpr((_, ir.Const(rank), ir.Const(str(name)), *_)),
-                ):
-                    self._entries[name] = atoms_of(rule)[0].args.index(time), rank
-                    self.timers |= {name} if kind == "set_timer" else set()
+        for rule in (one for one in after.rules if one.head == f"{ORDER}.submit"):
+            match rule.args[-1], atoms_of(rule)[0]:
+                case ir.TupleExpr((time, ir.Const(rank), ir.Const(str(name)), *_)), source:
+                    self._entries[name] = source.args.index(time), rank
+                    self.timers |= {name} if path_in(source.collection) == ORDER else set()
         rules = [rule for rule in before.rules if rule.name not in waiting]
         behind = self._behind(rules)
         events = ephemeral_collections(before)

@@ -119,7 +119,28 @@ def chained(rows):
     return {*Counter(t for t in times for a in times for b in times if t - 6 <= a < b < t).items()}
 
 
+def first_seen(rows):
+    firsts = {key: min(time for _, own, time in rows if own == key) for _, key, _ in rows}
+    return {*Counter(time // 10 for time in firsts.values()).items()}
+
+
+def changes(rows):
+    before = {t: max((u for _, _, u in rows if u < t), default=None) for _, _, t in rows}
+    return {(t, k - old) for _, k, t in rows for _, old, u in rows if u == before[t]}
+
+
 ONE_BOUND = {
+    first_seen: (
+        "first = scratch(key=int, time=int); first(k, min_(t)) <= rows(_, k, t); "
+        "result(t // 10, count()) <= first(_, t)",
+        ("first_1_all", "result"),
+    ),
+    changes: (
+        "before = scratch(time=int, before=int); "
+        "before(t, max_(u)) <= rows(_, _, t) & rows(_, _, u) & (u < t); "
+        "result(t, k - n) <= before(t, u) & rows(_, k, t) & rows(_, n, u)",
+        ("rows", "result"),
+    ),
     as_of: (
         "result(t, argmax(k, by=u)) <= rows(i, _, t) & rows(n, k, u) & (u <= t) & (i % 2 == 0) "
         "& (n % 2 == 1)",

@@ -54,7 +54,18 @@ def reached(pairs):
     return {(0, len(nx.node_connected_component(graph, 0)))}
 
 
+def distances(pairs):
+    return {*nx.single_source_shortest_path_length(nx.Graph([*pairs, (0, 0)]), 0).items()}
+
+
 PROGRAMS = {
+    distances: (
+        "best = table(a=Key(int), n=Min(int)); best <= [(0, 0)]; "
+        "best(a, n) <= Wire.offer(_, a, n); "
+        "Wire.offer(to, b, n + 1) <~ best(a, n) & pairs(a, b) & Wire.home(b % 2, to); "
+        "Wire.found(to, a, n) <~ best(a, n) & masters(to)",
+        "got = table(a=int, n=int); got(a, n) <= Wire.found(_, a, n); result <= got",
+    ),
     components: (
         "labels = table(a=Key(int), n=Min(int)); labels(a, a) <= pairs(a, _); "
         "labels(a, n) <= Wire.offer(_, a, n); "

@@ -157,8 +157,7 @@ def test_results_are_those_of_the_sorted_rows_in_all_runs_and_at_all_replicas(ba
         for nodes in groups:
             rows = [row for node in nodes for row in run.rows(node, "result")]
             assert rows and sorted(rows) == sorted(batch(events))
-        for table in ("held", "line", "timers"):
-            assert not run.rows("shard-0", f"stream_order.{table}")
+        assert not run.rows("shard-0", "stream_order.held")
 
     restarts = "restart shard-0 0.31-0.6; restart shard-1 1.16-1.2; restart report-0 0.9-1.3"
     simulate(path, coordinate=True, seeds=2, faults=FAULTS)(attempt)()
