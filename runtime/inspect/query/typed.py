@@ -119,7 +119,8 @@ class Typing(Walker[Typed | None]):
             if not constant.is_number:  # a number may need its brackets: `- (-1)`
                 node.replace(constant)
                 return constant
-        if _is_constant(node):
+        # sqlglot reads the 'now' of `strftime` as a time with a zone, and writes only that back.
+        if _is_constant(node) or isinstance(node, exp.AtTimeZone):
             return node
         if isinstance(node, (exp.Select, exp.Subquery, exp.SetOperation, exp.Values)):
             columns = self.query(node)

@@ -214,6 +214,8 @@ def test_what_would_lose_a_type_is_refused(test):
     [
         ("strftime('%Y', day) = '2030'", [2]),
         ("strftime('%d', day) = id", [1]),
+        ("strftime('%Y', 'now') > '2000' AND date('now') > '2000' AND date() > '2000'", [1, 2]),
+        ("datetime('now') > '2000' AND julianday('now') > 0 AND time('now') < '25'", [1, 2]),
         ("day >= strftime('%Y-%m', '2030-01-15')", [2]),
         ("substr(seen, 1, 10) = '2030-01-31' AND seen LIKE '2030-%'", [1]),
         ("printf('%d %s', id, day) = '2 2030-01-31'", [2]),
