@@ -58,7 +58,8 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
         if action == "export":
             running = None
             if cluster_file is not None and is_format_2(store):
-                running = node_program(ClusterFile.read(cluster_file), store.stem)[1].program
+                file = ClusterFile.read(cluster_file)
+                running = node_program(file, store.stem, store.parent)[1].program
             for line in signed(export_rows(store, TABLES, running), store):
                 write_data(f"{visible(line)}\n")
             return 0
@@ -88,9 +89,8 @@ def _version_for(
     tables = {str(one.get("table")) for one in records if isinstance(one, dict) and "row" in one}
     if lacking := tables - {one.name for one in (*version.program.collections, *TABLES)}:
         with suppress(CannotBeCoordinated):
-            logged = node_program(replace(file, spec=replace(file.spec, mechanism="paxos")), node)[
-                1
-            ]
+            with_log = replace(file, spec=replace(file.spec, mechanism="paxos"))
+            _, logged = node_program(with_log, node)
             if lacking <= {one.name for one in logged.program.collections}:
                 return logged, lines
     return version, lines

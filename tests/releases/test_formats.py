@@ -29,7 +29,7 @@ def old_store(tmp_path, name="tables", node="tables-0", release=FORMAT_2):
 
 
 def tables(path, cluster):
-    _, version = node_program(ClusterFile.read(cluster), path.stem)
+    _, version = node_program(ClusterFile.read(cluster), path.stem, path.parent)
     _, store = open_version(path, path.stem, version)
     with closing(store):
         return {name: set(rows) for name, rows in store.tables().items()}
