@@ -152,6 +152,11 @@ class Composer:
         made = self.declare(role, "table", like, self.chance.choice(("", ", durable=True")))
         op, test = "<+" if how == "next tick" else "<=", " & (v != 1)" * (how == "filtered")
         role.lines.append(f"{made.name}(k, {window}, v) {op} {read}{test}")
+        if like.type == "int" and self.names % 5 == 0:
+            self.features.add("constant rows")
+            role.lines.append(f"{made.name}_seeds = const(key=int)")
+            role.lines.append(f"{made.name}_seeds <= [(1,)]")
+            role.lines.append(f"{made.name}(k, 0, 2) <= {made.name}_seeds(k)")
         return made
 
     def in_order(self, role, of, others):

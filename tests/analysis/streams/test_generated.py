@@ -6,6 +6,10 @@ from itertools import islice
 import pytest
 
 from bloomish import ir
+from bloomish.analysis.streams.batch import without_waits
+from bloomish.analysis.streams.unguarded import Unguarded
+from bloomish.analysis.streams.watermarks import with_watermarks
+from bloomish.runtime.node.step.suspended import SuspendedViews
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import random_inserts
 from tests.analysis.streams.generator import generated
@@ -28,7 +32,7 @@ FEATURES = {
     *("aggregate", "negation", "window after", "or_zero", "lattice", "closure", "rank", "3 stages"),
     *("two roles", "two watermarks", "same role", "shared channel", "passed on", "stored result"),
     *("events", "live view", "near miss", "facts", "sent input", "2 hops", "over all rounds"),
-    *("all earlier", "as of", "chain", "fails on a part", "3 strata"),
+    *("all earlier", "as of", "chain", "fails on a part", "3 strata", "constant rows"),
     *("latest", "first wins", "running total", "other key", "failing row", "timer"),
 }
 
@@ -115,6 +119,25 @@ def test_a_planted_mistake_is_found(name):
     seeds = (seed for seed in range(2_000) if features <= generated(seed).features)
     found = (seed for seed in islice(seeds, 12) if words in outcome(seed, mistake).why)
     assert outcome(next(found)).kind == "passed"
+
+
+def as_in_release_0_7(deployed):
+    """Replace the waits by those that compute open windows, and delete constant rows."""
+    roles = (replace(one, program=without_waits(one.program)) for one in deployed.deployment.roles)
+    bare = replace(deployed, deployment=replace(deployed.deployment, roles=tuple(roles)))
+    return with_watermarks(bare, True, Unguarded).deployed
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("seed", "words"),
+    [(813, "unlike a batch"), (1244, "it never rests")],
+    ids=["a half-filled window", "endless ticks"],
+)
+def test_the_faults_of_release_0_7_are_found(seed, words, monkeypatch):
+    assert outcome(seed).kind == "passed"
+    monkeypatch.setattr(SuspendedViews, "spare_rows", lambda self, failure: [])
+    assert words in outcome(seed, as_in_release_0_7).why
 
 
 def test_made_up_rows_come_among_rising_watermarks_and_some_are_late():
