@@ -74,4 +74,4 @@ def judged(
     if not was_printed and any(has_waits(member.program) for member in cluster.members):
         return replace(cluster, batch=Batch(before, after, promises))
     plain = cluster_of_target(target_of(spec, before), nodes)
-    return replace(cluster, original=Original(before, after, promises, plain))
+    return replace(cluster, original=Original(before, after, promises), plain=plain)

@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from functools import cache, cached_property
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_ephemeral, is_volatile
@@ -21,9 +21,6 @@ from bloomish.programs.log.interface import DELIVER, DUE
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.runtime.node.replica.sessions import senders
 from bloomish.runtime.simulation.coordinated.writes import Tap, tapped, taps_of
-
-if TYPE_CHECKING:
-    from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 
 DECLINED = "declined"
 """Only a module for transactions has a collection of this name."""
@@ -41,16 +38,14 @@ Promises = Mapping[str, Mapping[str, Promise]]
 
 
 class Original:
-    """A cluster before its coordination was inserted.  `cluster` has its nodes."""
+    """A cluster before its coordination was inserted."""
 
     def __init__(
         self,
         before: CompiledCluster,
         after: CompiledCluster,
         promises: Promises,
-        cluster: SimulatedCluster,
     ) -> None:
-        self.cluster = cluster
         changed = {role.name: role.program for role in after.deployment.roles}
         self.roles = {
             role.name: ChangedRole(

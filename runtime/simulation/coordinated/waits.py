@@ -38,13 +38,13 @@ def needless_waits(cluster: SimulatedCluster) -> Iterator[tuple[Objection, str]]
     """
     original = cluster.original
     for name, role in original.roles.items() if original else ():
-        assert original is not None
+        assert original is not None and cluster.plain is not None
         nodes = cluster.rosters[name]
         if len(nodes) == 1 or not (role.shared_logs or role.voted_on) or _may_wait(role, original):
             continue
         for up in dict.fromkeys((nodes[-1], nodes[0])):
             down = [node for node in nodes if node != up]
-            acts = _changed(original.cluster, original, down, up)
+            acts = _changed(cluster.plain, original, down, up)
             if acts and not _changed(cluster, original, down, up):
                 text = (
                     f"it does not change while {', '.join(down)} are down, unlike in the original"
@@ -76,7 +76,7 @@ def _changed(
 ) -> list[str]:
     """Return the tables and outputs of `up` that new inputs change while others are down."""
     world = World(cluster, planned=[NodeFault("crash", node, CRASH) for node in down])
-    inserts = random_inserts(original.cluster, 0, 2 * ROWS, SECOND)
+    inserts = random_inserts(cluster.plain or cluster, 0, 2 * ROWS, SECOND)
     for number, one in enumerate(inserts):
         start = SECOND if number % 2 else CRASH + SECOND
         world.at(start + one.time, world.insert, one.node, one.collection, one.rows)
@@ -93,7 +93,8 @@ def restless(world: World, original: Original, inserts: Sequence[Insert]) -> lis
         return []
     if not (found := _unrest(world, original, LOOK)):
         return []
-    plain = World(original.cluster, world.seed)
+    assert world.cluster.plain is not None
+    plain = World(world.cluster.plain, world.seed)
     for one in inserts:
         plain.at(one.time, plain.insert, one.node, one.collection, one.rows)
     plain.run(world.now, ticks=world.ticks)

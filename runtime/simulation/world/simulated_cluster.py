@@ -67,6 +67,8 @@ class SimulatedCluster:
     """Evaluates the claims about the cluster; None if runs test no claims. See `with_claims`."""
     original: Original | None = None
     """The program before its coordination was inserted, if runs are compared with it."""
+    plain: SimulatedCluster | None = None
+    """The nodes of the `original`."""
     batch: Batch | None = None
     """For a program with windows or rounds: the batch computation with which runs are compared."""
 
