@@ -189,7 +189,10 @@ def without_unused_channels(before: CompiledCluster, after: CompiledCluster) -> 
         idle = {c.name for c in _idle(role.program) if c.wire in taken}
         collections = tuple(c for c in role.program.collections if c.name not in idle)
         assumptions = tuple(a for a in role.program.assumptions if a.collection not in idle)
-        program = replace(role.program, collections=collections, assumptions=assumptions)
+        intents = tuple(one for one in role.program.intents if idle.isdisjoint(one.collections))
+        program = replace(
+            role.program, collections=collections, assumptions=assumptions, intents=intents
+        )
         roles.append(replace(role, program=program))
     return replace(after, deployment=replace(after.deployment, roles=tuple(roles)))
 

@@ -213,7 +213,7 @@ def test_the_register_by_commit() -> None:
     target = "bloomish.programs.register"
     made = coordinate(target, "2pc")
     assert made.after.status == 0
-    assert {one.mechanism for one in made.plan.insertions} == {"atomic commit"}
+    assert {one.mechanism for one in made.plan.insertions} == {"atomic commit", "delivery"}
     assert made.plan.insertions[0].price.messages == 14
     simulated = load_cluster(TargetSpec(target, coordinate=True, mechanism="2pc"))
     for seed in range(3):

@@ -75,6 +75,7 @@ class Transactions:
         found: list[Group] = []
         for cause in self.ladder.ways.visits if self.system.closed else ():
             sent = [v for v in cause.effects if not is_private(self.system, v.role, v.arrival)]
+            sent = [visit for visit in sent if not self._only_listens(visit, sent)]
             for table in dict.fromkeys(visit.table for visit in sent):
                 found += self._groups(cause, [visit for visit in sent if visit.table == table])
         return found
@@ -111,6 +112,16 @@ class Transactions:
             rest = [one for one in rest if one.arrival not in free]
             if group := self._guess(cause, rest) if free else group:
                 yield group
+
+    def _only_listens(self, visit: Visit, sent: Sequence[Visit]) -> bool:
+        """Return whether a whole role only records a message that another role acts on."""
+        others = [one for one in sent if one.arrival == visit.arrival and one.role != visit.role]
+        if not (visit.is_for_all and others):
+            return False
+        return not self._acts(visit) and any(map(self._acts, others))
+
+    def _acts(self, visit: Visit) -> bool:
+        return self._may_refuse(visit) or self._changes_state(visit)
 
     def _is_part(self, visit: Visit) -> bool:
         """Return whether a row is itself one of several messages of a stated transaction."""

@@ -67,7 +67,7 @@ def notes(ask: Asker, folder: Path, schedule: str) -> str:
 def test_sim_explains_a_violation_back_to_the_inputs(ask: Asker) -> None:
     printed = ask("sim", LOCK, status=1).partition("\nwhy:\n")[2]
     assert printed.startswith("  shared(") and printed.count("[inserted by a client") == 2
-    assert "first_come_lock.py:48: Lock.granted(client, name, turn) <~" in printed
+    assert "first_come_lock.py:49: Lock.granted(client, name, turn) <~" in printed
     assert ask("why", "shared").splitlines() == [line[2:] for line in printed.splitlines()[:-2]]
     assert json.loads(ask("sim", LOCK, "--format", "json", status=1))["derivation"]
 
@@ -127,7 +127,7 @@ def test_a_click_shows_a_derivation(browser: Any, ask: Asker, tmp_path: Path) ->
     shown = browser.find_element("id", "why").text
     assert "shared(" in shown and shown.count("inserted by a client") == 2
     column(browser, "replica-0").find_element("css selector", ".table li").click()
-    assert "first_come_lock.py:43: lock(" in browser.find_element("id", "why").text
+    assert "first_come_lock.py:44: lock(" in browser.find_element("id", "why").text
 
 
 def test_a_page_without_derivations_shows_the_command(
