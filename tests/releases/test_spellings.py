@@ -94,7 +94,7 @@ def test_simulate_takes_a_cluster_and_options_in_its_target():
         run.quiet()
         with deprecated("outputs"):
             got.extend(run.shown("client-0", "got"))
-        assert run.rows("desk-0", "order.applied")
+        assert run.rows("desk-0", "turn.applied")
 
     with deprecated("target="), deprecated("coordinate=True"):
         target = f"{PROGRAMS}/seats.py:one_desk --coordinate"

@@ -14,6 +14,8 @@ NO_BREAKS = re.compile(
     r"bloomish.protocol: sealed has another position"
     # Only the node itself inserts into this input.
     r"|programs: .* lacks input skip\(rule\)"
+    # A plan lists what it inserts, and a role with one node now gets a queue instead of a log.
+    r"|results: coordinate seats.py:one_desk .* lacks \.after\.\w+\.order\.\w+"
 )
 
 

@@ -282,7 +282,7 @@ def test_a_log_that_switches_without_a_trial_tells_of_a_rounded_number(tmp_path,
     old, new = as_stored(HEAD + OLD, tmp_path / "old.py"), version(WIDER, tmp_path)
     convert = converter(old, new.program, new.values, new.switched, tmp_path)
     assert convert({"visits": [(1, 2**53 + 1)]})["visits"] == [(1, 2.0**53)]
-    assert ROUNDS in caplog.text
+    assert "rounds numbers in the column `number`" in caplog.text and ROUNDS not in caplog.text
 
 
 LATER = f"""{VISITS}

@@ -21,13 +21,14 @@ from pathlib import Path
 
 from bloomish import ir
 from bloomish.analysis.coordination.kept import Kept
-from bloomish.analysis.load import with_kept
+from bloomish.analysis.load import load_target, with_kept
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.node.replica.versions import Version, saved_version, version_of
-from bloomish.runtime.store.upgrade import saved_program
+from bloomish.runtime.store.format2 import read_format_2
+from bloomish.runtime.store.upgrade import is_format_2, saved_program
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 
@@ -48,7 +49,7 @@ def with_kept_plan(
     path = data / f"{name}.sqlite"
     saved = saved_program(path)
     if saved is None:
-        return newest
+        return _with_logs_of_format_2(newest, file, path) if is_format_2(path) else newest
     gone = _gone(saved, newest.program)
     if not (gone or is_refused):
         if kept_in(newest.program, name).logs and not kept_in(saved, name).logs:
@@ -74,6 +75,16 @@ def with_kept_plan(
         cure += "`bloomish data export` and `import`"
     log.warning("%s %s\n  help: %s", name, remark, cure)
     return replace(version, remark=remark)
+
+
+def _with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Version:
+    """Such a store has no program, but its release gave a log to each role that needed an order."""
+    if _modules(read_format_2(path, newest.program).program) <= _modules(newest.program):
+        return newest
+    role = roles(load_target(replace(file.spec, mechanism="paxos")), tuple(file.nodes)).of(
+        path.stem
+    )
+    return version_of(role.program, role.externals)
 
 
 def planned_like(saved: ir.Program, file: ClusterFile, name: str) -> Version | None:

@@ -185,6 +185,7 @@ class Client(Wire):
 class Server(Wire):
     store, other = table(k=Key(int), v=int, durable=True), table(k=Key(int), v=int, durable=True)
     store(k, v) <+- Wire.put(_, k, v)
+    assume("copies", store)
     {rules}
 cluster = Cluster(server=Server * 3, client=Client)
 """
