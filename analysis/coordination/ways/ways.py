@@ -141,7 +141,9 @@ class Ways:
         if sum(one.arrival == unit.head for one in cause.way) >= LAPS:
             return
         is_repeated = self._is_repeated(cause, unit, message)
-        for role in self._readers(unit.head):
+        roles, to = self.system.roles, message.terms[0]
+        addressed = next((r for r in roles if to in (Term("every", r), only_node(r))), None)
+        for role in (one for one in self._readers(unit.head) if addressed in (None, one)):
             at = self._address(role, unit.head, message.terms[0])
             row, tests = (at, *message.terms[1:]), message.tests
             alike = [one for one in run if one.sender is unit and one.role == role]
@@ -153,7 +155,7 @@ class Ways:
             if visit is None:
                 visit = Visit(role, unit.head, at, row, unit, [], tests, message.table)
                 visit.is_repeated, visit.is_signed = is_repeated, _is_signed(unit)
-                visit.is_for_all = message.terms[0] in (Term("every", role), only_node(role))
+                visit.is_for_all = addressed is not None
                 run.append(visit)
             if visit not in cause.effects:
                 visit.causes.append(cause)
