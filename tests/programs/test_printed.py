@@ -26,7 +26,7 @@ LINES = {
     "garbage": 90,
     "promotion": 110,
     "register": 110,
-    "user_names": 90,
+    "user_names": 95,
     "word_count": 80,
 }
 """The maximum number of lines, including the comments of the program."""

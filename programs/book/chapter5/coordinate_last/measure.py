@@ -12,8 +12,8 @@ FOLDER = "bloomish.programs.book.chapter5.coordinate_last"
 WAYS = {"only alarms": "pipeline", "every reading": "everything"}
 COLD = [("hall", 70)] * 100
 HOT = [("attic", 200), ("cellar", 250)]
-STAGES = 2
-"""The messages that bring a reading to the sieve."""
+STAGES = 4
+"""The messages that bring a reading to the sieve: two rows, and their acknowledgements."""
 
 
 def measure() -> Measured:
