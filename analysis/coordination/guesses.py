@@ -9,6 +9,7 @@ from bloomish.analysis.coordination.copies import Table
 from bloomish.analysis.coordination.intent import line_text, written
 from bloomish.analysis.coordination.ladder import Ladder, logs_of
 from bloomish.analysis.coordination.plan import Answer, Guess, Insertion, Refusal
+from bloomish.analysis.coordination.ways.ways import Logs
 from bloomish.analysis.graph import System
 
 TOGETHER = "two-phase commit: they take effect at all nodes or at none, and wait for these nodes"
@@ -104,6 +105,7 @@ def broken(ladder: Ladder, insertions: Sequence[Insertion], forced: str) -> Iter
 def warnings(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
     """Yield the guarantees that a plan cannot give."""
     yield from ladder.gaps(insertions)
+    yield from dict.fromkeys(_copies_without_rows(ladder, logs_of(insertions)))
     for commit in (one for one in insertions if one.mechanism == "atomic commit"):
         for role in sorted(Transactions(ladder).claim.roles):
             listed = (v.arrival for v in ladder.ways.at(role, commit.entries) if v.at.has("each"))
@@ -112,4 +114,17 @@ def warnings(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
                 yield (
                     f"each copy of {names} votes in the commit, so one node that is down stops all "
                     "transactions on its rows: more copies make the commit less available"
+                )
+
+
+def _copies_without_rows(ladder: Ladder, logs: Logs) -> Iterator[str]:
+    """Yield the stated copies that a row changes at one node only.  A log has its own warning."""
+    ways, nodes = ladder.ways, ladder.system.nodes
+    for visit in ways.visits:
+        is_alone = ladder.system.sizes[visit.role] == 1 or nodes[visit.arrival].kind == "periodic"
+        for touch in visit.writes() if not (is_alone or visit.role in logs) else ():
+            if ladder.stated.says(touch.table) == "copies" and not ways.at_two_nodes(visit, touch):
+                yield (
+                    f"{touch.table} is stated to have copies, but a row of {visit.arrival} changes "
+                    "only one of them: send the row to all nodes that hold its key"
                 )

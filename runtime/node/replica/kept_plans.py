@@ -89,7 +89,12 @@ def _with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Ve
 
 def planned_like(saved: ir.Program, file: ClusterFile, name: str) -> Version | None:
     """Plan a node's program with the coordination of `saved`.  Return None if some is lost."""
-    target = with_kept(file.spec, kept_in(saved, name))
+    kept = kept_in(saved, name)
+    # Early releases put logs inside the modules that they served.  No plan does that now.
+    modules = {
+        one.path for program in load(file.spec.text).programs for one in program.program.modules
+    }
+    target = with_kept(file.spec, kept) if modules.isdisjoint(kept.logs.values()) else None
     if target is None:
         return None
     role = roles(target, tuple(file.nodes)).of(name)

@@ -151,7 +151,7 @@ def test_a_reply_and_an_audit_row_stay_outside_a_stated_transaction():
 def test_a_forced_log_leaves_no_transaction_open():
     made, _ = plan(BANK + client(*TRANSFER), mechanism="paxos")
     assert not made.runs and made.status == 1
-    assert 'or write `assume("apart", Wire.a, Wire.b)`' in made.plan.refusals[0].why
+    assert 'or write `assume("apart", a, b)`' in made.plan.refusals[0].why
     assert plan(BANK + client(*TRANSFER, 'assume("apart", a, b)'), mechanism="paxos")[0].runs
 
 
@@ -268,3 +268,15 @@ def test_the_guesses_are_in_json():
     result = CliRunner().invoke(command, ["bloomish.programs.state.limiter", "--format", "json"])
     (guess,) = json.loads(result.stdout)["guesses"]
     assert guess["taken"]["line"].startswith('assume("copies", ')
+
+
+@pytest.mark.slow
+def test_stated_copies_that_get_no_rows_are_named():
+    text = """  server * 2:
+    assume("copies", value)
+    value(k, v) <= a(_, k, _) & fixed(k, v)
+  client:
+    a(x, k, v) <~ move(x, _, k, v)
+"""
+    (warning,) = plan(text)[0].plan.warnings
+    assert warning.startswith("server.value is stated to have copies, but a row of Wire.a changes")

@@ -19,6 +19,7 @@ from bloomish import _
 to, who, i, k, n, m, p, t = variables("to who i k n m p t")
 """
 KINDS = {"plain": "", "durable": ", durable=True", "fifo": ", fifo=True"}
+TO_SOME = {"by key", "by value", "first", "pair", "others", "next", "local input"}
 LARGE = 2**53
 """From here on, two ints may be one float."""
 
@@ -127,10 +128,12 @@ class _Composer:
         return Generated(self.text(), mechanism, shards, frozenset(self.features), keys)
 
     def state_intent(self, role):
-        """Say of some tables whether they are copies.  The line need not fit the routes."""
+        """Say of some tables whether they are copies, which needs rows that go to all nodes."""
         for table in role.tables:
             if table.is_keyed and self.maybe(0.4):
-                role.declare(f'assume("{self.pick(copies=2, varies=1)}", {table.name})')
+                kind = self.pick(copies=2, varies=1)
+                kind = kind if self.features.isdisjoint(TO_SOME) else "varies"
+                role.declare(f'assume("{kind}", {table.name})')
 
     def text(self):
         roles = [*self.servers, self.client]
