@@ -130,7 +130,8 @@ class Copies:
         if not several:
             is_single = not any(visit.at.is_several for visit in changing)
             return Layout("shards", why) if is_single or single else Layout("independent")
-        has_leads = all(table.lead for table in self.touched(role, entries) if table.spread)
+        leads = [table.lead for table in self.touched(role, entries) if table.spread]
+        has_leads = bool(leads) and all(leads)
         return Layout("followers" if has_leads else "independent", why, sender)
 
     def _only_sender(self, visits: Sequence[Visit]) -> str:
@@ -145,7 +146,9 @@ class Copies:
     def _depends_on_order(self, table: str) -> bool:
         touches = [touch for _, touch in self.ways.touches[table]]
         only_merges = all(touch.how == "merge" for touch in touches) and table not in self._timed
-        return any(touch.writes for touch in touches) and not only_merges
+        # Even a merge can be rejected, if it causes a key conflict in a view of the table.
+        is_stated = self.stated.says(table) == "copies"
+        return any(touch.writes for touch in touches) and (is_stated or not only_merges)
 
     def _judged(self, id: str) -> Table:
         role = self.system.nodes[id].role

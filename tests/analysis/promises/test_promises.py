@@ -377,6 +377,7 @@ class Client(Wire):
     Wire.put(to, k, v) <~ want(k, v) & servers(to)
 class Server(Wire):
     left = table(k=Key(int), v=int)
+    assume("copies", left)
     {}
 cluster = Cluster(server=Server * 3, client=Client)
 """

@@ -94,7 +94,7 @@ def test_a_crash_must_not_open_a_group_again():
 @pytest.mark.slow
 def test_replicas_still_need_an_order_and_then_keep_a_final_output():
     sends = "    a(x, k, v) <~ put(k, v) & houses(x)\n    b(x, k, v) <~ drop(k, v) & houses(x)\n"
-    made = coordinate(Case("auction", f"  house * 3:\n{RULES}  client:\n{sends}", {}).cluster())
+    made = coordinate(Case("auction", f"  house * 3:\n{RULES}  client * 2:\n{sends}", {}).cluster())
     assert [one.mechanism for one in made.plan.insertions] == ["consensus"]
     sold = made.after.verdict("house.sold")
     assert (sold.word, sold.own, made.after.status) == ("ordered", False, 0)

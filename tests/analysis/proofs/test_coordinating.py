@@ -104,6 +104,7 @@ class Board(Program):
     peers, score = roster("node"), input(who=str, n=int)
     tell = channel(to=Address, who=str, n=int, durable=True)
     scores, top = table(who=str, n=int), output(place=Key(int), who=str)
+    assume("copies", scores)
     tell(to, who, n) <~ score(who, n) & peers(to)
     scores(who, n) <= tell(_, who, n)
     top(index(n), who) <= scores(who, n)

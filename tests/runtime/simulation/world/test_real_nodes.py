@@ -10,6 +10,7 @@ from bloomish import (
     Key,
     Program,
     _,
+    assume,
     channel,
     input,
     invariant,
@@ -35,6 +36,7 @@ class Wire(Program):
 
 class Store(Wire):
     values = table(key=Key(int), n=int, durable=True)
+    assume("copies", values)
     values(key, n) <+- Wire.put(_, key, n)
 
 
