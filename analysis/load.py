@@ -59,9 +59,12 @@ def with_earlier_windows(spec: TargetSpec) -> Target | None:
 def with_kept(spec: TargetSpec, kept: Kept) -> Target | None:
     """Load a target with the coordination that a store has.  Return None if no plan has it."""
     plain = load(spec.text)
+    # Sorted, because each process prints a set in another order, and would miss the cache.
+    paths = sorted(kept.logs.items()), sorted(kept.queues.items())
+    key = paths, sorted(kept.commands), sorted(kept.parts)
     try:
         cluster, _ = remembered(
-            file_for(plain, spec, "paxos", str(kept)),
+            file_for(plain, spec, "paxos", str(key)),
             lambda: planned(runnable(plain, spec, kept=kept), spec),
         )
     except CannotBeCoordinated:

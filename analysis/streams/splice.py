@@ -16,7 +16,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from decimal import Decimal
 
 from bloomish import ir
@@ -37,6 +37,7 @@ from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.survey import Path, Queue, Survey, Wait
 from bloomish.analysis.wiring import Unit
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.scalars import EPOCH
 from bloomish.ir.waits import (
     CHOICES,
     LATE,
@@ -54,7 +55,6 @@ TIMELY = f"{LATE}.timely_"
 """The name prefix of the view with an input's rows that are not late."""
 BOOL, INT, STR = ir.Plain("bool"), ir.Plain("int"), ir.Plain("str")
 WILD, YES = ir.Wild(), ir.Const(True)
-EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 NEUTRAL: dict[ir.Type, object] = {
     INT: 0,
     ir.Plain("float"): 0.0,

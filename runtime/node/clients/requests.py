@@ -16,6 +16,7 @@ import asyncio
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from math import inf
 from secrets import token_hex
 from typing import Any, NamedTuple, Protocol
@@ -549,15 +550,18 @@ class ClientRequests:
 
         self.replies.reply_later(client, request, send())
 
+    @cached_property
+    def _feeds_a_queue(self) -> bool:
+        """Whether the node has a queue, or sends on a durable channel that may lead to one."""
+        program = self._program
+        durable = {one.name for one in program.collections if one.kind == "channel" and one.durable}
+        has_queue = any(LOCAL_ORDER in guard.by for guard in program.guards)
+        return has_queue or any(rule.head in durable for rule in program.rules)
+
     def _decided(self, client: ClientConnection, request: int) -> None:
         """Reply once the logs and queues have all rows that this node has sent to them so far."""
         core = self._core
-        has_queue = any(LOCAL_ORDER in guard.by for guard in self._program.guards)
-        durable = {
-            one.name for one in self._program.collections if one.kind == "channel" and one.durable
-        }
-        sends = any(rule.head in durable for rule in self._program.rules)
-        if not (core.logs.sends_commands or sends or has_queue):
+        if not (core.logs.sends_commands or self._feeds_a_queue):
             raise RequestError(
                 "this node sends nothing to a log: an insert is safe when it returns"
             )

@@ -15,11 +15,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from bloomish import ir
+from bloomish.ir.waits import MODULES as STREAMS
 from bloomish.ir.walk import atoms_of, group_of, variables_of, walk
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.targets.roles import Role, Roles
 
-STREAMS = "bloomish.programs.streams"
 REMEMBERING = {
     "bloomish.programs.log.turns:Turns",
     "bloomish.programs.log.voice:Ear",

@@ -78,19 +78,21 @@ def with_kept_plan(
 
 
 def _with_logs_of_format_2(newest: Version, file: ClusterFile, path: Path) -> Version:
-    """Such a store has no program, but its release gave a log to each role that needed an order."""
+    """Return a version for a store of format 2, which has no program to plan from.
+
+    In that format, each role that needs an order has a log.
+    """
     if _modules(read_format_2(path, newest.program).program) <= _modules(newest.program):
         return newest
-    role = roles(load_target(replace(file.spec, mechanism="paxos")), tuple(file.nodes)).of(
-        path.stem
-    )
+    target = load_target(replace(file.spec, mechanism="paxos"))
+    role = roles(target, tuple(file.nodes)).of(path.stem)
     return version_of(role.program, role.externals)
 
 
 def planned_like(saved: ir.Program, file: ClusterFile, name: str) -> Version | None:
     """Plan a node's program with the coordination of `saved`.  Return None if some is lost."""
     kept = kept_in(saved, name)
-    # Early releases put logs inside the modules that they served.  No plan does that now.
+    # A store may have a log inside one of the user's modules, where no plan can put it.
     modules = {
         one.path for program in load(file.spec.text).programs for one in program.program.modules
     }
