@@ -5,8 +5,8 @@ A roster *places rows* if a rule ranks, counts or negates it, as in `index(node)
 the rule would look for a row at a node that never got it.  A rule that only joins a roster, as a
 broadcast does, places nothing.
 
-A roster *decides a frontier* if a window or a round closes once all its nodes have reported.  A
-node that came later would send rows for windows that are closed.
+A roster *decides a frontier* if a window or a round closes, or the cluster is at rest, once all its
+nodes have reported.  A node that came later would send rows for windows that are closed.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ from bloomish.targets.roles import Role, Roles
 REMEMBERING = {
     "bloomish.programs.log.turns:Turns",
     "bloomish.programs.log.voice:Ear",
-    *(f"{STREAMS}:{name}" for name in ("Rising", "Closing", "Frontier", "Rounds")),
+    *(f"{STREAMS}:{name}" for name in ("Rising", "Closing", "Spans", "Frontier")),
+    *(f"{STREAMS}:{name}" for name in ("Rounds", "Resting", "InTimeOrder")),
     *(
         f"bloomish.programs.{module}:{name}"
         for module in ("transactions", "two_phase_commit")
@@ -31,7 +32,11 @@ REMEMBERING = {
     ),
 }
 """The queues, windows and commits.  They give wrong results if a node forgets its tables."""
-AWAITED = {f"{STREAMS}:Frontier": "producers", f"{STREAMS}:Rounds": "peers"}
+AWAITED = {
+    f"{STREAMS}:Frontier": "producers",
+    f"{STREAMS}:Rounds": "peers",
+    f"{STREAMS}:Resting": "peers",
+}
 """For each module that keeps a frontier: the collection of the nodes that it waits for."""
 
 Rosters = dict[str, list[str]]

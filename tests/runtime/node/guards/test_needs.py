@@ -2,10 +2,13 @@
 
 import pytest
 
+from bloomish import Program
 from bloomish.analysis.load import load_target
-from bloomish.runtime.node.guards.needs import fixed_rosters, needs_its_disk
+from bloomish.programs import streams
+from bloomish.runtime.node.guards.needs import REMEMBERING, fixed_rosters, needs_its_disk
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
+from tests.analysis.streams.test_rest import PROGRAMS, busiest, program
 
 SENDER = """
 from bloomish import *
@@ -147,3 +150,20 @@ def test_the_producers_of_a_stream_decide_its_frontier(tmp_path):
         sources = {"source": ["source-0", "source-1"]}
         assert fixed(cluster) == {"source": sources, "worker": sources}
         assert all(needs_its_disk(role.program) for role in cluster.roles)
+
+
+@pytest.mark.slow
+def test_all_nodes_that_wait_for_rest_keep_their_disks_and_their_rosters(tmp_path):
+    path = program(tmp_path, *PROGRAMS[busiest])
+    cluster = roles(load_target(TargetSpec(path, coordinate=True)))
+    assert all(needs_its_disk(role.program) for role in cluster.roles)
+    assert all(one.keys() == {"loader", "shard", "master"} for one in fixed(cluster).values())
+
+
+def test_each_module_of_streams_that_keeps_progress_is_known():
+    modules = (one for one in vars(streams).values() if isinstance(one, type))
+    own = {
+        one for one in modules if issubclass(one, Program) and one.__module__ == streams.__name__
+    }
+    without_progress = {streams.Late, streams.Marks, streams.Marking}
+    assert {f"{one.__module__}:{one.__name__}" for one in own - without_progress} <= REMEMBERING
