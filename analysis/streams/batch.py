@@ -19,7 +19,7 @@ there.  A program that differs, such as an edited file of `coordinate -o`, is ju
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache
 from typing import Any
@@ -66,6 +66,14 @@ def as_batch(target: ir.Program | ir.Deployment) -> ir.Program | ir.Deployment:
     return target
 
 
+def waits_in(target: ir.Deployment) -> Sequence[Wait]:
+    """Return the waiting rules of a coordinated deployment, with the windows that a plan prints."""
+    for insert in _inserters(target):
+        if found := _inserted_anew(target, *insert):
+            return found[1].waits
+    return ()
+
+
 def _inserters(target: ir.Deployment) -> Iterator[tuple[Any, ...]]:
     """Yield each function that may have inserted a target's waits, with its further arguments."""
 
@@ -84,19 +92,27 @@ def _inserters(target: ir.Deployment) -> Iterator[tuple[Any, ...]]:
         yield from ((insert, is_narrow, Guarded) for is_narrow in (False, True))
 
 
-@lru_cache(8)
-def _verified(
+def _inserted_anew(
     target: ir.Deployment, insert: Callable[..., Waiting | None], *options: object
-) -> ir.Deployment | None:
+) -> tuple[ir.Deployment, Waiting] | None:
+    """Return a deployment without its waits, and with those that `insert` gives it."""
     try:
         roles = tuple(replace(role, program=without_waits(role.program)) for role in target.roles)
         bare = replace(target, roles=roles)
         again = insert(CompiledCluster(bare, {role.name: Externals() for role in roles}), *options)
     except (BloomishError, KeyError, UnboundVariables, Untimed):  # the file was edited
         return None
-    if again is None or _content(again.deployed.deployment) != _content(target):
+    return None if again is None else (bare, again)
+
+
+@lru_cache(8)
+def _verified(
+    target: ir.Deployment, insert: Callable[..., Waiting | None], *options: object
+) -> ir.Deployment | None:
+    found = _inserted_anew(target, insert, *options)
+    if found is None or _content(found[1].deployed.deployment) != _content(target):
         return None
-    return _batch_of(bare, again)
+    return _batch_of(*found)
 
 
 def _content(deployment: ir.Deployment) -> list[object]:

@@ -12,14 +12,18 @@ from bloomish.ir.binding import is_positive
 from bloomish.ir.once import once_per_program
 from bloomish.ir.service import DUE_ROWS, SCANNING
 
+LENIENT = "-lenient "
+"""The name prefix with which a simulation makes a rule lenient."""
+
 
 @once_per_program
 def lenient_rules(program: ir.Program) -> frozenset[str]:
-    """Return the names of the lenient rules.  Only a compiled service has any."""
+    """Return the names of the lenient rules.  No node of a `Program` has any."""
     rules = [one for one in program.rules if one.head == DUE_ROWS or one.head.startswith(SCANNING)]
     # The `wanted*` rules compute which stored rows another rule reads.  They may always skip a
     # match, because the reading rule fails on the same match and so never needs those rows.
     found = [one for one in rules if one.head.rpartition(".")[2].startswith("wanted")]
+    found += (one for one in program.rules if one.name.startswith(LENIENT))
     heads = [DUE_ROWS] if program.service else []
     for head in heads:
         for rule in (one for one in rules if one.head == head and one not in found):

@@ -7,7 +7,8 @@ settles one more stage or round, until nothing changes.
 
 The rules behind a queue in the order of time take their rows one by one: see `sorted_run.py`.
 
-This file reads both programs as data.  It knows nothing of windows, marks or frontiers.
+This file reads both programs as data.  It knows nothing of marks or frontiers.  Of the plan, it
+takes only the expression that gives each result its window.
 """
 
 from __future__ import annotations
@@ -16,20 +17,22 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from functools import cached_property
+from typing import NamedTuple
 
 from bloomish import ir
-from bloomish.checks.ephemeral import is_volatile
+from bloomish.checks.ephemeral import is_ephemeral, is_volatile
 from bloomish.ir.externals import Externals
-from bloomish.ir.waits import ORDER, inserted_paths, reclaimed_tables
+from bloomish.ir.waits import ORDER, PREFIX, flat, inserted_paths, reclaimed_tables
 from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
+from bloomish.runtime.evaluate.lenient import LENIENT
 from bloomish.runtime.simulation.coordinated.original import Promises, has_lattice, wire_of
 from bloomish.runtime.simulation.coordinated.sorted_run import SortedRun
 
 ATTEMPTS = 300
 """A batch that still changes after this many attempts has no known result."""
-STAGED, STORED = "batch_staged.", "batch_stored."
+STAGED, STORED, WINDOWED = "batch_staged.", "batch_stored.", "batch_windowed."
 
 Place = tuple[str, str]
 """A role and one of its collections, or "" and the name that a channel has on the wire."""
@@ -42,11 +45,40 @@ def has_waits(program: ir.Program) -> bool:
     return bool(inserted_paths(program))
 
 
-class _Fails(Exception):
-    """The rules for these collections fail on all rows."""
+class Windowed(NamedTuple):
+    """The results of one waiting rule at one node."""
 
-    def __init__(self, heads: Sequence[Place]) -> None:
-        self.heads = heads
+    node: str
+    path: str
+    """Where the coordinated program keeps the rule's progress."""
+    head: Place
+    rows: Sequence[Row]
+    """Each row begins with its window."""
+
+
+class Outcome(NamedTuple):
+    """What a batch has computed."""
+
+    rows: Rows
+    held: Set[Place]
+    """The collections behind a rule that fails on some window.  Their later windows never close."""
+    windowed: Sequence[Windowed]
+
+
+class _Form(NamedTuple):
+    """How the original rules are changed for a batch."""
+
+    left_out: frozenset[Place]
+    lenient: frozenset[tuple[str, str]]
+    """The role and name of each rule that skips the matches on which it fails."""
+    has_windows: bool
+
+
+class _Fails(Exception):
+    """These rules of a role fail on the rows of the batch."""
+
+    def __init__(self, role: str, rules: Sequence[ir.Rule]) -> None:
+        self.role, self.rules = role, rules
 
 
 class Batch:
@@ -56,11 +88,12 @@ class Batch:
         self.before = {role.name: role.program for role in before.deployment.roles}
         self.after = {role.name: role.program for role in after.deployment.roles}
         self.promises, self._externals = promises, before.externals
+        self._coordinated = after.deployment
         self.declared = {
             role: {one.name: one for one in program.collections}
             for role, program in self.before.items()
         }
-        self._at_once: dict[frozenset[Place], dict[str, ir.Program]] = {}
+        self._at_once: dict[_Form, dict[str, ir.Program]] = {}
         self._rules = [(role, rule) for role, one in self.before.items() for rule in one.rules]
         self._edges = [
             (self.place(role, atom.collection), self.place(role, rule.head))
@@ -84,6 +117,20 @@ class Batch:
             if rule.head in self.declared[role] and rule.op != "<-"
             for path, _, name in (atom.collection.partition(".") for atom in atoms_of(rule))
             if path in inserted_paths(program) and name in ("result", "kept")
+        }
+
+    @cached_property
+    def _windows(self) -> dict[tuple[str, ir.Rule], ir.Expr]:
+        """The window of each waiting rule that the plan has not rewritten."""
+        from bloomish.analysis.streams.batch import waits_in  # late: most runs need no window
+
+        waits = {(x.stated.role, x.stated.rule.name): x for x in waits_in(self._coordinated)}
+        return {
+            (role, rule): wait.window
+            for role, rule in self._rules
+            if (wait := waits.get((role, rule.name)))
+            if (wait.stated.rule.args, wait.stated.rule.body) == (rule.args, rule.body)
+            if not has_lattice(self.declared[role][rule.head])
         }
 
     @cached_property
@@ -174,7 +221,7 @@ class Batch:
 
     # ------------------------------------------------------------------ the batch
 
-    def _in_one_tick(self, role: str, program: ir.Program, left_out: Set[Place]) -> ir.Program:
+    def _in_one_tick(self, role: str, program: ir.Program, form: _Form) -> ir.Program:
         """Return the program without the rules that a batch cannot evaluate.
 
         The rows of a `<+` or `<+-` rule go to a scratch, and become input of the next attempt.
@@ -195,9 +242,16 @@ class Batch:
 
         for name in sorted(name for name in results if collections[name].kind != "channel"):
             take_in(name)
-        for rule in (r for r in program.rules if self.place(role, r.head) not in left_out):
+        for rule in (r for r in program.rules if self.place(role, r.head) not in form.left_out):
             if rule.head in results and (role, rule.name) not in self._waiting:
                 continue
+            if form.has_windows and (window := self._windows.get((role, rule))):
+                name = WINDOWED + flat(rule.name)
+                columns = (ir.Column("-window", ir.Plain("Any")), *collections[rule.head].columns)
+                collections[name] = ir.Collection(name, "scratch", columns)
+                rules.append(ir.Rule(LENIENT + name, name, (window, *rule.args), "<=", rule.body))
+            if (role, rule.name) in form.lenient:
+                rule = replace(rule, name=LENIENT + rule.name)
             if rule.op not in ("<+", "<+-"):
                 rules.append(rule)
                 continue
@@ -218,30 +272,39 @@ class Batch:
         roles: Mapping[str, str],
         given: Rows,
         make: Callable[[str, ir.Program, Externals], Evaluator],
-    ) -> Rows | None:
+        has_windows: bool = False,
+    ) -> Outcome | None:
         """Return all rows of the nodes in `roles` after these inputs, or None if there is no end.
 
-        A rule that fails is suspended.  So its head is left out, and all that follows from it.
+        A rule that fails on stored rows skips these, so that the windows before them are known.  If
+        it fails on an event, its head is left out, and all that follows from it.  With
+        `has_windows`, or after a failure, the outcome has the window of each result.
         """
-        left_out = frozenset(self.unknown)
+        form = _Form(frozenset(self.unknown), frozenset(), has_windows)
         while True:
             try:
-                return self._run(roles, given, make, left_out)
+                return self._run(roles, given, make, form)
             except _Fails as fault:
-                if left_out == (more := left_out | _reached(fault.heads, self._edges)):
+                role, before = fault.role, form
+                names = {(role, rule.name) for rule in fault.rules} - form.lenient
+                if names and not any(is_ephemeral(self.before[role], x) for x in fault.rules):
+                    form = form._replace(lenient=form.lenient | names, has_windows=True)
+                else:
+                    heads = _reached((self.place(role, x.head) for x in fault.rules), self._edges)
+                    form = form._replace(left_out=form.left_out | heads)
+                if form == before:
                     return None
-                left_out = more
 
     def _run(
         self,
         roles: Mapping[str, str],
         given: Rows,
         make: Callable[[str, ir.Program, Externals], Evaluator],
-        left_out: frozenset[Place],
-    ) -> Rows | None:
-        if (programs := self._at_once.get(left_out)) is None:
-            programs = {r: self._in_one_tick(r, one, left_out) for r, one in self.before.items()}
-            self._at_once[left_out] = programs
+        form: _Form,
+    ) -> Outcome | None:
+        if (programs := self._at_once.get(form)) is None:
+            programs = {r: self._in_one_tick(r, one, form) for r, one in self.before.items()}
+            self._at_once[form] = programs
         nodes = {n: make(n, programs[r], self._externals[r]) for n, r in roles.items()}
         fresh = {node: evaluator.snapshot() for node, evaluator in nodes.items()}
         carried: Rows = {}
@@ -264,19 +327,33 @@ class Batch:
                 try:
                     evaluator.tick()
                 except TickFailed as failure:
-                    names = failure.rule.split(", ")
-                    rules = (one for one in self.before[role].rules if one.name in names)
-                    raise _Fails([self.place(role, one.head) for one in rules]) from failure
+                    names = failure.rule.replace(LENIENT, "").split(", ")
+                    rules = [one for one in self.before[role].rules if one.name in names]
+                    raise _Fails(role, rules) from failure
                 for target, row in self._leaving(node, evaluator, roles, sends):
                     carried[target].add(row)
             if carried == before:
-                return {
-                    (node, name): {*evaluator.contents(name)}
-                    for node, evaluator in nodes.items()
-                    for name in self.declared[roles[node]]
-                    if self.place(roles[node], name) not in left_out
-                }
+                return self._outcome(roles, nodes, form)
         return None
+
+    def _outcome(
+        self, roles: Mapping[str, str], nodes: Mapping[str, Evaluator], form: _Form
+    ) -> Outcome:
+        rows = {
+            (node, name): {*evaluator.contents(name)}
+            for node, evaluator in nodes.items()
+            for name in self.declared[roles[node]]
+            if self.place(roles[node], name) not in form.left_out
+        }
+        failing = (self.place(r, x.head) for r, x in self._rules if (r, x.name) in form.lenient)
+        windowed = [
+            Windowed(node, PREFIX + name, head, evaluator.contents(WINDOWED + name))
+            for role, rule in (self._windows if form.has_windows else ())
+            for name, head in [(flat(rule.name), self.place(role, rule.head))]
+            for node, evaluator in nodes.items()
+            if roles[node] == role and head not in form.left_out
+        ]
+        return Outcome(rows, _reached(failing, self._edges), windowed)
 
     def _leaving(
         self,

@@ -3,7 +3,8 @@
 - A row is refused if, and only if, it is behind an earlier watermark or the end of its node.
 - No window is emitted twice.
 - A waiting rule never emits a row that the batch lacks.  The batch has the rejected rows, too.
-- When the input has ended, nothing of the batch is missing, whichever nodes were killed.
+- No row of a window that has closed is missing, whichever nodes were killed.
+- When the input has ended, all windows have closed, except behind a rule that fails on a whole one.
 
 Tables that are reclaimed are exempt from these checks.  The collections that read such tables are
 not.
@@ -21,7 +22,7 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.waits import LATE, PREFIX, flat, inserted_paths
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row
 from bloomish.runtime.input.end_of_input import CENTURY, FAR, EndInput, end_inputs
-from bloomish.runtime.simulation.coordinated.batch import Batch, Rows
+from bloomish.runtime.simulation.coordinated.batch import Batch, Outcome, Place, Rows
 from bloomish.runtime.simulation.coordinated.history import Objection
 from bloomish.runtime.simulation.coordinated.original import has_lattice
 from bloomish.runtime.simulation.coordinated.shadow import listed, only_in
@@ -129,7 +130,7 @@ class WindowJudge:
         self._world, self._batch, self._make = world, batch, make
         self._roles = {node: role for role in batch.before for node in world.cluster.rosters[role]}
         self._followers = {n: _Follower(n, role, batch) for n, role in self._roles.items()}
-        self._known: tuple[Rows, Rows | None] | None = None
+        self._known: tuple[tuple[Rows, bool], Outcome | None] | None = None
         """The last inputs for which the batch was run, and its result."""
         self.was_compared = False
         """Whether a waiting rule has emitted a row, and that row was judged."""
@@ -148,7 +149,7 @@ class WindowJudge:
                 found = [*self._objections()]
         return found
 
-    def _expected(self) -> Rows | None:
+    def _expected(self, has_ended: bool) -> Outcome | None:
         batch = self._batch
         given = {
             (node, name): {*rows}
@@ -156,23 +157,32 @@ class WindowJudge:
             for name, rows in follower.taken.items()
             if batch.place(self._roles[node], name) not in batch.sent
         }
-        if self._known is None or self._known[0] != given:
-            self._known = given, batch.run(self._roles, given, self._make)
+        if self._known is None or self._known[0] != (given, has_ended):
+            outcome = batch.run(self._roles, given, self._make, has_windows=not has_ended)
+            self._known = (given, has_ended), outcome
         return self._known[1]
+
+    def _closed(self, expected: Outcome, node: str, place: Place) -> Iterator[Row]:
+        """Yield the rows of the batch for a collection whose windows the nodes have closed."""
+        for one in (one for one in expected.windowed if one.head == place):
+            if one.node == node or place in self._batch.sent:
+                maker = self._world.nodes[one.node].evaluator
+                bounds: list[Any] = maker.contents(f"{one.path}.passed")
+                yield from (row[1:] for _, bound in bounds for row in one.rows if row[0] < bound)
 
     def _objections(self) -> Iterator[Objection]:
         world, batch, followers = self._world, self._batch, self._followers.values()
         for _, name in sorted(batch.final & batch.unknown):
             text = "its rule waits, but the order of ticks, a clock or chance decides its rows"
             yield Objection("false plan:", "", name, None, text)
-        if (expected := self._expected()) is None:
-            return
         times = [time for one in followers for time in one.times()]
         is_whole = all(one.up and not one.stopped for one in world.nodes.values())
         has_ended = is_whole and all(one.has_ended(times) for one in followers)
+        if (expected := self._expected(has_ended)) is None:
+            return
         is_calm = not world.lost and all(one.incarnation == 1 for one in world.nodes.values())
         has_seals = any(one.has_other_ends for one in followers)
-        for (node, name), rows in expected.items():
+        for (node, name), rows in expected.rows.items():
             role = self._roles[node]
             place, collection = batch.place(role, name), batch.declared[role][name]
             if place in batch.reclaimed:
@@ -180,8 +190,8 @@ class WindowJudge:
             promise = batch.promises.get(role, {}).get(name)
             word = promise.word if promise else ""
             if place in batch.final:
-                only_grows, settles = True, True
-            elif world.rejected_rows:
+                only_grows, settles = True, place not in expected.held
+            elif world.rejected_rows or place in expected.held:
                 continue
             else:
                 only_grows = word == "monotone" and place not in batch.fragile
@@ -199,7 +209,11 @@ class WindowJudge:
                 if invented := only_in(has or (), rows):
                     text = f"it has {listed(name, invented)}, unlike a batch of all rows"
                     yield Objection("invented:", node, name, None, text)
-                elif is_settled and (lost := only_in(rows, now)):
+                    continue
+                if not is_settled:
+                    is_due = is_whole and place in batch.final
+                    rows = rows.intersection(self._closed(expected, node, place) if is_due else ())
+                if lost := only_in(rows, now):
                     text = f"it lacks {listed(name, lost)}, which a batch of all rows has"
                     yield Objection("lost:", node, name, None, text)
 

@@ -246,8 +246,10 @@ class Composer:
             "all earlier": [f"(k, t, sum_(x)) <= {a} & {other}(k, u, x) & (u < t)"],
             "as of": [f"(k, t, argmax(x, by=u)) <= {a} & {other}(_, u, x) & (u <= t)"],
         }
-        if self.chance.random() < 0.2:
+        if (chance := self.chance.random()) < 0.2:
             return self.fails_on_a_part(role, of)
+        if chance > 0.96 and not self.in_rounds:
+            return self.fails_on_remains(role, of)
         if not self.in_rounds:
             bodies["window after"] = [f"(k, t, v) <= {a} & notin({other}(k, t + {step}, _))"]
         if of.type == "int" and not self.in_rounds:
@@ -276,6 +278,18 @@ class Composer:
         counted, made = (self.declare(role, "scratch", like) for _ in range(2))
         role.lines.append(f"{counted.name}(0, {window}, count()) <= {atom(of)}{more}")
         role.lines.append(f"{made.name}(k, t, 12 // (v - 2)) <= {atom(counted)}")
+        return made
+
+    def fails_on_remains(self, role, of):
+        """Return a view that divides by zero if it sees a copy of a row that has been deleted."""
+        self.features.add("fails on remains")
+        copy, counted, made = (self.declare(role, x, of) for x in ("table", "scratch", "scratch"))
+        keeps_longer = f"notin({copy.name}(-1, t - {'SPAN[9]' if of.type == 'datetime' else 9}, _))"
+        role.lines += [
+            f"{atom(copy)} <= {atom(of)}",
+            f"{counted.name}(k, t, count()) <= {copy.name}(k, t, _) & or_zero({of.name}(k, t, _))",
+            f"{made.name}(k, t, 12 // v) <= {atom(counted)} & {keeps_longer}",
+        ]
         return made
 
     def near_miss(self, role, of):

@@ -2,17 +2,24 @@
 
 from dataclasses import replace
 from itertools import islice
+from pathlib import Path
 
 import pytest
 
-from bloomish import ir
+from bloomish import coordinate, ir
 from bloomish.analysis.streams.batch import without_waits
 from bloomish.analysis.streams.unguarded import Unguarded
 from bloomish.analysis.streams.watermarks import with_watermarks
 from bloomish.runtime.node.step.suspended import SuspendedViews
+from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
+from bloomish.runtime.simulation.coordinated.world import JudgedWorld
+from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.workload import random_inserts
+from bloomish.targets.spec import TargetSpec
 from tests.analysis.streams.generator import generated
+from tests.analysis.streams.test_guards import RATE
+from tests.analysis.streams.test_windows import written
 from tests.analysis.streams.trials import outcome
 from tests.programs.worlds import streams
 from tests.runtime.simulation.coordinated import planted
@@ -34,6 +41,7 @@ FEATURES = {
     *("events", "live view", "near miss", "facts", "sent input", "2 hops", "over all rounds"),
     *("all earlier", "as of", "chain", "fails on a part", "3 strata", "constant rows"),
     *("latest", "first wins", "running total", "other key", "failing row", "timer"),
+    "fails on remains",
 }
 
 
@@ -138,6 +146,39 @@ def test_the_faults_of_release_0_7_are_found(seed, words, monkeypatch):
     assert outcome(seed).kind == "passed"
     monkeypatch.setattr(SuspendedViews, "spare_rows", lambda self, failure: [])
     assert words in outcome(seed, as_in_release_0_7).why
+
+
+@pytest.mark.slow
+def test_a_rule_of_release_0_7_that_fails_on_a_closed_window_is_found():
+    assert "fails on remains" in generated(1414).features and outcome(1414).kind == "passed"
+    assert "it lacks" in outcome(1414, as_in_release_0_7).why
+
+
+@planted.in_rules
+def the_first_window_is_not_kept(rule):
+    is_later = ir.Condition(ir.Binary("!=", rule.args[0], ir.Const(0)))
+    return replace(rule, body=(*rule.body, is_later)) if rule.head.endswith(".kept") else rule
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("last", [20, 1 << 41], ids=["open input", "suspended rule"])
+def test_a_missing_row_is_asked_for_only_if_its_window_has_closed(last, tmp_path):
+    original = cluster_in(Path(written(tmp_path, RATE)).read_text())
+    made = coordinate(original)
+
+    def objections(deployed):
+        world = JudgedWorld(judged(original, deployed, verdicts_of(made), TargetSpec("rate")))
+        steps = [(1, 2, 5)], [(10,)], [(2, 0, 25), (3, 4, 35)], [(last,)]
+        for number, rows in enumerate(steps):
+            input = "watermark" if number % 2 else "given"
+            world.at((number + 1) * SECOND // 10, world.insert, "node-0", input, rows)
+        world.run(SECOND)
+        world.judge_at_rest()
+        return [one.text for one in world.violations]
+
+    assert objections(made.deployed) == []
+    (text,) = objections(the_first_window_is_not_kept(made.deployed))
+    assert text.startswith("it lacks result(0, 30), which")
 
 
 def test_made_up_rows_come_among_rising_watermarks_and_some_are_late():
