@@ -7,17 +7,20 @@ No later row can change such a minimum.  But an aggregate is no window, so the r
     first_1_all(user, time) <= clicks(user, time)
     first_1_later(user, time) <= first_1_all(user, time) & first_1_all(user, other) & (other < time)
     first(user, time) <= first_1_all(user, time) & notin(first_1_later(user, time))
+
+The same holds for `argmin(page, by=time)`.  That aggregate then sees only the earliest rows.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination.splice import replace_rules
 from bloomish.analysis.streams.flow import Flow
 from bloomish.analysis.streams.guards import Guarded
-from bloomish.analysis.streams.splice import atom, cells, merges, test, unkeyed
+from bloomish.analysis.streams.splice import atom, cells, merges, test
 from bloomish.analysis.streams.survey import Survey
 from bloomish.analysis.wiring import Unit
 from bloomish.ir.waits import flat
@@ -32,43 +35,56 @@ def with_earliest_rows(deployed: CompiledCluster, survey: Survey) -> CompiledClu
     hindered = {flow.head(one) for one, _ in survey.hindrances()}
     splice, before = Guarded(deployed, flow), flow.upstream(hindered) & survey.stream
     for one in (one for one in flow.rules if flow.head(one) in before):
-        if (place := _minimum(flow, one)) is not None and not _has_window(survey, one, place):
-            _rewrite(splice, one, place)
+        if (time := _minimum(flow, one)) is not None and _lacks_a_window(survey, one, time):
+            _rewrite(splice, one, time)
     return None if splice.deployed is deployed else splice.deployed
 
 
-def _minimum(flow: Flow, one: Unit) -> int | None:
-    """Return the column of a rule's only aggregate, if that is a minimum over stored rows."""
-    found = [(n, arg) for n, arg in enumerate(one.rule.args) if isinstance(arg, ir.Aggregate)]
+def _minimum(flow: Flow, one: Unit) -> ir.Expr | None:
+    """Return the value whose minimum over stored rows decides all aggregates of a rule."""
+    found = {
+        {"min": arg.value, "argmin": arg.by}.get(arg.name)
+        for arg in one.rule.args
+        if isinstance(arg, ir.Aggregate)
+    }
     is_plain = not flow.is_prompted(one) and not merges(flow.declared[flow.head(one)].columns)
-    return found[0][0] if is_plain and [arg.name for _, arg in found] == ["min"] else None
+    return found.pop() if is_plain and len(found) == 1 else None
 
 
-def _has_window(survey: Survey, one: Unit, place: int) -> bool:
-    """Return whether a rule follows the time without its minimum, or does not even with it."""
-    values = [arg.value if isinstance(arg, ir.Aggregate) else arg for arg in one.rule.args]
-    follows = [value is not None and survey.follows_time(one, value) for value in values]
-    return follows != [number == place for number in range(len(values))]
+def _lacks_a_window(survey: Survey, one: Unit, time: ir.Expr) -> bool:
+    """Return whether the minimum of a rule follows the time, and its groups do not."""
+    groups = (arg for arg in one.rule.args if not isinstance(arg, ir.Aggregate))
+    return survey.follows_time(one, time) and not any(survey.follows_time(one, x) for x in groups)
 
 
-def _rewrite(splice: Guarded, one: Unit, place: int) -> None:
+def _rewrite(splice: Guarded, one: Unit, time: ir.Expr) -> None:
     role, rule, head = one.role, one.rule, splice.flow.declared[splice.flow.head(one)]
-    every, later = (f"{flat(rule.name)}_{suffix}" for suffix in ("all", "later"))
-    if splice.has(role, every) or splice.has(role, later):
+    every, later, picked = (f"{flat(rule.name)}_{x}" for x in ("all", "later", "picked"))
+    if any(splice.has(role, name) for name in (every, later, picked)):
         return
-    row, other = cells(head), ir.Var("other")
-    earlier = atom(every, *row[:place], other, *row[place + 1 :])
-    values = tuple(
-        getattr(arg, "value", arg) if n == place else arg for n, arg in enumerate(rule.args)
-    )
-    beaten = (atom(every, *row), earlier, test(other, "<", row[place]))
-    first = (atom(every, *row), atom(later, *row, negated=True))
-    span = replace(rule.span, text="")
+    span, own, other = replace(rule.span, text=""), ir.Var("own"), ir.Var("other")
+    args = dict(zip(cells(head), rule.args, strict=True))
+    groups = {x: arg for x, arg in args.items() if not isinstance(arg, ir.Aggregate)}
+    chosen = {x: a for x, a in args.items() if isinstance(a, ir.Aggregate) and a.name == "argmin"}
+    row = [x if x in groups or x in chosen else own for x in args]
+    types = {x: column.type for x, column in zip(args, head.columns, strict=True)}
+    types[own] = splice.flow.type_of(one, time)
+
+    def view(
+        name: str, columns: Sequence[ir.Var], values: Iterable[ir.HeadArg], *body: ir.Literal
+    ) -> ir.Rule:
+        splice.scratch(role, name, *(ir.Column(x.name, types[x]) for x in columns))
+        return ir.Rule(f"{name}_1", name, tuple(values), "<=", body, ORIGIN, span)
+
+    keys, first = [*groups, own], atom(every, *groups, own)
     rules = [
-        ir.Rule(f"{every}_1", every, values, "<=", rule.body, ORIGIN, span),
-        ir.Rule(f"{later}_1", later, row, "<=", beaten, ORIGIN, span),
-        replace(rule, args=row, body=first, span=span),
+        view(every, keys, [*groups.values(), time], *rule.body),
+        view(later, keys, keys, first, atom(every, *groups, other), test(other, "<", own)),
     ]
-    for name in (every, later):
-        splice.scratch(role, name, *unkeyed(head.columns))
+    if chosen:
+        values = [*groups.values(), time, *chosen.values()]
+        rules.append(view(picked, [*keys, *chosen], values, *rule.body))
+        first = atom(picked, *keys, *chosen)
+    body = first, atom(later, *keys, negated=True)
+    rules.append(replace(rule, args=tuple(row), body=body, span=span))
     splice.deployed = replace_rules(splice.deployed, role, {rule.name: rules})

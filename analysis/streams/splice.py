@@ -382,6 +382,7 @@ def finished(
     state = {
         flow.head(x) for q in survey.queues.values() for x in q.rules if x.rule.op in ("<-", "<+-")
     }
+    state -= {column.of for column in survey.timed}  # such a table has a row for each window
     tables = [name for name in tables if name not in state]
     finals = sorted(name for name in heads if flow.declared[name].final)
     others = (one for name in tables for one in survey.other_readers(name, waits))

@@ -34,6 +34,10 @@ KEEP_TIME = (
     "Keep the time, or a window such as `time // 60`, in a column of each collection on the way "
     "from the input, and of"
 )
+AT_THE_END = (
+    "For one result at the end of all input, replace the watermark by `done = input(yes=bool)` "
+    'and `assume("ends", done)`'
+)
 LOOK_UP = "look it up in the rule that takes each row of the stream from its channel or input"
 WHOLE = ir.Const(0)
 """The window of a rule that has only one."""
@@ -200,9 +204,32 @@ class Survey:
         if found:
             return found[0] if self._is_narrow or len(found) == 1 else min(found, key=self._cost)
         best = _most_telling(reasons) or Untimed(f"{NO_TIME}the head of {rule.name}")
+        if str(best).startswith((NO_TIME, MIXES)) and (advice := self._dropped_time(one, set())):
+            raise Untimed(advice)
         if str(best).startswith(NO_TIME) and KEEP_TIME not in str(best):
-            raise Untimed(f"{best}. {KEEP_TIME} {rule.head}")
+            raise Untimed(f"{best}. {KEEP_TIME} {rule.head}. {AT_THE_END}")
         raise best
+
+    def _dropped_time(self, reader: Unit, seen: set[Name]) -> str:
+        """Return advice for the first view before a rule that has a time, and does not keep it."""
+        flow = self.flow
+        for view in flow.reads(reader):
+            if view in seen or view not in self.stream or flow.kind(view) != "scratch":
+                continue
+            seen.add(view)
+            for one in flow.makers[view]:
+                if advice := self._dropped_time(one, seen):
+                    return advice
+                values = [arg for arg in one.rule.args if not isinstance(arg, ir.Aggregate)]
+                read = (arg for atom in atoms_of(one.rule) if not atom.negated for arg in atom.args)
+                times = [x for x in read if isinstance(x, ir.Var) and self.follows_time(one, x)]
+                if times and not any(self.follows_time(one, value) for value in values):
+                    return (
+                        f"{NO_TIME}{view.name}, so rows of any later time may change it. Give "
+                        f"{view.name} a column for `{times[0].name}` of {one.rule.name}, or for a "
+                        f"window of it. In {reader.rule.name}, join on that column, too"
+                    )
+        return ""
 
     def follows_time(self, one: Unit, value: ir.Expr) -> bool:
         """Return whether a bound on the times to come is a bound on a value in a rule."""
@@ -268,7 +295,11 @@ class Survey:
             raise Untimed(f"{column.of} comes from outside the cluster, without a watermark")
         for one in flow.makers[column.of]:
             rule, is_sink = one.rule, one in self.sinks
-            replaces = rule.op == "<+-" and not (is_sink and declared.columns[column.place].key)
+            # A rule replaces only rows of its own window if that window is part of the key.
+            stays_in_window = declared.columns[column.place].key and (
+                is_sink or one in self._ordered
+            )
+            replaces = rule.op == "<+-" and not stays_in_window
             if rule.op == "<-" or replaces:
                 raise Untimed(
                     f"{rule.name} deletes or replaces rows of {declared.name}, so {LOOK_UP}"
@@ -424,6 +455,7 @@ class Survey:
         return Untimed(
             f"{MIXES}in {one.rule.name}, `{expr_text(value)}` is not computed from {time} by +, -, "
             "* and // with constants"
+            + (". Write that arithmetic in place of the call" if mentions(value, ir.Call) else "")
         )
 
     def check(self, one: Unit) -> None:

@@ -129,7 +129,28 @@ def changes(rows):
     return {(t, k - old) for _, k, t in rows for _, old, u in rows if u == before[t]}
 
 
+def first_ids(rows):
+    ordered = sorted(rows, key=lambda row: (row[2], row[0]), reverse=True)
+    return {*{key: number for number, key, _ in ordered}.items()}
+
+
+def counters(rows):
+    return {
+        (time // 10, sum(k for _, k, t in rows if t // 10 == time // 10)) for _, _, time in rows
+    }
+
+
 ONE_BOUND = {
+    first_ids: (
+        "result(k, argmin(i, by=t)) <= rows(i, k, t)",
+        ("result_1_all", "result"),
+    ),
+    counters: (
+        "sums = table(window=Key(int), n=int); result <= sums; "
+        "sums(t // 10, k) <+ given(_, k, t) & notin(sums(t // 10, _)); "
+        "sums(t // 10, n + k) <+- given(_, k, t) & sums(t // 10, n)",
+        ("rows", "sums", "result"),
+    ),
     first_seen: (
         "first = scratch(key=int, time=int); first(k, min_(t)) <= rows(_, k, t); "
         "result(t // 10, count()) <= first(_, t)",
@@ -173,8 +194,8 @@ def test_one_bound_or_a_chain_gives_the_rows_of_a_batch(batch, tmp_path):
     rules, growing = ONE_BOUND[batch]
     path, seeds = written(tmp_path, rules), iter(range(100))
     made = coordinate(path)
-    assert made.after.status == 0 and made.plan.insertions[0].growing == growing
-    assert ("all earlier rows" in render(made)) == (batch is not chained)
+    assert made.after.status == 0 and made.plan.insertions[-1].growing == growing
+    assert ("all earlier rows" in render(made)) == (batch not in (chained, counters))
     (tmp_path / "same.py").write_text(printed(made.deployed.deployment))
     assert check(str(tmp_path / "same.py")).status == 0
 

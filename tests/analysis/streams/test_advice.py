@@ -1,0 +1,45 @@
+"""A first attempt that is refused gets advice, and the program that follows it is accepted."""
+
+import pytest
+
+from bloomish import coordinate
+from tests.analysis.streams.test_windows import written
+
+NEAR = "rows(i, k, t) & rows(_, k, u) & (t < u) & (u <= t + 9)"
+ATTEMPTS = {
+    "a view without a time": (
+        f"paid = scratch(id=int); paid(i) <= {NEAR}; "
+        "result(i, 0) <= rows(i, _, _) & notin(paid(i))",
+        "Give paid a column for `t` of paid_1",
+        f"paid = scratch(id=int, time=int); paid(i, t) <= {NEAR}; "
+        "result(i, 0) <= rows(i, _, t) & notin(paid(i, t))",
+    ),
+    "a function as window": (
+        "result(hour(t), count()) <= rows(_, _, t)",
+        "Write that arithmetic in place of the call",
+        "result(t // 3600, count()) <= rows(_, _, t)",
+    ),
+    "an aggregate over an input": (
+        "result(t // 10, count()) <= given(_, _, t)",
+        "store them in a table first",
+        "result(t // 10, count()) <= rows(_, _, t)",
+    ),
+    "a lookup without a time": (
+        "known = table(key=int); known(i) <= given(i, 0, _); "
+        "result(t // 10, count()) <= rows(_, k, t) & known(k)",
+        "Give known a column for the time",
+        "known = table(key=int, time=int); known(i, t) <= given(i, 0, t); "
+        "result(t // 10, count()) <= rows(_, k, t) & known(k, u) & (u <= t)",
+    ),
+}
+"""The first attempt, some words of the advice, and the second attempt."""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ATTEMPTS)
+def test_the_advice_works_at_the_first_try(name, tmp_path):
+    first, advice, second = ATTEMPTS[name]
+    assert any(advice in one.why for one in coordinate(written(tmp_path, first)).plan.refusals)
+    (folder := tmp_path / "second").mkdir()
+    made = coordinate(written(folder, second))
+    assert made.after.status == 0 and made.plan.insertions[0].mechanism == "watermark"
