@@ -110,7 +110,12 @@ build/stream-peers:
 	$@/bin/python -m pip install --quiet 'bytewax==0.21.*' 'pathway==0.33.*' \
 		'opentelemetry-sdk<1.39' || { rm -rf $@; exit 1; }
 
-bench: .venv/for-bench build/stream-peers
+# Release 0.7.0, with an engine of its own.
+build/released:
+	mkdir -p $@
+	git archive a1085a38 | tar -x -C $@ && $(MAKE) -C $@ .venv/for-demo || { rm -rf $@; exit 1; }
+
+bench: .venv/for-bench build/stream-peers build/released
 	$(BIN)/python -m benchmarks
 
 check: .venv/for-check

@@ -1,8 +1,9 @@
-"""Windows over a stream: four queries of Nexmark, beside Bytewax and Pathway.
+"""Windows over a stream: four queries of Nexmark, beside Bytewax, Pathway and release 0.7.0.
 
 Ours run on two processes, with durable channels and tables.  A third one, this one, is the client.
 It waits until each batch is on disk, and its processor time counts, too.  The peers run in one
-process each, from an environment of their own: `make build/stream-peers`.
+process each, from an environment of their own: `make build/stream-peers`.  Release 0.7.0 runs from
+a checkout: `make build/released`.  A peer that is missing is left out.
 
 All figures are events per processor second, without the start.  The systems take turns, and each
 figure is the best of its turns.  Each run must have the results that plain Python computes.
@@ -14,7 +15,9 @@ import asyncio
 import gc
 import json
 import logging
+import os
 import subprocess
+import sys
 import time
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
@@ -34,6 +37,7 @@ ROOT = Path(__file__).parent.parent
 PROGRAM = ROOT / "benchmarks" / "programs" / "auctions.py"
 TOTALS = PROGRAM.with_name("totals.py")
 PEERS = ROOT / "build" / "stream-peers" / "bin" / "python"
+RELEASED = ROOT / "build" / "released"
 UNIT = "events/s"
 FAR = 1 << 40
 """A watermark that closes all windows."""
@@ -44,9 +48,28 @@ WINDOWED = ("placed", "hops", "best")
 
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
-    if not PEERS.exists():
-        raise RuntimeError("Bytewax and Pathway are missing\n  help: run `make build/stream-peers`")
     events, turns = (100_000, 1) if quick else (500_000, 3)
+    if _is_there(PEERS, "build/stream-peers"):
+        yield from _beside_python_peers(events, turns)
+    if _is_there(RELEASED, "build/released"):
+        yield _beside_the_release(events, turns)
+    yield from asyncio.run(_memory(20 * events))
+    yield from _in_time_order(events // 5)
+
+
+def _is_there(peer: Path, target: str) -> bool:
+    if not peer.exists():
+        log.warning("a peer is left out: run `make %s`", target)
+    return peer.exists()
+
+
+def _beside_the_release(events: int, turns: int) -> Row:
+    rates = _rates(events, 1_000, turns, "inserted", "released")
+    ours, theirs = rates["inserted"], rates["released"]
+    return beside("batches of 1,000", UNIT, ours, "bloomish 0.7.0", theirs, at_least=0.8)
+
+
+def _beside_python_peers(events: int, turns: int) -> Iterable[Row]:
     rates = _rates(events, 1_000, turns, "inserted", "Bytewax", "folded", "Pathway")
     ours, name = rates["inserted"], "batches of 1,000"
     yield beside(name, UNIT, ours, "Bytewax 0.21, windows", rates["Bytewax"], at_least=1.5)
@@ -59,8 +82,6 @@ def run(quick: bool) -> Iterable[Row]:
     rates = _rates(events // 5, 100, turns, "inserted", "Bytewax")
     ours, name = rates["inserted"], "batches of 100"
     yield beside(name, UNIT, ours, "Bytewax 0.21, windows", rates["Bytewax"], at_least=0.5)
-    yield from asyncio.run(_memory(20 * events))
-    yield from _in_time_order(events // 5)
 
 
 def _rates(events: int, size: int, turns: int, *systems: str) -> dict[str, float]:
@@ -68,6 +89,7 @@ def _rates(events: int, size: int, turns: int, *systems: str) -> dict[str, float
     seconds: dict[str, Callable[[], float]] = {
         "inserted": lambda: asyncio.run(_seconds("declared", events, size)),
         "written out": lambda: asyncio.run(_seconds("written_out", events, size)),
+        "released": partial(_released, events, size),
         "Bytewax": partial(_peer, "bytewax", events, size, "windows"),
         "folded": partial(_peer, "bytewax", events, size, "folded"),
         "Pathway": partial(_peer, "pathway", events, size, "static"),
@@ -84,6 +106,16 @@ def _peer(name: str, events: int, size: int, form: str) -> float:
     command = [str(PEERS), "-m", f"benchmarks.peers.with_{name}", str(events), str(size), form]
     done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=True)
     return float(json.loads(done.stdout))
+
+
+def _released(events: int, size: int) -> float:
+    """Return what `_seconds` returns in the checkout of release 0.7.0."""
+    call = f"s._seconds('declared', {events}, {size})"
+    code = f"import asyncio, benchmarks.streams as s; print(asyncio.run({call}))"
+    environment = os.environ | {"PYTHONPATH": str(RELEASED)}
+    return float(
+        subprocess.check_output([sys.executable, "-c", code], cwd=RELEASED, env=environment)
+    )
 
 
 @asynccontextmanager
