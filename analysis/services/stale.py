@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator
 from bloomish import ir
 from bloomish.checks.caller import CALLER
 from bloomish.ir.service import ANSWER, REFUSE, Written, part
-from bloomish.ir.walk import atoms_of, walk
+from bloomish.ir.walk import atoms_of, conjuncts, variables_of
 
 
 def stale_writes(service: Written, operation: str) -> list[str]:
@@ -51,37 +51,72 @@ def revocation_warnings(service: Written) -> Iterator[str]:
             f"the refusals of {', '.join(names)} depend on caller() and on the table {table}, "
             "which is not stale. A replica that is cut off answers a revoked user without any "
             f"bound\n  help: declare `{table} = table(...).stale(seconds=10)`"
+            + _price(service, table)
         )
 
 
-def _permissions(service: Written, query: str) -> set[str]:
-    """Return the tables that hold a query's permissions.
+def _price(service: Written, table: str) -> str:
+    """Return the end of a sentence that names the operations which a stale table would order."""
+    writers = [
+        name
+        for name, one in service.operations.items()
+        if one.kind == "operation" and not one.ordered and not stale_writes(service, name)
+        if any(
+            write and write[0] == table for write in map(service.write_of, service.rules_of(name))
+        )
+    ]
+    return f"; all calls of {', '.join(writers)} are then ordered" if writers else ""
 
-    These are the tables read by the query's `refuse` rules that use the caller.  If such a rule
-    reads a table that is declared stale, the age of that table is bounded.  The rule's other tables
-    then count only if the rule looks up the caller in them.  For example, a table that only gives
-    the room of a message holds no permissions.
+
+def _permissions(service: Written, query: str) -> set[str]:
+    """Return the tables that grant access to a query: those in which it looks up its caller.
+
+    Only its `refuse` rules count, with the scratches that they read.  A table that only gives the
+    room of a message holds no permissions.
     """
-    own, found = service.rules_of(query), set[str]()
-    for refusal in (rule for rule in own if rule.head == part(query, REFUSE)):
-        read = _read(own, [refusal])
-        rules = [refusal, *(rule for rule in own if rule.head in read)]
-        if not any(CALLER in walk(rule) for rule in rules):
-            continue
-        names = read
-        if not _below(service, own, [refusal]).isdisjoint(dict(service.service.stale)):
-            atoms = (one for rule in rules for one in atoms_of(rule))
-            names = [one.collection for one in atoms if CALLER in one.args]
-        found.update(*map(service.tables_below, names))
-    return found
+    own = service.rules_of(query)
+    refusals = [rule for rule in own if rule.head == part(query, REFUSE)]
+    read = collections_read(own, refusals)
+    rules = [*refusals, *(rule for rule in own if rule.head in read), *service.rules_below(read)]
+    columns: set[tuple[str, int]] = set()
+    while more := {one for rule in rules for one in _with_caller(service, rule, columns)} - columns:
+        columns |= more
+    return {name for name, _ in columns}.intersection(service.tables)
+
+
+def _with_caller(
+    service: Written, rule: ir.Rule, known: set[tuple[str, int]]
+) -> Iterator[tuple[str, int]]:
+    """Yield the columns that a rule compares with the caller, or fills with the caller.
+
+    `known` has such columns of other rules, as (collection, place).
+    """
+    cells = [((rule.head, place), arg) for place, arg in enumerate(rule.args)]
+    cells += (
+        ((one.collection, place), arg)
+        for one in atoms_of(rule)
+        for place, arg in enumerate(one.args)
+        if one.collection not in service.operations
+    )
+    held = (arg for column, arg in cells if column in known and column[0] not in service.tables)
+    names = {CALLER.name}.union(*map(variables_of, held))
+    tests = [
+        variables_of(one)
+        for literal in rule.body
+        if not isinstance(literal, ir.Atom)
+        for one in (conjuncts(literal.test) if isinstance(literal, ir.Condition) else [literal])
+    ]
+    while (more := names.union(*(one for one in tests if one & names))) != names:
+        names = more
+    yield from (column for column, arg in cells if variables_of(arg) & names)
 
 
 def _below(service: Written, own: list[ir.Rule], rules: Iterable[ir.Rule]) -> set[str]:
     """Return the tables that some rules of an operation depend on.  `own` are all of its rules."""
-    return set[str]().union(*map(service.tables_below, _read(own, rules)))
+    return set[str]().union(*map(service.tables_below, collections_read(own, rules)))
 
 
-def _read(own: list[ir.Rule], rules: Iterable[ir.Rule]) -> list[str]:
+def collections_read(own: list[ir.Rule], rules: Iterable[ir.Rule]) -> list[str]:
     """Return the collections that some rules read, also through scratches of their operation."""
     names = list(dict.fromkeys(one.collection for rule in rules for one in atoms_of(rule)))
     for name in names:

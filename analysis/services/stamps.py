@@ -7,7 +7,7 @@ either copy.  So the time that it stores, its *stamp*, can change once.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from bloomish import ir
@@ -17,6 +17,7 @@ from bloomish.ir.walk import atoms_of, mentions, walk
 
 Fault = tuple[ir.Rule, str, str]
 """A rule, what it does with the time, and the fix."""
+_STAMP = "a stamp of `now()` that a repeated call may change"
 
 
 class Stamps:
@@ -61,7 +62,8 @@ class Stamps:
         read = [a.collection for rule in own for a in atoms_of(rule)] + [*footprint.invariants]
         views = frozenset[str]().union(*map(self.footprints.below, read))
         shared = [r for name, rules in self.written.views.items() if name in views for r in rules]
-        for rule in (*own, *shared):
+        rules = (*own, *shared)
+        for rule in rules:
             nodes = Counter(walk(rule))
             stored = Counter(one for place in self._copies(rule) for one in walk(rule.args[place]))
             if nodes[ir.Now()] > stored[ir.Now()]:
@@ -69,23 +71,46 @@ class Stamps:
                 yield rule, "its outcome depends on `now()`, and clocks differ", fix
             change = changes.get(rule.name)
             if change and change.table in self.places and self._must_match(change):
-                yield self._reading(rule, change.table, min(self.places[change.table]))
+                why = f"it compares whole rows of {change.table}, and each has {_STAMP}"
+                yield self._fault(rule, change.table, min(self.places[change.table]), why)
             # A `set` fetches the columns that it does not write.  That does not count as reading a
             # stamp.
             for atom in atoms_of(replace(rule, body=stated_body(rule)) if rule.sets else rule):
-                for place in sorted(self.places.get(atom.collection, ())):
-                    arg = atom.args[place]
-                    is_unread = arg == ir.Wild() or (isinstance(arg, ir.Var) and nodes[arg] == 1)
-                    is_counted = self._is_a_set(atom.collection) and self._counts_matches(rule)
-                    if is_counted or not is_unread:
-                        yield self._reading(rule, atom.collection, place)
+                table = atom.collection
+                for place in sorted(self.places.get(table, ())):
+                    if _is_used(rule, arg := atom.args[place]):
+                        why = f"it reads {rule.head}, whose rows copy {_STAMP}"
+                        yield self._fault(rule, table, place, why * _is_idle(rule, arg, rules))
+                    elif self._is_a_set(table) and self._counts_matches(rule):
+                        why = f"it counts rows of {table}, which may differ only in {_STAMP}"
+                        yield self._fault(rule, table, place, why)
 
     def _must_match(self, change: Change) -> bool:
         """Return whether the stamp of an old row decides what a write does."""
         drops_by_stamp = change.kind == "drop" and self._is_a_set(change.table)
         return drops_by_stamp or self.footprints.compares(change)
 
-    def _reading(self, rule: ir.Rule, table: str, place: int) -> Fault:
+    def _fault(self, rule: ir.Rule, table: str, place: int, why: str) -> Fault:
+        """Return the fault of a rule.  Without a reason `why`, the rule reads the stamp itself."""
         stamp = f"{table}.{self.written.collections[table].columns[place].name}"
-        why = f"its outcome depends on {stamp}, a stamp of `now()` that a repeated call may change"
+        why = why or f"its outcome depends on {stamp}, {_STAMP}"
         return rule, why, f"fill {stamp} from a parameter"
+
+
+def _is_used(rule: ir.Rule, arg: ir.Expr) -> bool:
+    """Return whether a rule does anything with the value that an argument of an atom matches."""
+    return arg != ir.Wild() and (not isinstance(arg, ir.Var) or [*walk(rule)].count(arg) > 1)
+
+
+def _is_idle(rule: ir.Rule, arg: ir.Expr, rules: Sequence[ir.Rule]) -> bool:
+    """Return whether a rule only copies a value into a column of a scratch that `rules` ignore."""
+    if rule.op != "<=" or not isinstance(arg, ir.Var) or arg not in rule.args:
+        return False
+    readers = [
+        (one, atom) for one in rules for atom in atoms_of(one) if atom.collection == rule.head
+    ]
+    if not readers or [*walk(rule)].count(arg) > 2:
+        return False
+    others = [one for one in rules if one.head != rule.head]
+    passed = ((one, atom.args[rule.args.index(arg)]) for one, atom in readers)
+    return all(not _is_used(one, value) or _is_idle(one, value, others) for one, value in passed)

@@ -16,7 +16,12 @@ from bloomish import (
 )
 from bloomish.analysis.report.service import as_data, text, with_verdicts
 from bloomish.analysis.result import Report
+from bloomish.analysis.services.footprints import Footprints
+from bloomish.analysis.services.stale import revocation_warnings
+from bloomish.analysis.services.stamps import Stamps
+from bloomish.ir.service import Written
 from bloomish.runtime.simulation.explain.explain import explain
+from bloomish.targets.load import load
 from tests.services.composed_services import generated
 
 a, b, i, m, n, p, t = variables("a b i m n p t")
@@ -166,3 +171,65 @@ def test_a_fix_does_what_it_says(name, says, changes):
     for old, new in changes.items():
         source = source.replace(old, new)
     assert name not in reported(loaded(source))
+
+
+EXPENSES = """
+from bloomish import *
+
+at, group, id_, n, user = variables("at group id_ n user")
+
+class Expenses(Service):
+    members = table(group=str, user=str)
+    expenses = table(id=Key(str), group=str, at=float)
+    joined = table(user=Key(str), at=float)
+    visits = table(user=str, at=float)
+    visible = scratch(id=str, user=str, at=float)
+    leave = operation(group=str)
+    add = operation(group=str)
+    enter = operation(user=str)
+    visit = operation(user=str).returns(n=int)
+    flag = operation(id=str)
+    delay = operation(id=str).returns(at=float)
+    show = query(id=str).returns(group=str)
+
+    members(group, caller()) <- leave(group)
+    expenses(id_, group, now()) <+ add(group) & add.id(id_)
+    joined(user, now()) <+ enter(user)
+    visits(user, now()) <+ visit(user)
+    visit.answer(count()) <= visit(user) & visits(user, _)
+    visible(id_, user, at) <= expenses(id_, group, at) & members(group, user)
+    for op in (show, flag):
+        op.refuse("unknown") <= op(id_) & notin(visible(id_, caller(), _))
+    delay.answer(at) <= delay(id_) & visible(id_, _, at)
+    show.answer(group) <= show(id_) & expenses(id_, group, _)
+"""
+
+
+def expenses(folder, name, old="", new=""):
+    (folder / f"{name}.py").write_text(EXPENSES.replace(old, new))
+    return Written(load(str(folder / f"{name}.py")).programs[0].program)
+
+
+def test_only_a_table_that_grants_access_should_be_stale_and_the_price_is_named(tmp_path):
+    (warning,) = revocation_warnings(expenses(tmp_path, "fresh_expenses"))
+    assert warning.endswith(
+        "`members = table(...).stale(seconds=10)`; all calls of leave are then ordered"
+    )
+    bound = ("user=str)\n    expenses", "user=str).stale(seconds=10)\n    expenses")
+    assert not [*revocation_warnings(expenses(tmp_path, "stale_expenses", *bound))]
+    compared = ("notin(visible(id_, caller(), _))", "visits(user, _) & (user != caller())")
+    (warning,) = revocation_warnings(expenses(tmp_path, "compared_expenses", *compared))
+    assert "the table visits" in warning
+
+
+def test_a_reason_names_a_stamp_only_if_the_operation_reads_it(tmp_path):
+    stamps = Stamps(Footprints(expenses(tmp_path, "stamped_expenses")))
+    reasons = {
+        "enter": "it compares whole rows of joined, and each has a stamp",
+        "visit": "it counts rows of visits, which may differ only in a stamp",
+        "flag": "it reads visible, whose rows copy a stamp",
+        "delay": "its outcome depends on expenses.at, a stamp",
+    }
+    for name, reason in reasons.items():
+        ((_, why, _),) = stamps.faults(name)
+        assert why.startswith(reason)
