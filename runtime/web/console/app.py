@@ -80,6 +80,11 @@ class Console(Application):
         self.monitor, self._reader = Monitor(file, guard.notice), Reader(file, guard.notice)
         self._checker = Checker()
 
+    def end_streams(self) -> None:
+        """End all server-sent events, and the requests that wait for a check."""
+        super().end_streams()
+        self._checker.end()
+
     async def close(self) -> None:
         """Close all connections, and end all checks."""
         await self._checker.close()

@@ -8,7 +8,10 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
+import signal
 import sys
+from contextlib import suppress
 from typing import Any
 
 from bloomish.ir.errors import BloomishError
@@ -23,6 +26,9 @@ class Checker:
         """For each output format: the version that was checked, and the task that yields the
         report.
         """
+        self._unfinished: set[asyncio.Task[str]] = set()
+        """The checks that run, also those of earlier versions."""
+        self._has_ended = False
 
     async def reasons(self, spec: TargetSpec, version: object) -> dict[str, dict[str, Any]]:
         """Return what `check` says about each operation, by service."""
@@ -32,17 +38,28 @@ class Checker:
     async def report(self, spec: TargetSpec, version: object, form: str) -> str:
         """Return what `check` prints, or raise BloomishError."""
         checked, run = self._runs.get(form, (None, None))
-        if run is None or checked != (spec, version) or (run.done() and run.exception()):
-            run = asyncio.create_task(_check(spec, form))
-            self._runs[form] = (spec, version), run
-        return await asyncio.shield(run)
+        if not self._has_ended:
+            if run is None or checked != (spec, version) or (run.done() and run.exception()):
+                run = asyncio.create_task(_check(spec, form))
+                self._runs[form] = (spec, version), run
+                self._unfinished.add(run)
+                run.add_done_callback(self._unfinished.discard)
+            await asyncio.wait({run})
+        if run is None or self._has_ended:
+            raise BloomishError("the console is shutting down")
+        return run.result()
+
+    def end(self) -> None:
+        """Cancel the checks, and begin no others.  A server waits for the requests for them."""
+        if not self._has_ended:
+            self._has_ended = True
+            for run in self._unfinished:
+                run.cancel()
 
     async def close(self) -> None:
-        """End the checks that still run."""
-        runs = [run for _, run in self._runs.values()]
-        for run in runs:
-            run.cancel()
-        await asyncio.gather(*runs, return_exceptions=True)
+        """End the checks, and wait until their processes are gone."""
+        self.end()
+        await asyncio.gather(*self._unfinished, return_exceptions=True)
 
 
 async def _check(spec: TargetSpec, form: str) -> str:
@@ -52,12 +69,14 @@ async def _check(spec: TargetSpec, form: str) -> str:
         stdin=asyncio.subprocess.DEVNULL,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.PIPE,
+        process_group=0,
     )
     try:
         printed, errors = await process.communicate()
     finally:
         if process.returncode is None:
-            process.kill()
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)  # its helpers hold the pipes, too
             await process.wait()
     if process.returncode not in (0, 1) or not printed:
         said = errors.decode(errors="replace").strip().removeprefix("bloomish: ")
