@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -19,7 +19,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.replica.versions import Version, adopt
 from bloomish.runtime.node.start import node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.operate.imported import own_rows, signed
+from bloomish.runtime.operate.imported import Reread, require_own_rows, signed
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import export_rows, import_rows
 from bloomish.runtime.store.upgrade import is_format_2
@@ -65,26 +65,25 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             return 0
         if cluster_file is None:
             raise BloomishError("`import` needs the program\n  help: add `--cluster cluster.toml`")
-        version, given = _version_for(ClusterFile.read(cluster_file), store.stem, input_lines())
-        lines = own_rows(given, store, version.program)
-        count = import_rows(store, version.program, TABLES, lines, adopt(version), allow_empty)
+        file = ClusterFile.read(cluster_file)
+        with closing(Reread(input_lines(), store.parent)) as lines:
+            version = _version_for(file, store.stem, lines)
+            require_own_rows(lines, store, version.program)
+            count = import_rows(store, version.program, TABLES, lines, adopt(version), allow_empty)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     click.echo(f"{store}: {counted(count, 'row')}", err=True)
     return 0
 
 
-def _version_for(
-    file: ClusterFile, node: str, lines: Iterable[str]
-) -> tuple[Version, Iterable[str]]:
-    """Return the program that takes the lines of an export, and those lines.
+def _version_for(file: ClusterFile, node: str, lines: Iterable[str]) -> Version:
+    """Return the program that takes the lines of an export.
 
     An export may have the tables of a log that a new cluster would not get.  The node keeps it.
     """
     version = node_program(file, node)[1]
     if not file.spec.coordinate or file.spec.mechanism:
-        return version, lines
-    lines = list(lines)
+        return version
     records = (value for _, value, _ in json_records(enumerate(lines, 1)))
     tables = {str(one.get("table")) for one in records if isinstance(one, dict) and "row" in one}
     if lacking := tables - {one.name for one in (*version.program.collections, *TABLES)}:
@@ -92,5 +91,5 @@ def _version_for(
             with_log = replace(file, spec=replace(file.spec, mechanism="paxos"))
             _, logged = node_program(with_log, node)
             if lacking <= {one.name for one in logged.program.collections}:
-                return logged, lines
-    return version, lines
+                return logged
+    return version

@@ -9,8 +9,10 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from tempfile import TemporaryFile
+from typing import IO, Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
@@ -34,14 +36,44 @@ def signed(lines: Iterable[str], store: Path) -> Iterator[str]:
         yield json.dumps({**json.loads(line), "node": store.stem}) if is_disk else line
 
 
-def own_rows(lines: Iterable[str], store: Path, program: ir.Program) -> Iterable[str]:
-    """Return the lines of an import.  Raise BloomishError if they belong to another replica."""
+class Reread:
+    """Lines that can be read several times, although they come only once and may be many.
+
+    They wait in a file without a name, in `folder` if that exists.
+    """
+
+    def __init__(self, lines: Iterable[str], folder: Path) -> None:
+        self._unread = iter(lines)
+        self._folder = folder if folder.is_dir() else None
+        self._file: IO[str] | None = None
+
+    def __iter__(self) -> Iterator[str]:
+        try:
+            if self._file is None:
+                self._file = TemporaryFile("w+", dir=self._folder)  # noqa: SIM115
+                self._file.writelines(f"{json.dumps(line)}\n" for line in self._unread)
+            self._file.seek(0)
+            yield from map(json.loads, self._file)
+        except OSError as fault:
+            raise BloomishError(
+                f"the rows cannot be kept in a temporary file: {fault}\n"
+                "  help: make room for them in the folder of the store"
+            ) from None
+
+    def close(self) -> None:
+        """Delete the file."""
+        if self._file is not None:
+            with suppress(OSError):
+                self._file.close()
+
+
+def require_own_rows(lines: Iterable[str], store: Path, program: ir.Program) -> None:
+    """Raise BloomishError if the lines of an import belong to another replica."""
     tables = membership_inputs(program, *OWN_TO_A_DISK)
     if not tables:
-        return lines
+        return
     tables += tuple(sender + RESERVED for sender in senders(program))
-    given = list(lines)
-    theirs = _lines_of(tables, given)
+    theirs = _lines_of(tables, lines)
     is_own = all(line["node"] == store.stem for line in theirs if "node" in line)
     try:
         ours = _lines_of(tables, export_rows(store, TABLES))
@@ -54,7 +86,6 @@ def own_rows(lines: Iterable[str], store: Path, program: ir.Program) -> Iterable
             "  help: to make a new cluster from them, run "
             "`bloomish restore FILE --cluster cluster.toml --data DIR`"
         )
-    return given
 
 
 def _lines_of(tables: Sequence[str], lines: Iterable[str]) -> list[dict[str, Any]]:
