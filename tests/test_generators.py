@@ -52,7 +52,7 @@ OF_PROGRAMS = {
 OF_SERVICES = {
     *_words(ir.Operation, "kind"),
     *"set cascade position late ordered first counter escrow partition time_limit".split(),
-    *"caller stale change_feed".split(),
+    *"caller stale change_feed secret first(several)".split(),
     *"limits(seconds) limits(attempts) limits(concurrency)".split(),
 }
 
@@ -74,7 +74,12 @@ def _own(node):
         case ir.Binary(op):
             return {op: True}
         case ir.Rule(op=op, sets=sets, origin=origin):
-            return {op: True, "set": sets, "cascade": origin == "cascade"}
+            return {
+                op: True,
+                "set": sets,
+                "cascade": origin == "cascade",
+                "secret": origin == "secret",
+            }
         case ir.Method(name):
             return {"position": name == "enumerated"}
         case ir.Unary(op):
@@ -99,7 +104,7 @@ def _own(node):
             limits = {
                 f"limits({n})": getattr(node, n) for n in ("seconds", "attempts", "concurrency")
             }
-            limits["caller"] = node.has_caller
+            limits |= {"caller": node.has_caller, "first(several)": node.then}
             return {kind: True, "late": late, "ordered": ordered, "first": first, **limits}
         case ir.Counter(escrow=escrow):
             return {"counter": True, "escrow": escrow}

@@ -45,7 +45,7 @@ from bloomish.analysis.services.keys import one_row_per_key
 from bloomish.analysis.services.totals import ZERO, Rows, Totals
 from bloomish.checks.type_relations import STR
 from bloomish.checks.types import RuleChecker
-from bloomish.ir.service import ANSWER, ID, part
+from bloomish.ir.service import ANSWER, HASHED, ID, part
 from bloomish.ir.walk import atoms_of, mentions
 
 FACTS = 50
@@ -262,7 +262,9 @@ class Machine:
         for prefix, call in product(prefixes, self.calls):
             scope = self.encoder.scope(self.values, self.checker, {"id": STR}, _reads_no_clock)
             scope.bound["id"] = Value(call.id, STR)
-            key = ir.Binary("+", ir.Const(prefix), id_) if prefix else id_
+            key: ir.Expr = id_
+            for text in filter(None, reversed(prefix.partition(HASHED))):  # as rules compute it
+                key = ir.Binary("+", ir.Const(text), key)
             keys.append(scope.column(key, type_).term)
         for one, other in combinations(keys if any(prefixes) else (), 2):
             self.theory.assume(not_(equal(one, other)))

@@ -16,7 +16,7 @@ from typing import Any
 from bloomish import ir
 from bloomish.ir.binding import assignments, is_positive
 from bloomish.ir.scalars import BY_NAME, scalar_of
-from bloomish.ir.service import CALL_ID, ID, Written, part
+from bloomish.ir.service import CALL_ID, ID, SECRET, Written, part
 from bloomish.ir.walk import atoms_of, group_of
 from bloomish.lattices.plain_methods import ENUMERATED
 from bloomish.lattices.structure import expand
@@ -107,6 +107,8 @@ class _Tracer:
         """
         before = self._own[rule.head]
         new = self._columns(rule.head, rule.args, self._variables(rule, {}))
+        if rule.head == part(self._name, SECRET):  # no expression of the call alone gives it
+            new = (None,)
         self._own[rule.head] = tuple(map(_union, before, new))
         return self._own[rule.head] != before
 

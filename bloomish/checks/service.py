@@ -25,7 +25,7 @@ _INSTEAD = {
 _NOT_AGREED = (
     (ir.Here, "`here`", "pass what differs between callers as a parameter"),
     (ir.TickNumber, "`tick_number()`", "use `now()`, or keep a number in a table"),
-    (ir.Random, "`random()`", "use the call's id, as in `draw.id(x)`, or pass a parameter"),
+    (ir.Random, "`random()`", "use the call's secret, as in `draw.secret(x)`, or pass a parameter"),
 )
 
 

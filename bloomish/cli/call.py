@@ -44,6 +44,12 @@ TIMEOUT = 10.0
 @click.option("--session", metavar="TOKEN", help="See all that the call with this token has seen.")
 @click.option("--caller", metavar="NAME", help="Call as this user, whom rules read as `caller()`.")
 @click.option("--cursor", help="Let a query with `first` answer with the page after this cursor.")
+@click.option(
+    "--limit",
+    type=click.IntRange(1),
+    metavar="ROWS",
+    help="Let a query with `first` answer with a page of at most this many rows.",
+)
 @click.option("--latest", is_flag=True, help="Let a query see all calls that were answered before.")
 @click.option(
     "--timeout",
@@ -190,6 +196,10 @@ async def called(
             row += (options.get("caller", ""),) * signature.has_caller
             if "cursor" in named and signature.cursor_option:
                 named[signature.cursor_option] = named.pop("cursor")
+            if "limit" in named and signature.limit_option:
+                named[signature.limit_option] = named.pop("limit")
+            elif "limit" in named:
+                raise BloomishError(f"`--limit` is for queries with `first`, and {name} is none")
             ok = await asked.ask(name, *values.values(), timeout=timeout, **named)
             more = {"id": ok.id, "token": ok.token}
             more |= {"cursor": ok.cursor} if signature.cursor_option else {}

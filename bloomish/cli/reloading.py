@@ -7,6 +7,7 @@ Python cannot forget a module, so even the check of a new version runs in a sepa
 from __future__ import annotations
 
 import json
+import os
 import signal
 import subprocess
 import sys
@@ -23,6 +24,7 @@ import click
 
 from bloomish.analysis.remembered import PACKAGE
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.node.reloading import FOLDER
 from bloomish.runtime.operate.cluster.cluster import require_of_a_run
 from bloomish.targets.spec import TargetSpec
 
@@ -41,12 +43,16 @@ def run_reloading(
 ) -> int:
     """Run `bloomish run` with these arguments until a signal, anew after each change."""
     with TemporaryDirectory(prefix="bloomish-reload-") as folder:
+        os.environ[FOLDER] = folder
         afresh = f"stop this command, and delete {data}" if data else "start this command again"
         data, cluster_file = data or f"{folder}/data", cluster_file or f"{folder}/cluster.toml"
         require_of_a_run(Path(cluster_file))
         command = ["run", "--data", data, "--cluster", cluster_file, *arguments]
         deadline = time.monotonic() + seconds if seconds is not None else float("inf")
-        return _Reloader(target, command, data, cluster_file, afresh, deadline).run()
+        try:
+            return _Reloader(target, command, data, cluster_file, afresh, deadline).run()
+        finally:
+            del os.environ[FOLDER]
 
 
 @dataclass
@@ -184,7 +190,7 @@ def _problem(target: TargetSpec, data: str, cluster_file: str) -> tuple[str, boo
     if found is None or not (found.refused or found.functions):
         return "", False
     renamed = (
-        f"the log has calls of the old function {name}\n"
+        f"the tables have values of the old lattice {name}\n"
         "  help: put it back, and give the new one another name until the next reload"
         for name in found.functions
     )

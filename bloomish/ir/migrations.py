@@ -76,7 +76,18 @@ def rules_mark(program: ir.Program) -> str:
     parts = [to_json(one, spans=False) for one in (*rules, *source.facts)]
     parts += [f"{one.name} {to_json(one.columns)}" for one in tables]
     parts += [
-        repr((one.name, one.kind, one.late, one.ordered, one.first, one.by, one.descending))
+        repr(
+            (
+                one.name,
+                one.kind,
+                one.late,
+                one.ordered,
+                one.first,
+                one.by,
+                one.descending,
+                *one.then,
+            )
+        )
         for one in (source.service or program.service).operations
     ]
     return blake2b("\n".join(sorted(parts)).encode(), digest_size=8).hexdigest()

@@ -253,11 +253,16 @@ class InOrder:
 
     An evaluator then skips the rows that a comparison of this column excludes.  That changes no
     result, so the atom may be copied into any rule.
+
+    An atom that `breaks_ties` is read for one value of each earlier ordered atom.  If the rule has
+    a `StopAfter`, it stops likewise, with the variable `begin` as its `start`.
     """
 
     column: int
     after: tuple[str, ...]
     descending: bool = False
+    breaks_ties: bool = False
+    begin: str = ""
 
 
 @frozen
@@ -567,6 +572,8 @@ class Operation:
     attempts: int = 0
     concurrency: int = 0
     has_caller: bool = False
+    then: tuple[str, ...] = field(default=(), repr=False, kw_only=True)
+    """The columns that sort the rows which tie in `by`.  A "-" before a name reverses it."""
 
 
 @frozen

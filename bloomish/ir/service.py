@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from itertools import permutations
 from typing import Literal as OneOf
@@ -15,6 +15,14 @@ from bloomish.ir.updates import set_places
 from bloomish.ir.walk import atoms_of
 
 REFUSE, ANSWER, ID, DUE, ADD = "refuse", "answer", "id", "due", "add"
+SECRET = "secret"
+"""`invite.secret` holds a value that only the cluster can compute from the id of the call."""
+HASHED = "«secret»"
+"""In a service as it was written, a secret is this text plus the id of its call.
+
+So all analyses see that it depends only on the call, and that no other call has it.  The compiler
+puts the keyed hash in its place.
+"""
 FAILED = "failed"
 """`mail.failed` is called for a row of the task `mail` whose attempts are used up."""
 RUN = "run"
@@ -39,6 +47,10 @@ VERSION = f"{SERVING}.version"
 """The const with a hash of the service's rules and of the names of its free operations."""
 FEED_ORIGIN = f"{SERVING}.feed_origin"
 """The table that says where the change feed began.  If the table is empty, the feed begins anew."""
+SECRET_KEY, DRAWN_KEY = f"{SERVING}.secret_key", f"{SERVING}.drawn_key"
+"""The table with the key of all secrets, and the input that proposes one at the start of a node."""
+MADE_SECRET = f"{SERVING}.made_secret"
+"""The output with the secret of each call, for traces.  These lack the key."""
 EDITED = f"{SERVING}.edited"
 """The output that says who has changed rows with `load` or `exec`."""
 FEATURE_TABLES = frozenset(
@@ -46,10 +58,10 @@ FEATURE_TABLES = frozenset(
     for name in (
         *("legal", "numbers", "bundle", "pending", "lost", "overtaken", "last_edit", "floors"),
         *("rights", "recalled", "yielded", "failure_count", "lapsed"),
-        *("changes", "feed_origin", "change_span"),
+        *("changes", "feed_origin", "change_span", "secret_key"),
     )
 )
-"""The durable tables that come with free calls, escrow, attempts, stale tables, or a feed.
+"""The durable tables that come with free calls, escrow, attempts, stale tables, a feed or secrets.
 
 A version without the feature has no use for their rows.  An upgrade waits until no call is pending.
 """
@@ -81,6 +93,24 @@ def page_input(query: str) -> str:
 def boundary_input(query: str) -> str:
     """Return the input of a compiled service that asks for the page after a `Boundary`."""
     return f"{SERVING}.page_at.{query}"
+
+
+def sorted_input(query: str) -> str:
+    """Return the `boundary_input` of a query that sorts by several columns.
+
+    Older clients do not know that name, so they ask for the page after a whole row.
+    """
+    return f"{SERVING}.page_by.{query}"
+
+
+def sort_columns(operation: ir.Operation) -> tuple[str, ...]:
+    """Return the columns by which `first` sorts, each with a "-" if the greatest value is first."""
+    return ("-" * operation.descending + operation.by, *operation.then)
+
+
+def sort_places(order: Iterable[str], names: Sequence[str]) -> tuple[tuple[int, bool], ...]:
+    """Return for each of some `sort_columns` its index in `names`, and whether it descends."""
+    return tuple((names.index(one.removeprefix("-")), one.startswith("-")) for one in order)
 
 
 def is_scheduled(operation: ir.Operation) -> bool:
@@ -121,6 +151,10 @@ class Written:
     def rules_of(self, operation: str) -> list[ir.Rule]:
         """Return the rules that belong to an operation, in source order."""
         return [self._rules[name] for name in self.operations[operation].rules]
+
+    def makes_a_secret(self, operation: str) -> bool:
+        """Return whether a rule reads the secret of an operation."""
+        return part(operation, SECRET) in self.collections
 
     def key_size(self, table: str) -> int:
         """Return how many leading columns of a table or a scratch are its key."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import inspect
 import typing
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Self
 
@@ -15,6 +15,7 @@ from bloomish import ir
 from bloomish.checks.caller import READS_CALLER, tied_to_calls, with_caller_parameters
 from bloomish.checks.cascades import with_cascades
 from bloomish.checks.migrations import without_migrations
+from bloomish.checks.secrets import with_secrets
 from bloomish.checks.service import checked_service
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.service import (
@@ -25,6 +26,7 @@ from bloomish.ir.service import (
     ID,
     REFUSE,
     RUN,
+    SECRET,
     Written,
     is_scheduled,
     part,
@@ -43,6 +45,7 @@ _PARTS = {
     REFUSE: "only operations, queries, timers and tasks can refuse",
     ANSWER: "declare the columns of the answer: `operation(...).returns(total=int)`",
     ID: "a query has no id; make it an `operation`",
+    SECRET: "a query has no secret; make it an `operation`",
     DUE: "only a `timer` or a `task` has rows that are due",
     ADD: "only a `counter` has `add`",
     FAILED: "only a task with a number of attempts has it: `task(...).limits(attempts=5)`",
@@ -83,6 +86,7 @@ class WithParts(Collection):
         refuse: Collection
         answer: Collection
         id: Collection
+        secret: Collection
         due: Collection
         add: Collection
         failed: Operation
@@ -108,6 +112,7 @@ class Operation(WithParts):
         self._add_part(REFUSE, "scratch", (ir.Column("reason", _STR),))
         if operation.kind != "query":
             self._add_part(ID, "input", (ir.Column("id", _STR),))
+            self._add_part(SECRET, "input", (ir.Column("secret", _STR),))
         if is_scheduled(operation):
             due = self.columns[:-1] if operation.kind == "task" else self.columns
             if any(isinstance(column.type, ir.Lattice) for column in due):
@@ -130,18 +135,31 @@ class Operation(WithParts):
         self._lattices |= columns_.lattice_classes(tuple(columns.values()))
         return self
 
-    def first(self, count: int, /, by: str) -> Self:
-        """Answer only the first rows, sorted by a column; `by="-at"` starts with the greatest."""
+    def first(self, count: int, /, by: str | Sequence[str]) -> Self:
+        """Answer only the first rows, sorted by a column; `by="-at"` starts with the greatest.
+
+        With several columns, as in `by=("state", "-at")`, each sorts the ties of those before it.
+        """
         answer = self._parts[ANSWER].columns if ANSWER in self._parts else ()
         plain = [column.name for column in answer if not isinstance(column.type, ir.Lattice)]
-        name = by.removeprefix("-") if isinstance(by, str) else ""
-        if self._root is not None or type(count) is not int or count < 1 or name not in plain:
+        order = [*by] if isinstance(by, (tuple, list)) and by else [by]
+        names = [one.removeprefix("-") if isinstance(one, str) else "" for one in order]
+        is_known = len({*names}.intersection(plain)) == len(names)
+        if self._root is not None or type(count) is not int or count < 1 or not is_known:
             fail(
                 "SRV03",
-                "`first` follows `returns`, with a number of rows and a plain column of the answer",
-                'write `query(...).returns(at=float, text=str).first(20, by="-at")`',
+                "`first` follows `returns`, with a number of rows and a plain column of the answer"
+                + ", or several different ones" * (len(names) > 1),
+                'write `query(...).returns(at=float, text=str).first(20, by="-at")`, or '
+                '`by=("-at", "text")`',
             )
-        self._operation = replace(self._operation, first=count, by=name, descending=name != by)
+        self._operation = replace(
+            self._operation,
+            first=count,
+            by=names[0],
+            descending=names[0] != order[0],
+            then=tuple(map(str, order[1:])),
+        )
         return self
 
     def limits(
@@ -528,7 +546,7 @@ def with_service(cls: type[Any], result: Compiled) -> Compiled:
     externals = replace(result.externals, functions={**result.externals.functions, **runs})
     migrations = [one.name for one in declared if isinstance(one, Migration)]
     program, service = without_migrations(result.program, service_of(cls), migrations)
-    program = checked_service(tied_to_calls(program, service), service)
+    program = checked_service(tied_to_calls(with_secrets(program, service), service), service)
     program = with_cascades(with_caller_parameters(program), cascades)
     if split is not None:
         from bloomish.checks.partition import Partitioning  # few programs need it

@@ -34,6 +34,7 @@ FEATURES = {
     "Trials": ("core.trials:TrialRules",),
     "StaleReads": ("core.stale_reads:StaleReadRules",),
     "Feeds": ("core.feeds:FeedRules",),
+    "Secrets": ("core.secrets:SecretRules",),
     "FreeCalls": (
         "free.audits:AuditRules",
         "free.early_calls:EarlyCallRules",
@@ -44,6 +45,7 @@ FEATURES = {
         "free.polls:PollRules",
         "free.generations:GenerationRules",
     ),
+    "FinalRefusals": ("free.refusals:RefusalRules",),                       # needs FreeCalls
     "Escrow": ("free.rights:RightRules", "free.escrow:EscrowRules"),        # needs FreeCalls
     "Timers": ("scheduled.scans:ScanRules", "scheduled.timers:TimerRules"),
     "Tasks": ("scheduled.scans:ScanRules", "scheduled.tasks:TaskRules"),

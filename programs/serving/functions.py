@@ -4,6 +4,7 @@ They are in a file of their own, so that a node that loads its program from the 
 the rules again.
 """
 
+import hmac
 from hashlib import blake2b
 from numbers import Number
 from os.path import commonprefix
@@ -43,6 +44,12 @@ def weight(value: Any) -> int:
 def key_of(value: Any) -> str:
     """Return a 128-bit hash of a value, which is the same in every process."""
     return blake2b(repr(_with_sorted_sets(value)).encode(), digest_size=16).hexdigest()
+
+
+@function
+def secret_of_call(key: str, id_: str) -> str:
+    """Return the secret of a call: 128 bits of the HMAC-SHA-256 of its id."""
+    return hmac.digest(key.encode(), id_.encode(), "sha256")[:16].hex()
 
 
 class _SortedSet(tuple[Any, ...]):
@@ -127,13 +134,77 @@ def page_row_is_beyond(row: Any, start: Any, place: int, descending: bool) -> bo
 @function
 def page_prefix_between(last: Any, following: Any, place: int) -> int:
     """Return the number of the shortest `Prefix` of a row that the next row does not have."""
-    pairs = zip(_by_first(last, place), _by_first(following, place), strict=True)
+    return page_prefix_in_order.__wrapped__(last, following, ((place, False),))  # type: ignore[no-any-return]
+
+
+@function
+def page_row_is_after(row: Any, start: Any, order: Any) -> bool:
+    """Return `page_row_is_beyond` for an `order` of several pairs (place, descending)."""
+    values, is_inclusive = _boundary(start, order)
+    for (place, descending), theirs in zip(compared_places(order, len(row)), values, strict=False):
+        mine, theirs = order_key(_without_sets(row[place])), order_key(theirs)
+        if mine != theirs:
+            return bool(mine < theirs if descending else mine > theirs)
+    return is_inclusive
+
+
+@function
+def page_start_among(start: Any, order: Any, values: Any) -> Any:
+    """Return the value at which a page begins among the rows with these first sort values.
+
+    Return None if it does not begin among them.
+    """
+    bound = () if start is None else _boundary(start, order)[0]
+    is_among = len(bound) > len(values) and order_key(bound[: len(values)]) == order_key(values)
+    return bound[len(values)] if is_among else None
+
+
+def _boundary(start: Any, order: Any) -> tuple[Any, bool]:
+    """Return the `Boundary` that a call carries.  An older client sends `((row,), None)`."""
+    values, is_inclusive = start[:2]
+    if is_inclusive is None:
+        (row,) = values
+        values = tuple(_without_sets(row[place]) for place, _ in compared_places(order, len(row)))
+    return values, bool(is_inclusive)
+
+
+def compared_places(order: Any, width: int) -> list[tuple[int, bool]]:
+    """Return the pairs (place, descending) of an order, and then those of a row's other columns."""
+    return [*order, *((place, False) for place in range(width) if place not in dict(order))]
+
+
+@function
+def page_prefix_in_order(last: Any, following: Any, order: Any) -> int:
+    """Return `page_prefix_between` for an `order` of several pairs (place, descending)."""
+    pairs = ((last[place], following[place]) for place, _ in compared_places(order, len(last)))
     for columns, (mine, theirs) in enumerate(pairs, 1):
         if order_key(mine) != order_key(theirs):
             are_texts = type(mine) is type(theirs) and isinstance(mine, (str, bytes))
             common = len(commonprefix([mine, theirs])) if are_texts else 0
             return Prefix(columns, common + 1).number
     raise ValueError("an answer has a row twice")
+
+
+@function
+def feed_ranks(links: Any) -> Any:
+    """Return pairs (row, rank) for some pairs (row, earlier row).  Earlier rows rank lower.
+
+    Only the pairs of a cycle may be out of order.
+    """
+    earlier: dict[Any, list[Any]] = {}
+    for row, other in sorted(links, key=order_key):
+        earlier.setdefault(order_key(row), []).append(other)
+    ranked: list[Any] = []
+    seen, path = set(), [(None, iter(sorted((row for row, _ in links), key=order_key)))]
+    while path:
+        row, unvisited = path[-1]
+        other = next((one for one in unvisited if order_key(one) not in seen), None)
+        if other is not None:
+            seen.add(order_key(other))
+            path.append((other, iter(earlier.get(order_key(other), ()))))
+        elif path.pop() and path:
+            ranked.append((row, len(ranked) + 1))
+    return tuple(ranked)
 
 
 def _by_first(row: Any, place: int) -> tuple[Any, ...]:

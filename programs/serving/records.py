@@ -46,6 +46,12 @@ ACCEPT = "accept"
 """The kind of command with which an operator accepts a version that lacks a migration."""
 DROP = "drop"
 """The kind of command with which an operator drops hidden rows."""
+KEY = "key"
+"""The kind of command with which a replica proposes the key of all secrets."""
+KEY_MARK = "bloomish-key:"
+"""Each key of secrets is this text and 64 hexadecimal digits, so it can be found in any text."""
+BLANK_KEY = KEY_MARK + "x" * 64
+"""What exports, traces, logs and the console show in place of a key."""
 SPEND = "serving.spend"
 """The first field of a `Spending`, the write that says which escrow rights a call spends."""
 SKIP = "serving.skip"
@@ -108,7 +114,7 @@ class CallerQuery(NamedTuple):
 class Boundary(NamedTuple):
     """Where a page begins.
 
-    `values` are the first values of a row, with the value of the column `by` moved to the front.
+    `values` are the first values of a row, with the values of the columns `by` moved to the front.
     The page has the rows that sort after all rows with these first values. If `is_inclusive` is
     set, it also has the rows with these values.
     """
@@ -261,6 +267,12 @@ class Dropping(NamedTuple):
     """Drops one block of the data that a rollback has hidden in a table."""
 
     table: str
+
+
+class DrawnKey(NamedTuple):
+    """A key for the secrets of calls."""
+
+    key: str
 
 
 class Failure(NamedTuple):

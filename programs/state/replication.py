@@ -303,6 +303,7 @@ def _check_supported(source: ir.Program, service: ir.Service) -> None:
         "a task": any(one.kind == "task" for one in service.operations),
         "`first`": any(one.first for one in service.operations),
         "`partition`": service.partition,
+        "a secret": any(rule.origin == "secret" for rule in source.rules),
         "a function or a lattice of its own": source.functions or source.lattices,
     }
     for what in filter(lacking.get, lacking):

@@ -159,8 +159,8 @@ class RemoteNode(SharedState):
         """Call an operation or a query of a service, or ask a program a question.
 
         A service returns `Ok`, or raises `Refused` or `Failed`.  Beside its arguments, a call takes
-        `idempotency_key`, `session` and, for a query, `latest` and `cursor`.  It is retried until
-        `timeout`.
+        `idempotency_key`, `session` and, for a query, `latest`, `cursor` and `limit`.  It is
+        retried until `timeout`.
 
         For a program, this inserts a row into an input, and returns the `Answer` to it.
         The first column of the input must be `request`.  `ask` puts a unique id there, and the

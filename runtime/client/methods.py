@@ -45,6 +45,7 @@ _OPTIONS = {
     "QueryOptions": {
         "cursor": "str | None",
         "latest": "bool",
+        "limit": "int | None",
         "session": "str | None",
         "timeout": "float",
     },
@@ -357,9 +358,9 @@ class _Types:
     def options(self, usual: str, parameters: Sequence[str]) -> str:
         """Return the name of a generated class with the call options of the class `usual`.
 
-        An option is left out if one of the `parameters` has its name.  Only `cursor` is renamed.
+        An option is left out if one of the `parameters` has its name.  Those of pages are renamed.
         """
-        renamed = {"cursor": cursor_option(parameters)}
+        renamed = {name: cursor_option(parameters, name) for name in ("cursor", "limit")}
         options = {renamed.get(name, name): type_ for name, type_ in _OPTIONS[usual].items()}
         options = {name: type_ for name, type_ in options.items() if name not in parameters}
         key = (usual, *options)

@@ -28,6 +28,7 @@ from bloomish import ir
 from bloomish.analysis.load import CannotBeCoordinated, load_target
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.once import once_per_program
+from bloomish.ir.service import DRAWN_KEY
 from bloomish.programs.log.interface import (
     ADOPTED,
     FOUNDED,
@@ -74,6 +75,7 @@ from bloomish.runtime.node.step.added_rules import rules_of_node
 from bloomish.runtime.node.step.suspended import SuspendedViews
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
+from bloomish.runtime.trace.keys import blank_keys_in, new_key
 from bloomish.runtime.trace.trace import TraceFile
 from bloomish.targets.load import load
 from bloomish.targets.roles import Roles, roles
@@ -194,6 +196,9 @@ def make_node(
         evaluator.keep_to_itself()
     is_empty = store is None or store.is_new
     insert_start(program, evaluator, time.time(), token_hex(8) if is_empty else "")
+    if any(one.name == DRAWN_KEY for one in program.collections):
+        evaluator.insert(DRAWN_KEY, [(new_key(),)])
+        context.log.addFilter(blank_keys_in)
     if version is not newest:
         context.log.info(
             "this replica goes on with the old rules until all replicas have the new version (%s)",

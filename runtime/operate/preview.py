@@ -33,6 +33,7 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.reloading import is_reloading
 from bloomish.runtime.node.replica.versions import OURS, Version, version_of, with_digest
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import ANSWER
@@ -280,9 +281,10 @@ def _changed_functions(
         for home in [*modules, *[module] * is_shared]:
             with suppress(AttributeError, ImportError):
                 candidates.append(find_external(replace(one, path=f"{home}:{name}")))
-        # For a rollback, a function may be missing from the source, because the replicas keep its
-        # code.
+        # For a rollback or a reload, a function may be missing from the source, because the
+        # replicas keep its code.
         is_kept = goes_back and len(candidates) == len(present)
+        is_kept |= is_reloading() and isinstance(one, ir.FunctionDecl)
         if not is_kept and with_digest(one, one.digest, candidates) is None:
             yield name
 

@@ -27,7 +27,7 @@ from bloomish.checks.partition import Partitioning
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.hidden import HIDDEN_ROWS, HIDDEN_SHAPES, hidden_parts
 from bloomish.ir.migrations import ACCEPTED, FINISHED, PAST, VOID
-from bloomish.ir.service import SERVING, Written
+from bloomish.ir.service import SECRET_KEY, SERVING, Written
 from bloomish.ir.signatures import EARLIER
 from bloomish.programs.log.interface import APPLIED, CONFIGURATION, IDENTITY, SALT
 from bloomish.programs.serving.partitions.keys import group_of_key
@@ -45,7 +45,7 @@ ANSWERS, SPANS, HORIZON, TASK_RESULTS, FAILURES, SETBACKS = (
 )
 UNITED = (TASK_RESULTS, FAILURES, FINISHED, PAST, ACCEPTED, VOID, HIDDEN_SHAPES, HIDDEN_ROWS)
 """The tables of the protocol that are merged as the union of the rows of all groups."""
-KEPT = (*UNITED, ANSWERS, BATCHES, SPANS, HORIZON, EARLIER, TIME)
+KEPT = (*UNITED, ANSWERS, BATCHES, SPANS, HORIZON, EARLIER, TIME, SECRET_KEY)
 """The tables of the protocol that the new groups inherit."""
 STEP = 10_000
 """How many rows are in memory at a time, if no migration needs them all."""
@@ -122,6 +122,7 @@ def _united(program: ir.Program, groups: Sequence[Tables]) -> dict[str, Iterable
         HORIZON: [max(rows(HORIZON))],
         TIME: [(time,)],
         EARLIER: _signatures(groups, time),
+        SECRET_KEY: [*rows(SECRET_KEY)][:1],
     }
     return {name: some for name, some in united.items() if name in declared}
 

@@ -5,7 +5,7 @@ Each line is a row as JSON, so any tool can change the data between two versions
     {"table": "stock", "row": {"item": "nut", "amount": 3}}
 
 Protocols keep their promises, such as votes, in tables.  So an export has all tables, and a node
-must import its own export.
+must import its own export.  Only the key of a service's secrets stays in the store.
 """
 
 from __future__ import annotations
@@ -23,7 +23,14 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.hidden import hidden_parts
 from bloomish.ir.json import decode_value, encode_value
 from bloomish.ir.migrations import FINISHED, migrations_of
-from bloomish.ir.service import FEATURE_TABLES, FEED_ORIGIN, PENDING_CALLS, SERVING, VERSION
+from bloomish.ir.service import (
+    FEATURE_TABLES,
+    FEED_ORIGIN,
+    PENDING_CALLS,
+    SECRET_KEY,
+    SERVING,
+    VERSION,
+)
 from bloomish.ir.text import row_text
 from bloomish.lattices.values import Misfit, Values
 from bloomish.runtime.evaluate.evaluator import Row
@@ -40,9 +47,11 @@ from bloomish.runtime.store.upgrade import (
     replace_store,
     saved_program,
 )
+from bloomish.runtime.trace.keys import without_keys
 from bloomish.targets.externals import find_externals
 
 RIGHTS, LAST_EDIT = f"{SERVING}.rights", f"{SERVING}.last_edit"
+_ANY_TEXT = "surrogatepass"
 
 
 class BadRows(BloomishError):
@@ -66,8 +75,9 @@ def export_rows(
         store = Store(path, path.stem, program, _values(program), own)
         tables = store.tables() or {}
         store.close()
+    has_key = any(one.name == SECRET_KEY for one in program.collections)
     for table in _tables(program, own):
-        for row in tables.get(table.name, ()):
+        for row in tables.get(table.name, ()) if table.name != SECRET_KEY else ():
             cells = {
                 column.name: encode_value(value)
                 for column, value in zip(table.columns, row, strict=True)
@@ -75,7 +85,10 @@ def export_rows(
             entry: dict[str, object] = {"table": table.name, "row": cells}
             if table.name == FEED_ORIGIN:
                 entry["digest"] = _feed_digest(program, tables)
-            yield json.dumps(entry, ensure_ascii=False)
+            line = json.dumps(entry, ensure_ascii=False)
+            if has_key and table.name.startswith(f"{SERVING}."):
+                line = without_keys(line.encode(errors=_ANY_TEXT)).decode(errors=_ANY_TEXT)
+            yield line
 
 
 def _feed_digest(program: ir.Program, tables: Tables) -> str:
@@ -132,6 +145,8 @@ def import_rows(
         old = Store(path, path.stem, saved, values, own)
         number, notes = old.number, old.notes()
         notes.pop(OFFERED, None)  # the rows are for this version alone
+        if SECRET_KEY in rows and not is_backup:  # no export has it
+            rows[SECRET_KEY] = list(old.lazy_rows().get(SECRET_KEY, ()))
         if rows.get(FEED_ORIGIN):
             digests.append(_feed_digest(program, old.lazy_rows()))
         old.close()

@@ -21,6 +21,7 @@ from typing import Any, Literal
 
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import to_tagged
+from bloomish.runtime.trace.keys import without_keys
 
 VERSION = 1
 
@@ -313,7 +314,7 @@ class TraceFile:
 
     def write(self, record: Record) -> None:
         """Append a record with a single write."""
-        line = to_line(record).encode("utf-8", "surrogatepass") + b"\n"
+        line = without_keys(to_line(record).encode("utf-8", "surrogatepass")) + b"\n"
         try:
             written = os.write(self._file, line)
             if written < len(line):

@@ -263,7 +263,8 @@ class Writer(Expressions):
         body.literals.append(f"{call.name}({', '.join(map(body.new, call.types))})")
         body.keys = [*body.of(self.key) * 4, self.chance.choice(CONSTANTS[self.key])]
         if call.kind == "operation" and self.happens(0.12):
-            body.literals.append(f"{call.name}.id({body.new('str')})")
+            part = "secret" if len(call.types) % 2 else "id"
+            body.literals.append(f"{call.name}.{part}({body.new('str')})")
         return body
 
     # ------------------------------------------------------------------ rules
@@ -416,7 +417,9 @@ class Writer(Expressions):
                 f"{call.name}.answer", answer, body, aggregates=0.25, may_fail=not has_pages
             )
         by = f"{self.chance.choice(('', '-'))}c0"
-        pages = f'.first({self.chance.choice((1, 2))}, by="{by}")' * has_pages
+        has_second = len(types) > 1 and not self.is_lattice(types[1]) and len(call.types) != 1
+        order = (by, "-" * (len(bodies) % 2) + "c1") if has_second else by
+        pages = f".first({self.chance.choice((1, 2))}, by={order!r})" * has_pages
         return f".returns({answer.declared()}){pages}"
 
 

@@ -26,8 +26,10 @@ def shown(k: int) -> int:
 class Notes(Service):
     notes = table(k=Key(int), n=int)
     put = operation(k=int, ordered=True)
+    whoami = query().returns(user=str)
     all = query().returns(k=int, n=int)
 
+    whoami.answer(caller()) <= whoami()
     notes(k, 1) <+- put(k)
     all.answer(shown(k), n * FACTOR) <= notes(k, n)
 
@@ -40,6 +42,7 @@ cluster = Cluster(notes=Notes * 1)
 def reloading(folder):
     """Yield a function that returns all that the command has said up to some words."""
     command = [sys.executable, "-m", "bloomish", "run", "app.py", "--reload", "--cluster", "c.toml"]
+    command += ["--api", "0"]
     with subprocess.Popen(command, cwd=folder, stderr=subprocess.PIPE, text=True) as process:
         lines = queue.Queue()
         reading = threading.Thread(target=lambda: [*map(lines.put, process.stderr)], daemon=True)
@@ -49,7 +52,8 @@ def reloading(folder):
             text = ""
             while words not in text:
                 try:
-                    text += lines.get(timeout=120)
+                    said.last = lines.get(timeout=120)
+                    text += said.last
                 except queue.Empty:
                     pytest.fail(f"{words!r} did not come after: {text}")
             return text
@@ -75,11 +79,12 @@ def test_each_saved_version_runs_with_the_rows_or_says_why_not(tmp_path):
     with reloading(tmp_path) as said:
         said("notes_helper.py")
         helper.write_text("FACTOR = 10\n")
-        said("ready")
+        said("the console: ")
+        address = said.last
         ask("put", 7)
 
         app.write_text(NOTES.replace("notes(k, n)\n", "notes(k, _)\n"))
-        assert "app.py:18" in said("the version before goes on")
+        assert "app.py:20" in said("the version before goes on")
         app.write_text(NOTES.replace("n=int)\n    put", "n=int, m=int)\n    put").replace(
             "notes(k, 1)", "notes(k, 1, 1)").replace("notes(k, n)", "notes(k, n, _)"))  # fmt: skip
         refusal = said("the version before goes on")
@@ -87,7 +92,9 @@ def test_each_saved_version_runs_with_the_rows_or_says_why_not(tmp_path):
         assert ask("all") == [(7, 10)]
 
         app.write_text(NOTES.replace("n * FACTOR", "n + FACTOR"))
-        said("ready")
+        said("the console: ")
         assert ask("all") == [(7, 11)]
-        app.write_text(NOTES.replace("return k", "return -k"))
-        assert "old function shown" in said("start this command again")
+        for edit, shown in (("-k", -7), ("2 * k", 14)):
+            app.write_text(NOTES.replace("return k", f"return {edit}"))
+            said("the console: ")
+            assert ask("all") == [(shown, 10)] and said.last == address and "?token=" in address

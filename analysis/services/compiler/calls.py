@@ -30,12 +30,29 @@ from bloomish.analysis.services.compiler.states import apply
 from bloomish.analysis.services.compiler.untyped import may_store_untyped_sets
 from bloomish.analysis.services.compiler.writes import Body, Writes
 from bloomish.checks.origins import ARGUMENTS
-from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, part
+from bloomish.ir.service import (
+    ANSWER,
+    DUE,
+    HASHED,
+    ID,
+    MADE_SECRET,
+    REFUSE,
+    SECRET,
+    SECRET_KEY,
+    part,
+    sort_columns,
+    sort_places,
+)
 from bloomish.ir.walk import atoms_of
-from bloomish.programs.serving.functions import page_prefix_between
+from bloomish.programs.serving.functions import (
+    page_prefix_between,
+    page_prefix_in_order,
+    secret_of_call,
+)
 from bloomish.programs.serving.records import NOT_DUE
 
 REPEATED = "repeated"
+NO_KEY = "the log has not yet agreed on the key of secrets"
 _RANK, _REASON, _ROW, _PLACE = map(ir.Var, ("rank", "reason", "row", "place"))
 
 
@@ -61,10 +78,13 @@ class Calls:
             and rule.head not in (part(name, REFUSE), part(name, ANSWER))
         }
         self._stage = self._out.per_call(f"{reader.path}.call", self._parameters)
-        self._out.rule(
-            self._stage(CALL, *unpacked(ARGUMENTS, self._parameters)),
-            self._its("call", CALL, ir.Const(commit or name), ARGUMENTS),
-        )
+        call = self._its("call", CALL, ir.Const(commit or name), ARGUMENTS)
+        needed = [atom(SECRET_KEY, WILD, WILD)] if self._service.makes_a_secret(name) else []
+        self._out.rule(self._stage(CALL, *unpacked(ARGUMENTS, self._parameters)), call, *needed)
+        for key in needed:
+            self._out.rule(self._its("postponement", CALL, ir.Const(NO_KEY)), call, absent(key))
+        self.refusals: list[tuple[ir.Rule, ir.Atom]] = []
+        """Each `refuse` rule, with an atom that matches the calls which it refuses."""
         self._refuse()
         self._answer()
         self.writes = self._write(early, early or bool(commit))
@@ -93,10 +113,20 @@ class Calls:
             columns = self._service.collections[name].columns
             rows = self._out.per_call(f"{self._reader.path}.{name}", columns)
             self._scratches[name] = rows
-            for rule in self._rules:
-                if rule.head == name:
+            if name == part(self._operation.name, SECRET):
+                self._secret(rows)
+            else:
+                for rule in (rule for rule in self._rules if rule.head == name):
                     self._out.rewritten(rule, rows(CALL, *head_of(rule)), self._body(rule))
         return self._scratches[name]
+
+    def _secret(self, rows: Scratch) -> None:
+        """Add the rules that compute the secret of each call."""
+        key, secret = ir.Var("key"), ir.Var("secret")
+        call = self._stage(CALL, *(WILD for _ in self._parameters))
+        hashed = ir.Call(secret_of_call._decl.name, (key, CALL))
+        self._out.rule(rows(CALL, hashed), call, atom(SECRET_KEY, WILD, key))
+        self._out.rule(atom(MADE_SECRET, CALL, secret), rows(CALL, secret))
 
     # --- refusals
 
@@ -117,6 +147,7 @@ class Calls:
                 )
             head_ = refused(CALL, ir.Const(rank), *head_of(rule))
             self._out.rewritten(rule, head_, self._body(rule))
+            self.refusals.append((rule, refused(CALL, ir.Const(rank), WILD)))
         if refused is not None:
             self._next_stage(refused)
 
@@ -130,10 +161,12 @@ class Calls:
             bodies.append((NOT_DUE, (call, absent(atom(part(name, DUE), *row)))))
         for (table, place), prefixes in service.minted().items():
             for prefix in (one for one, minting in prefixes.items() if name in minting):
-                key = ir.Binary("+", ir.Const(prefix), id_) if prefix else id_
+                source = atom(part(name, SECRET if prefix.endswith(HASHED) else ID), id_)
+                text = prefix.removesuffix(HASHED)
+                key = ir.Binary("+", ir.Const(text), id_) if text else id_
                 width = len(service.collections[table].columns)
                 taken = atom(table, *(key if other == place else WILD for other in range(width)))
-                bodies.append((REPEATED, (call, atom(part(name, ID), id_), taken)))
+                bodies.append((REPEATED, (call, source, taken)))
         return [ir.Rule("", head, (ir.Const(reason),), "<=", body) for reason, body in bodies]
 
     def _can_fail(self, rule: ir.Rule) -> bool:
@@ -165,27 +198,34 @@ class Calls:
         if not operation.first:
             out.rule(self._its("answer", CALL, ir.Const(0), whole), found)
             return
-        by = row[column := [one.name for one in declared.columns].index(operation.by)]
+        order = sort_places(sort_columns(operation), [one.name for one in declared.columns])
         columns = (ir.Column("rank", INT), ir.Column("row", ANY))
-        places = out.per_call(f"{path}.places", columns)
+        places = [out.per_call(f"{path}.places", columns) for _ in order]
         ranks = out.per_call(f"{path}.ranks", columns)
-        place = ir.Unary("-", _PLACE) if operation.descending else _PLACE
-        out.rule(places(CALL, ir.Aggregate("index", by, CALL), whole), found)
-        rank = ir.Aggregate("index", ir.TupleExpr((place, _ROW)), CALL)
-        out.rule(ranks(CALL, rank, _ROW), places(CALL, _PLACE, _ROW))
+        numbers = (_PLACE, *fresh("place", len(order))[1:])
+        signed: list[ir.Expr] = []
+        for (column, descending), some, number in zip(order, places, numbers, strict=True):
+            out.rule(some(CALL, ir.Aggregate("index", row[column], CALL), whole), found)
+            signed.append(ir.Unary("-", number) if descending else number)
+        rank = ir.Aggregate("index", ir.TupleExpr((*signed, _ROW)), CALL)
+        placed = (some(CALL, number, _ROW) for some, number in zip(places, numbers, strict=True))
+        out.rule(ranks(CALL, rank, _ROW), *placed)
         among_first = test("<", _RANK, ir.Const(operation.first - has_pages(operation)))
         out.rule(self._its("answer", CALL, _RANK, _ROW), ranks(CALL, _RANK, _ROW), among_first)
         if has_pages(operation):
-            self._last_of_page(ranks, column)
+            self._last_of_page(ranks, order)
 
-    def _last_of_page(self, ranks: Scratch, by: int) -> None:
+    def _last_of_page(self, ranks: Scratch, order: tuple[tuple[int, bool], ...]) -> None:
         """Add the rules that put the last row of a full page into the answer.
 
         The row's rank encodes how much of the row the cursor needs.
         """
         size, following = ir.Const(self._operation.first), ir.Var("following")
         last = ranks(CALL, ir.Const(self._operation.first - 1), _ROW)
-        prefix = ir.Call(page_prefix_between._decl.name, (_ROW, following, ir.Const(by)))
+        between, by = (
+            (page_prefix_in_order, order) if order[1:] else (page_prefix_between, order[0][0])
+        )
+        prefix = ir.Call(between._decl.name, (_ROW, following, ir.Const(by)))
         head = self._its("answer", CALL, ir.Binary("+", size, prefix), _ROW)
         self._out.rule(head, last, ranks(CALL, size, following))
         self._out.rule(self._its("answer", CALL, size, _ROW), last, absent(ranks(CALL, size, WILD)))

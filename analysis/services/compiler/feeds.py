@@ -6,12 +6,12 @@ The calls of one round touch different keys, so each key has one row before, and
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from functools import partial
+from collections.abc import Iterator, Sequence
 from hashlib import blake2b
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import (
+    ANY,
     INT,
     WILD,
     Builder,
@@ -27,8 +27,12 @@ from bloomish.checks.strata import components
 from bloomish.ir.service import Written
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import atoms_of
+from bloomish.programs.serving.functions import feed_ranks
 
 _TAG, _NONE = ir.Column("all", INT), ir.Const(None)
+_RANKED = serving("feeding.rank")
+RANKS = 1 << 32
+"""If rows are ranked, the stages of two tables are this far apart."""
 
 
 def add_feed(out: Builder, service: Written) -> None:
@@ -38,26 +42,97 @@ def add_feed(out: Builder, service: Written) -> None:
     if tables:
         digest = blake2b(repr(shape).encode(), digest_size=8).hexdigest()
         out.state("feed_shape", (digest, service.service.feed_hours * 3600))
-    order = _parents_first(service)
+    order, cycles = _parents_first(service), references_in_cycles(service)
+    ranked = {one.collection for pair in cycles for one in pair}
     for table in tables:
+        _add_table(out, service, table)
         # New rows are reported parents first.  Then deleted rows are reported children first.
-        place = order.index(table) if order else 0
-        _add_table(out, service, table, (place, 2 * len(order) - place))
+        place, step = order.get(table, 0), RANKS if cycles else 1
+        stages = (place * step, (2 * len(order) - place) * step)
+        _add_changes(out, service, table, stages, table in ranked)
+    if cycles:
+        _add_ranks(out, service, cycles)
 
 
-def _parents_first(service: Written) -> list[str]:
-    """Return the tables of the feed, each after the tables that it refers to."""
-    tables = service.service.feed
-    parents: dict[str, list[str]] = {table: [] for table in tables}
+def _references(service: Written) -> Iterator[tuple[ir.Atom, ir.Atom]]:
+    """Yield the child and the parent of each reference between tables of the feed."""
     for rule in (rule for name in service.invariants for rule in service.views.get(name, ())):
-        atoms = sorted(atoms_of(rule), key=lambda one: one.negated)
-        if [one.negated for one in atoms] == [False, True]:
-            child, parent = (one.collection for one in atoms)
-            if child in parents and parent in parents:
-                parents[child].append(parent)
-    if not any(parents.values()):
-        return []
-    return [table for circle in components(tables, parents) for table in sorted(circle)]
+        match sorted(atoms_of(rule), key=lambda one: one.negated):
+            case [ir.Atom(negated=False) as child, ir.Atom(negated=True) as parent]:
+                if {child.collection, parent.collection} <= {*service.service.feed}:
+                    yield child, parent
+
+
+def _parents_first(service: Written) -> dict[str, int]:
+    """Return a number for each table that is above those of the tables that it refers to.
+
+    Tables that refer to each other get the same number.
+    """
+    parents: dict[str, list[str]] = {table: [] for table in service.service.feed}
+    for child, parent in _references(service):
+        parents[child.collection].append(parent.collection)
+    numbers: dict[str, int] = {}
+    for circle in components(parents, parents) if any(parents.values()) else ():
+        numbers |= dict.fromkeys(circle, len(numbers))
+    return numbers
+
+
+def references_in_cycles(service: Written) -> list[tuple[ir.Atom, ir.Atom]]:
+    """Return the references that no order of the tables satisfies, such as a table's to itself."""
+    numbers = _parents_first(service)
+    return [
+        (child, parent)
+        for child, parent in _references(service)
+        if numbers[child.collection] == numbers[parent.collection]
+        if all(isinstance(one, (ir.Var, ir.Wild, ir.Const)) for one in (*child.args, *parent.args))
+    ]
+
+
+def _add_ranks(out: Builder, service: Written, cycles: Sequence[tuple[ir.Atom, ir.Atom]]) -> None:
+    """Add the rules that rank the changed rows of one round which refer to each other.
+
+    A row comes after the new rows that it refers to.  It goes before the rows that it referred to.
+    """
+
+    def only(row: ir.Atom, when: str, never: str) -> tuple[ir.Atom, ir.Atom]:
+        return _state(row, when), absent(_state(_only_key(service, row), never))
+
+    links = out.scratch(serving("feeding.link"), (ir.Column("row", ANY), ir.Column("earlier", ANY)))
+    for child, parent in cycles:
+        child, parent = _with_key(service, child, "child"), _with_key(service, parent, "parent")
+        row, other = _name(service, child), _name(service, parent)
+        out.rule(links(row, other), _state(child, "after"), *only(parent, "after", "before"))
+        out.rule(
+            links(other, row), *only(child, "before", "after"), *only(parent, "before", "after")
+        )
+    later, earlier, listed, pair = map(ir.Var, ("row", "earlier", "listed", "pair"))
+    lists = out.scratch(serving("feeding.links"), (ir.Column("links", ANY),))
+    out.rule(lists(ir.Aggregate("collect", ir.TupleExpr((later, earlier)))), links(later, earlier))
+    ranks = out.scratch(_RANKED, (ir.Column("row", ANY), ir.Column("rank", INT)))
+    ranking = ir.Each((pair,), ir.Call(feed_ranks._decl.name, (listed,)))
+    out.rule(ranks(ir.Field(pair, 0, ANY), ir.Field(pair, 1, INT)), lists(listed), ranking)
+
+
+def _with_key(service: Written, row: ir.Atom, stem: str) -> ir.Atom:
+    """Return a positive atom that has no `_` in the key."""
+    key = fresh(f"{stem}__", service.key_size(row.collection))
+    named = (new if old == WILD else old for old, new in zip(row.args, key, strict=False))
+    return atom(row.collection, *named, *row.args[len(key) :])
+
+
+def _only_key(service: Written, row: ir.Atom) -> ir.Atom:
+    size = service.key_size(row.collection)
+    return atom(row.collection, *row.args[:size], *(WILD for _ in row.args[size:]))
+
+
+def _name(service: Written, row: ir.Atom) -> ir.TupleExpr:
+    """Return the table and the key of a row."""
+    return ir.TupleExpr((ir.Const(row.collection), *row.args[: service.key_size(row.collection)]))
+
+
+def _state(row: ir.Atom, when: str) -> ir.Atom:
+    """Return an atom for a row whose key this round touches, "before" or "after" the round."""
+    return atom(fed(row.collection, when), ALL, *row.args)
 
 
 def _shape(columns: Sequence[ir.Column]) -> list[object]:
@@ -71,28 +146,44 @@ def _shape(columns: Sequence[ir.Column]) -> list[object]:
     return [*((one.name, one.key, type_text(one.type)) for one in columns), *swaps]
 
 
-def _add_table(out: Builder, service: Written, table: str, stages: tuple[int, int]) -> None:
+def _add_table(out: Builder, service: Written, table: str) -> None:
     columns, size = unkeyed(service.collections[table].columns), service.key_size(table)
     going = out.scratch(fed(table, "going"), (_TAG, *columns[:size]))
     coming, before, after = (
         out.scratch(fed(table, name), (_TAG, *columns)) for name in ("coming", "before", "after")
     )
-    row, name = fresh("v", len(columns)), ir.Const(table)
+    row = fresh("v", len(columns))
     key, rest = row[:size], (WILD,) * (len(row) - size)
-    other = (*key, *fresh("w", len(rest)))
     out.rule(before(ALL, *row), going(ALL, *key), atom(table, *row))
     out.rule(before(ALL, *row), coming(ALL, *key, *rest), atom(table, *row))
     out.rule(after(ALL, *row), coming(ALL, *row))
     if service.merges(table):
         out.rule(after(ALL, *row), before(ALL, *row), absent(going(ALL, *key)))
 
-    put, drop = (partial(atom, serving("new_change"), ir.Const(stage), name) for stage in stages)
-    whole = ir.TupleExpr(row)
-    out.rule(put(_NONE, whole), after(ALL, *row), absent(before(ALL, *key, *rest)))
-    out.rule(drop(whole, _NONE), before(ALL, *row), absent(after(ALL, *key, *rest)))
-    if rest:
+
+def _add_changes(
+    out: Builder, service: Written, table: str, stages: tuple[int, int], is_ranked: bool
+) -> None:
+    """Add the rules that report the puts and the drops of a table, each in its stage."""
+    row, name = fresh("v", len(service.collections[table].columns)), ir.Const(table)
+    size, rank, stored = service.key_size(table), ir.Var("rank"), atom(table, *row)
+    other = (*row[:size], *fresh("w", len(row) - size))
+    before, after, whole = _state(stored, "before"), _state(stored, "after"), ir.TupleExpr(row)
+    any_before, any_after = (_state(_only_key(service, stored), one) for one in ("before", "after"))
+
+    def report(stage: int, old: ir.Expr, new: ir.Expr, *body: ir.Literal) -> None:
+        first, key = ir.Const(stage), _name(service, stored)
+        unranked = [absent(atom(_RANKED, key, WILD))] * is_ranked
+        out.rule(atom(serving("new_change"), first, name, old, new), *body, *unranked)
+        if is_ranked:
+            head = atom(serving("new_change"), ir.Binary("+", first, rank), name, old, new)
+            out.rule(head, *body, atom(_RANKED, key, rank))
+
+    report(stages[0], _NONE, whole, after, absent(any_before))
+    report(stages[1], whole, _NONE, before, absent(any_after))
+    if other != row:
         new = ir.TupleExpr(other)
-        differ = test("!=", whole, new)
-        out.rule(put(whole, new), before(ALL, *row), after(ALL, *other), differ)
+        changed = _state(atom(table, *other), "after")
+        report(stages[0], whole, new, before, changed, test("!=", whole, new))
     any_row = atom(table, *(WILD for _ in row))
     out.rule(atom(serving("filled_table"), name), atom(serving("new_origin"), WILD), any_row)

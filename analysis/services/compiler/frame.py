@@ -19,7 +19,8 @@ from bloomish.analysis.services.compiler.builder import (
     test,
     unpacked,
 )
-from bloomish.analysis.services.compiler.pages import LAST, PAGE, PAGING, START, has_pages
+from bloomish.analysis.services.compiler.feeds import references_in_cycles
+from bloomish.analysis.services.compiler.pages import LAST, PAGE, PAGING, SORTING, START, has_pages
 from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.untyped import may_store_untyped_sets
 from bloomish.analysis.services.compiler.views import Views
@@ -39,11 +40,13 @@ from bloomish.ir.service import (
     page_input,
     part,
     result_input,
+    sort_columns,
+    sorted_input,
 )
 from bloomish.notation.columns import column_type
 from bloomish.notation.elaborate import Compiled, compiled, source_of
 from bloomish.programs.serving.assembly import base_tables, replica_with
-from bloomish.programs.serving.functions import has_an_untyped_set
+from bloomish.programs.serving.functions import feed_ranks, has_an_untyped_set, secret_of_call
 from bloomish.programs.serving.records import (
     BARRIER,
     DECIDED,
@@ -64,6 +67,7 @@ def protocol_of(service: Written, **more: object) -> type:
             one.kind != "query" and may_take_long(service, views, one.name) for one in operations
         ),
         "Feeds": service.service.feed,
+        "Secrets": any(map(service.makes_a_secret, service.operations)),
         "Timers": any(one.kind == "timer" for one in operations),
         "Tasks": any(one.kind == "task" for one in operations),
         "Attempts": any(one.attempts for one in operations),
@@ -75,8 +79,12 @@ def protocol_of(service: Written, **more: object) -> type:
 def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.Program:
     """Return a protocol, with the tables and consts of a service."""
     source, protocol = service.program, compiled(cls).program
-    called = [one._decl for one in PAGING] * any(map(has_pages, service.operations.values()))
+    operations = service.operations.values()
+    called = [one._decl for one in PAGING] * any(map(has_pages, operations))
+    called += [one._decl for one in SORTING] * any(one.then for one in operations)
     called += [has_an_untyped_set._decl] * may_store_untyped_sets(source)
+    called += [secret_of_call._decl] * any(map(service.makes_a_secret, service.operations))
+    called += [feed_ranks._decl] * bool(references_in_cycles(service))
     for one in source.functions:
         if any(one.name == other.name for other in (*protocol.functions, *called)):
             what = f"the protocol of services has a function `{one.name}`, too"
@@ -103,7 +111,8 @@ def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.
 
 def externals_of(source: Compiled, protocol: type) -> Externals:
     """Return the Python functions and lattices that the replicas of a service use."""
-    called = {one._decl.name: one.__wrapped__ for one in (*PAGING, has_an_untyped_set)}
+    ours = (*PAGING, *SORTING, has_an_untyped_set, secret_of_call, feed_ranks)
+    called = {one._decl.name: one.__wrapped__ for one in ours}
     functions = {**called, **compiled(protocol).externals.functions, **source.externals.functions}
     return Externals(functions, source.externals.lattices)
 
@@ -131,11 +140,13 @@ def add_inputs(out: Builder, service: Written, routed: str = "") -> None:
         if has_pages(operation):
             size = ir.Column("size__", ir.Plain("int", choices=(operation.first,)))
             place = [one.name for one in answer.columns].index(operation.by)
-            page = (unpacked(LAST, answer.columns)[place], LAST)
+            whole = ir.TupleExpr((ir.TupleExpr((LAST,)), ir.Const(None)))
+            page = (unpacked(LAST, answer.columns)[place], whole if operation.then else LAST)
             more = (size, ir.Column(LAST.name, _row_type(answer)))
             _add_input(out, operation, replace(declared, name=page_input(name)), routed, more, page)
-            order = ir.Plain("str", choices=("-" * operation.descending + operation.by,))
-            bounded = replace(declared, name=boundary_input(name))
+            order = ir.Plain("str", choices=(",".join(sort_columns(operation)),))
+            label = sorted_input(name) if operation.then else boundary_input(name)
+            bounded = replace(declared, name=label)
             _add_input(
                 out, operation, bounded, routed, (ir.Column("order__", order), *PAGE), (START, LAST)
             )

@@ -132,7 +132,7 @@ class _Compiler:
         self.out, self.service, self.keys, self.views = out, service, keys, Views(service)
         self.indexed = with_indexes(service)
         self.indexed_views = Views(self.indexed)
-        self.base = State(out, service, self.views, {})
+        self.base = State(out, self.indexed, self.indexed_views, {})
         self.marks = may_store_untyped_sets(service.program)
         self.shipped: dict[str, set[Write]] = {}
 

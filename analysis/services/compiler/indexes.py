@@ -18,7 +18,7 @@ from bloomish.ir.stops import ordered_places
 from bloomish.ir.walk import atoms_of, group_of, mentions, variables_of
 from bloomish.lattices.structure import is_optional
 
-_SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
+SORTABLE = tuple(map(ir.Plain, ("int", "float", "str", "Address", *BY_NAME)))
 
 
 def _place_of(service: Written, rule: ir.Rule, by: ir.HeadArg, stops: bool = False) -> int | None:
@@ -28,7 +28,7 @@ def _place_of(service: Written, rule: ir.Rule, by: ir.HeadArg, stops: bool = Fal
             type_ = service.collections[literal.collection].columns[literal.args.index(by)].type
             if not stops and isinstance(type_, ir.Plain) and is_optional(type_):
                 type_ = type_.of or type_  # None is never due, and the index sorts it last
-            if type_ in _SORTABLE:
+            if type_ in SORTABLE:
                 return place
     return None
 
@@ -50,12 +50,17 @@ def _advised(
         return None
     literal = rule.body[place]
     assert isinstance(literal, ir.Atom)
-    compared = (variables_of(test) for *sides, test in comparisons(rule) if by in sides)
-    bounds = frozenset[str]().union(*compared) - _tied(service, rule, literal, given)
+    bounds = bounds_on(rule, by) - _tied(service, rule, literal, given)
     after = (*advice.after, *sorted(bounds - {*advice.after} - variables_of(by)))
     ordered = replace(literal, order=replace(advice, column=literal.args.index(by), after=after))
     body = (*rule.body[:place], ordered, *rule.body[place + 1 :])
     return replace(rule, body=body, stop_after=stop_after)
+
+
+def bounds_on(rule: ir.Rule, value: ir.HeadArg) -> frozenset[str]:
+    """Return the variables of the comparisons that have `value` on one side."""
+    compared = (variables_of(test) for *sides, test in comparisons(rule) if value in sides)
+    return frozenset[str]().union(*compared)
 
 
 def _single(service: Written, rule: ir.Rule, given: Set[str]) -> set[str]:
@@ -95,14 +100,18 @@ def for_first(
     Return the rule unchanged if no index fits.  `start` may name the variable that holds the value
     at which a page begins.
     """
-    after = _after(rule, filter(None, [start]))
+    after = call_variables(rule, filter(None, [start]))
     advice = ir.InOrder(0, after, operation.descending)
-    rows = operation.first + (operation.kind == "query")  # a cursor depends on the next row
-    stop_after = ir.StopAfter(rule.head, rows, start)
+    stop_after = ir.StopAfter(rule.head, rows_needed(operation), start)
     return _advised(service, rule, by, advice, stop_after) or rule
 
 
-def _after(rule: ir.Rule, names: Iterable[str]) -> tuple[str, ...]:
+def rows_needed(operation: ir.Operation) -> int:
+    """Return how many rows a call with `first` must find.  A cursor depends on the next row."""
+    return operation.first + (operation.kind == "query")
+
+
+def call_variables(rule: ir.Rule, names: Iterable[str]) -> tuple[str, ...]:
     """Return the variables to bind before an ordered atom: the call's own, and `names`."""
     return (CALL.name, *[NOW.name] * mentions(rule, ir.Now), *sorted(names))
 
@@ -127,7 +136,7 @@ def _for_extreme(service: Written, views: Views, rule: ir.Rule, given: Set[str])
     match [arg for arg in rule.args if isinstance(arg, ir.Aggregate)]:
         case [ir.Aggregate("min" | "max" as name, ir.Var() as value)] if group <= given:
             if not views.can_fail(rule) and not service.merges(rule.head):
-                advice = ir.InOrder(0, _after(rule, group), name == "max")
+                advice = ir.InOrder(0, call_variables(rule, group), name == "max")
                 return _advised(service, rule, value, advice, ir.StopAfter(rule.head, 1), given)
     return None
 
@@ -144,7 +153,7 @@ def _for_range(service: Written, views: Views, rule: ir.Rule, given: Set[str]) -
         opened = unfolded(service, views, rule, value)
         place = _place_of(service, opened, value)
         if place is not None and place not in ordered_places(opened.body):
-            advice = ir.InOrder(0, _after(rule, ()))
+            advice = ir.InOrder(0, call_variables(rule, ()))
             rule = _advised(service, opened, value, advice, given=given) or rule
             awaited.update(name for one in atoms_of(rule) if one.order for name in one.order.after)
     return rule

@@ -7,23 +7,28 @@ are None for the first page.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import takewhile
 
 from bloomish import ir
 from bloomish.analysis.services.compiler.builder import ANY, WILD, atom, fresh, unkeyed
-from bloomish.analysis.services.compiler.indexes import for_call, for_first, is_advised
+from bloomish.analysis.services.compiler.indexes import for_call, for_first, is_advised, rows_needed
+from bloomish.analysis.services.compiler.sorting import VALUES, by_several, declaration
 from bloomish.analysis.services.compiler.untyped import as_sent, may_have_sets
 from bloomish.analysis.services.compiler.views import Views, aggregates_of
 from bloomish.ir.binding import is_positive
-from bloomish.ir.service import ANSWER, Written, part
+from bloomish.ir.service import ANSWER, Written, part, sort_columns, sort_places
 from bloomish.ir.stops import with_head
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, variables_of
 from bloomish.lattices.structure import has_any
 from bloomish.programs.serving.functions import (
     page_prefix_between,
+    page_prefix_in_order,
     page_row_follows,
+    page_row_is_after,
     page_row_is_beyond,
+    page_start_among,
 )
 
 START, LAST = ir.Var("start__"), ir.Var("last__")
@@ -32,6 +37,8 @@ PAGE = (ir.Column(START.name, ANY), ir.Column(LAST.name, ANY))
 PAGING = (page_row_is_beyond, page_prefix_between, page_row_follows)
 """The functions that pages need.  `page_row_follows` is listed because a replica may still run
 rules of an older version that call it."""
+SORTING = (page_row_is_after, page_prefix_in_order, page_start_among)
+"""The functions that an order of several columns needs."""
 
 
 def has_pages(operation: ir.Operation) -> bool:
@@ -46,8 +53,13 @@ def with_indexes(service: Written) -> Written:
     for operation in service.operations.values():
         own = indexed_rules(service, views, operation)
         for rule in own:
-            if rule.head not in collections:
-                collections[rule.head] = ir.Collection(rule.head, "scratch", PAGE[:1])
+            if rule.head.startswith(VALUES):
+                collections[rule.head] = declaration(service, rule)
+                rules.append(rule)
+            elif rule.head not in collections:
+                more = (ir.Column(f"by{n}", ANY) for n in range(1, len(rule.args)))
+                collections[rule.head] = ir.Collection(rule.head, "scratch", (PAGE[0], *more))
+        own = [rule for rule in own if not rule.head.startswith(VALUES)]
         if has_pages(operation):
             own = _with_pages(operation, own, collections, may_have_sets(service.program))
         rules += own
@@ -58,7 +70,7 @@ def with_indexes(service: Written) -> Written:
 
 
 def indexed_rules(service: Written, views: Views, operation: ir.Operation) -> list[ir.Rule]:
-    """Return the rules of an operation, and the rules of the windows that they need."""
+    """Return the rules of an operation, and those of the windows and views that they need."""
     rules = {rule.name: rule for rule in service.rules_of(operation.name)}
     answers = [rule for rule in rules.values() if rule.head == part(operation.name, ANSWER)]
     for rule in answers if operation.first else ():
@@ -90,26 +102,58 @@ def _limited(
         # Only the Rust engine stops early, so it might skip a failing row that the Python evaluator
         # reaches.  But a call in the log must fail at all replicas or at none.
         return
-    columns = [one.name for one in service.collections[rule.head].columns]
-    by, start = rule.args[columns.index(operation.by)], START.name * has_pages(operation)
-    if not isinstance(by, ir.Var):
+    columns = service.collections[rule.head].columns
+    order = sort_places(sort_columns(operation), [one.name for one in columns])
+    # A page may begin at a value of `Any` whose type differs from that of the index.
+    places = takewhile(
+        lambda place: (
+            isinstance(rule.args[place], ir.Var)
+            and not (has_pages(operation) and has_any(columns[place].type))
+        ),
+        dict(order),
+    )
+    if not (keys := [arg for place in places if isinstance(arg := rule.args[place], ir.Var)]):
         return
-    if start and has_any(service.collections[rule.head].columns[columns.index(operation.by)].type):
-        return  # The page may begin at a value whose type differs from that of the index.
+    by = keys[0]
     if not aggregates_of(rule) and not service.merges(rule.head):
-        yield for_first(service, operation, rule, by, start)
+        yield from _stopping(service, operation, rule, keys, order)
         return
     reads_lattices = any(service.merges(one.collection) for one in filter(is_positive, rule.body))
     if aggregates_of(rule) - {"count", "sum", "collect"} or reads_lattices:
         return  # a group with matches may then have no row
     family, groups = _with_zeros(service, operation, rule, by)
     name = f"{rule.name}.window"
-    window = for_first(
-        service, operation, replace(groups, name=name, head=name, args=(by,)), by, start
-    )
+    zeros = family[-1]  # it has `rule`'s variables in the same columns, or else other groups
+    keys = [*takewhile(lambda key: zeros.args[rule.args.index(key)] == key, keys)]
+    window = replace(groups, name=name, head=name, args=tuple(keys))
+    window, *values = _stopping(service, operation, window, keys, order)
     if is_advised(window):
-        yield window
-        yield from (replace(one, body=(atom(name, by), *one.body)) for one in family)
+        yield from (window, *values)
+        yield from (replace(one, body=(atom(name, *keys), *one.body)) for one in family)
+
+
+def _stopping(
+    service: Written,
+    operation: ir.Operation,
+    rule: ir.Rule,
+    keys: Sequence[ir.Var],
+    order: tuple[tuple[int, bool], ...],
+) -> list[ir.Rule]:
+    """Return a rule that stops after its first rows if it can, and then the rules of its views.
+
+    `keys` are the variables in the first columns of `order`.
+    """
+
+    def start(values: Sequence[ir.Var]) -> ir.Expr:
+        among = (LAST, ir.Const(order), ir.TupleExpr(tuple(values)))
+        return ir.Call(page_start_among._decl.name, among) if values else START
+
+    directed = [(key, descending) for key, (_, descending) in zip(keys, order, strict=False)]
+    given, is_paged = given_by(operation.name, rule), has_pages(operation)
+    found = by_several(
+        service, rule, directed, given, rows_needed(operation), start if is_paged else None
+    )
+    return found or [for_first(service, operation, rule, keys[0], START.name * is_paged)]
 
 
 def _with_zeros(
@@ -151,7 +195,10 @@ def _with_pages(
     collections |= {found.name: found, call.name: replace(call, columns=(*call.columns, *PAGE))}
 
     def widened(rule: ir.Rule) -> ir.Rule:
-        more = (START if is_advised(rule) else WILD, WILD)
+        more = (
+            START if is_advised(rule) else WILD,
+            LAST if LAST.name in variables_of(rule) else WILD,
+        )
         body = (
             replace(one, args=(*one.args, *more))
             if isinstance(one, ir.Atom) and one.collection == query.name
@@ -164,6 +211,9 @@ def _with_pages(
     row, place = fresh("v", len(answer.columns)), [c.name for c in answer.columns].index(query.by)
     given = (ir.TupleExpr(row), LAST, ir.Const(place), ir.Const(query.descending))
     follows = ir.Call(page_row_is_beyond._decl.name, given)
+    if query.then:
+        order = sort_places(sort_columns(query), [one.name for one in answer.columns])
+        follows = ir.Call(page_row_is_after._decl.name, (*given[:2], ir.Const(order)))
     is_wanted = ir.Binary("or", ir.Binary("==", LAST, ir.Const(None)), follows)
     body = (
         atom(query.name, *(WILD for _ in call.columns), WILD, LAST),

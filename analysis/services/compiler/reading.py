@@ -23,6 +23,7 @@ from bloomish.analysis.services.compiler.builder import (
     unpacked,
 )
 from bloomish.analysis.services.compiler.indexes import for_call, for_due
+from bloomish.analysis.services.compiler.sorting import VALUES
 from bloomish.analysis.services.compiler.states import Changes, State
 from bloomish.analysis.services.compiler.views import Views, computes
 from bloomish.ir import transform
@@ -109,7 +110,10 @@ class Reader:
             elif (replaced := own(literal)) is not None:
                 in_cycle = literal.collection in self.views.cycle(rule.head)
                 (recursive if in_cycle else done).extend(replaced)
-            elif self.views.is_view(literal.collection) or self.is_changed(literal.collection):
+            elif self.is_changed(literal.collection) or (
+                self.views.is_view(literal.collection)
+                and not (self.keeps and literal.collection.startswith(VALUES))
+            ):
                 waiting.append(literal)
                 written_before.setdefault(literal, list(done))
             else:

@@ -25,9 +25,9 @@ from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
 from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.views import Views
-from bloomish.analysis.services.stale import stale_reads
-from bloomish.ir.service import DUE, Write, Written, is_scheduled, part
-from bloomish.ir.walk import atoms_of
+from bloomish.analysis.services.stale import collections_read, stale_reads
+from bloomish.ir.service import DUE, REFUSE, Write, Written, is_scheduled, part
+from bloomish.ir.walk import atoms_of, mentions
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
 from bloomish.programs.serving.records import AUDIT, EDIT
@@ -50,7 +50,10 @@ def compile_service(
         name for name, one in service.operations.items() if name in free or one.kind == "query"
     )
     bounds = [(name, min(read.values())) for name in early if (read := stale_reads(service, name))]
-    protocol = frame.protocol_of(service, FreeCalls=free, Escrow=escrow, StaleReads=bounds)
+    final = [rule for name in free for rule in _refusals_of_arguments(service, name)]
+    protocol = frame.protocol_of(
+        service, FreeCalls=free, Escrow=escrow, StaleReads=bounds, FinalRefusals=final
+    )
     externals = frame.externals_of(source, protocol)
     start = frame.start(service, protocol, free, role or source.program.name.lower())
     start = with_escrow(start, escrow)
@@ -64,6 +67,20 @@ def compile_service(
     return Compiled(out.program(), externals)
 
 
+def _refusals_of_arguments(service: Written, operation: str) -> list[ir.Rule]:
+    """Return the `refuse` rules of an operation that read neither a table nor the time."""
+    own = service.rules_of(operation)
+
+    def is_fixed(refusal: ir.Rule) -> bool:
+        read = collections_read(own, [refusal])
+        rules = (refusal, *(rule for rule in own if rule.head in read), *service.rules_below(read))
+        return not any(map(service.tables_below, read)) and not any(
+            mentions(one, ir.Now) for one in rules
+        )
+
+    return [rule for rule in own if rule.head == part(operation, REFUSE) and is_fixed(rule)]
+
+
 class _Compiler:
     def __init__(
         self, out: Builder, service: Written, free: AbstractSet[str], escrowed: AbstractSet[str]
@@ -75,8 +92,8 @@ class _Compiler:
         for name in sorted(free):
             for table, kind in filter(None, map(service.write_of, service.rules_of(name))):
                 self.pending.setdefault(table, set()).add(kind)
-        self.base = State(out, service, self.views, {})
-        self.view = State(out, service, self.views, self.pending, self.base)
+        self.base = State(out, self.indexed, self.indexed_views, {})
+        self.view = State(out, self.indexed, self.indexed_views, self.pending, self.base)
 
     def reader(self, state: State, path: str, evaluation: str) -> Reader:
         return Reader(
@@ -91,6 +108,8 @@ class _Compiler:
                     self.reader(self.base, f"ordered.{name}", LOGGED), name, LOGGED, False
                 )
                 add_spending(out, calls.writes, self.escrowed, early=False)
+                if name in self.free:
+                    self.final_refusals(name, calls)
             if is_tried := may_take_long(service, self.views, name):
                 out.state("may_take_long", (name,))
             if operation.kind == "query" or name in self.free:
@@ -111,6 +130,13 @@ class _Compiler:
             apply(out, service, table, changes, ALL)
         for name in service.invariants if self.free else ():
             self.audit(name)
+
+    def final_refusals(self, name: str, calls: Calls) -> None:
+        """Tell the protocol which calls of a free operation no attempt can make succeed."""
+        final = {rule.name for rule in _refusals_of_arguments(self.service, name)}
+        for rule, refused in calls.refusals:
+            if rule.name in final:
+                self.out.rule(atom(serving("hopeless_call"), CALL), refused)
 
     def reads_pending(self, query: str) -> bool:
         return any(

@@ -23,4 +23,5 @@
 | `history.py` | remembers past versions, and notices a migration that this one lacks |
 | `hidden.py` | keeps the tables and columns that a rollback has hidden |
 | `feeds.py` | keeps the changes of tables for clients; only services with a feed have it |
+| `secrets.py` | agrees on the key of secrets; only services that make a secret have it |
 """

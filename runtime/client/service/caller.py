@@ -93,13 +93,14 @@ class Caller:
         own = "session" not in named
         token = self.token if own else Token.read(named.pop("session"))
         caller, cursor = named.pop(CALLER, ""), named.pop(signature.cursor_option, None)
+        limit = signature.page_size(named.pop(signature.limit_option, None))
         in_order, is_repeated = named.pop(SORTED, None), named.pop(REPEATED, False)
         arguments = signature.arguments(values, named, caller)
         after = signature.page_start(cursor, arguments)
         _check_options(signature, key, latest, timeout)
         id_ = "" if signature.is_query or key is not None else new_ids(1)[0]
         attempts = Attempts(signature, arguments, token, id_, False, latest, after)
-        attempts.caller, attempts.unanswered = caller, is_repeated
+        attempts.caller, attempts.unanswered, attempts.limit = caller, is_repeated, limit
         if key is not None:
             attempts.use_key(key, in_order and signature.arguments(in_order, {}, caller))
         return await self._finish(attempts, timeout or LONGEST, own)
@@ -258,7 +259,7 @@ class Caller:
         if "connection" not in self._session.welcome:
             return None  # a node of release 0.5.0 cannot report changes
         signature = self._signature(name)
-        options = (*OPTIONS, signature.cursor_option)
+        options = (*OPTIONS, signature.cursor_option, signature.limit_option)
         given = {key: one for key, one in named.items() if key not in options}
         arguments = signature.arguments(values, given, named.get(CALLER, ""))
         return self._session.changed(name, arguments)

@@ -1,6 +1,6 @@
 """The cursors of a query with pages.
 
-Rows are sorted by the column `by`, and then by all columns.  A cursor is a *boundary* in that
+Rows are sorted by the columns `by`, and then by all columns.  A cursor is a *boundary* in that
 order: the shortest prefix that separates the last row of a page from the next row.  So it holds
 little of either row, and a change to their other columns does not move it.  Its digest ties it to
 the query, the order and the arguments.
@@ -18,8 +18,9 @@ from hashlib import blake2b
 from typing import Any, NamedTuple
 
 from bloomish import ir
-from bloomish.ir.service import boundary_input, page_input
+from bloomish.ir.service import boundary_input, page_input, sort_places, sorted_input
 from bloomish.lattices.values import DEPTH, Values, shortened
+from bloomish.programs.serving.functions import compared_places, page_prefix_in_order
 from bloomish.programs.serving.records import Boundary, Prefix
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.service.answers import BadCall
@@ -29,7 +30,7 @@ WHOLE_ROW, BOUNDARY = 0, 1
 """The two formats of cursors."""
 AT_THE_END = 40
 """If no row follows a page, its cursor keeps at most this many characters of the last row's value
-in the sort column `by`.
+in the last sort column.
 """
 
 
@@ -58,21 +59,40 @@ class Pages:
         """The order, such as "-at" for `by="-at"`, and the column positions in the order in which
         they are compared.  Both stay empty with an older node, which does not send them.
         """
-        if bounded := collections.get(boundary_input(query)):
+        self._sorted: tuple[tuple[int, bool], ...] = ((0, False),)
+        """The position of each sort column, and whether it descends."""
+        self._input = sorted_input(query)
+        if self._input not in collections:
+            self._input = boundary_input(query)
+        if bounded := collections.get(self._input):
             assert isinstance(order := bounded.columns[-3].type, ir.Plain)
             self._order = str(order.choices[0])
-            by = self._row.fields.index(self._order.removeprefix("-"))
-            self._places = [by, *(place for place in range(len(self._row.items)) if place != by)]
+            self._sorted = sort_places(self._order.split(","), self._row.fields)
+            self._places = [
+                place for place, _ in compared_places(self._sorted, len(row.type.items))
+            ]
+
+    def shortened(self, ranked: Sequence[tuple[int, Any]], limit: int) -> Sequence[tuple[int, Any]]:
+        """Return the first rows of an answer, ranked as the node ranks a page of that size."""
+        if limit >= self.size or limit > len(ranked):
+            return ranked
+        *rows, (_, last) = ranked[:limit]
+        rank = self.size
+        for _, following in ranked[limit : limit + 1]:
+            rank += page_prefix_in_order.__wrapped__(last, following, self._sorted)
+        return [*rows, (rank, last)]
 
     def cursor(self, arguments: Sequence[Any], rank: int, last: Sequence[Any]) -> str:
         """Return the cursor after the last row of a full page."""
         if rank < self.size or not self._order:
             return _text([WHOLE_ROW, self._query, last])
-        prefix = Prefix.of_number(rank - self.size) if rank > self.size else Prefix(1, AT_THE_END)
+        prefix = Prefix(len(self._sorted), AT_THE_END)
+        if rank > self.size:
+            prefix = Prefix.of_number(rank - self.size)
         *values, end = (last[place] for place in self._places[: prefix.columns])
         is_inclusive = False
         if isinstance(end, (str, bytes)) and len(end) > prefix.characters:
-            if values or not self._order.startswith("-"):
+            if not dict(self._sorted).get(self._places[len(values)]):
                 end, is_inclusive = _after_all_with(end, prefix.characters)
             else:
                 end = end[: prefix.characters]
@@ -112,7 +132,7 @@ class Pages:
 
     def _at(self, values: list[Any], is_inclusive: bool) -> PageStart:
         boundary = Boundary(tuple(values), is_inclusive).for_rows_of(len(self._places))
-        return PageStart(boundary_input(self._query), (self._order, values[0], boundary))
+        return PageStart(self._input, (self._order, values[0], boundary))
 
     def _digest(self, arguments: Sequence[Any], columns: int) -> bytes:
         """Hash the order and the arguments that a cursor depends on.

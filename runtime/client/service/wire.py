@@ -16,7 +16,7 @@ from bloomish.ir.meaning import takes_ints
 from bloomish.ir.order import bare, order_key
 from bloomish.ir.service import ANSWER, REPLY, SERVING, page_input, part
 from bloomish.ir.signatures import EARLIER, Change, Parameters, Spelling
-from bloomish.lattices.values import Misfit, Values
+from bloomish.lattices.values import Misfit, Values, shortened
 from bloomish.programs.serving import records
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.errors import NodeUnavailable, OutcomeUnknown
@@ -91,7 +91,8 @@ class Signature:
         has_pages = page_input(name) in collections
         self._pages = Pages(name, self.parameters, collections, _plain) if has_pages else None
         self.cursor_option = cursor_option(self._names) if has_pages else ""
-        """The name of the option that takes a cursor, if the query has pages."""
+        self.limit_option = cursor_option(self._names, "limit") if has_pages else ""
+        """The names of the options that take a cursor and a page size, if there are pages."""
         self._forms = [Values().conform(one.type) for one in self.parameters]
         data = [type_data(Values(), one.type) for one in self.parameters]
         self._natively = _engine.Forms(data, limits.ARGUMENT) if _ENGINE else None
@@ -206,16 +207,29 @@ class Signature:
             row = (*row, *(one.default[0] for one in added))
         return self._row(self._conform(row) if self._conform else row)
 
-    def rows(self, ranked: Sequence[tuple[int, Any]], arguments: Sequence[Any]) -> list[Any]:
-        """Return the rows of an answer as named tuples."""
+    def rows(
+        self, ranked: Sequence[tuple[int, Any]], arguments: Sequence[Any], limit: int | None = None
+    ) -> list[Any]:
+        """Return the rows of an answer as named tuples.  A page has at most `limit` rows."""
         if not (ranked and self._returns):
             return []
+        if self._pages and limit is not None:
+            ranked = self._pages.shortened(ranked, limit)
         is_usual = len(first := ranked[0][1]) == self._width and self._conform is None
         record = self._row if is_usual else self._of_another_version
         rows = [record(first)] if len(ranked) == 1 else [*map(record, map(_ROW, ranked))]
-        if self._pages and len(rows) == self._pages.size:
+        if self._pages and len(rows) in (self._pages.size, limit):
             return Page(rows, partial(self._pages.cursor, arguments, *ranked[-1]))
         return rows
+
+    def page_size(self, limit: object) -> int | None:
+        """Return the value of the option `limit`, or raise BadCall."""
+        if limit is None or (type(limit) is int and limit > 0):
+            return limit
+        raise BadCall(
+            f"{self.name}: `{self.limit_option}` is {shortened(limit)}, but a page has at least "
+            "one row\n  help: pass a whole number above 0, or leave it out"
+        )
 
     def page_start(self, cursor: object, arguments: Sequence[Any]) -> PageStart | None:
         """Return where the page after a cursor begins; None for the first one.  Raise BadCall."""
@@ -223,7 +237,7 @@ class Signature:
 
 
 def cursor_option(parameters: Sequence[str], name: str = "cursor") -> str:
-    """Return the name of the cursor option, with `_` appended while a parameter has that name."""
+    """Return the name of an option of pages, with `_` appended while a parameter has that name."""
     return cursor_option(parameters, f"{name}_") if name in parameters else name
 
 
@@ -308,6 +322,9 @@ class Attempts:
         """
         self._is_checked = False
         """Whether `_recalls` includes the ids under the operation's earlier signatures."""
+        self._was_declined = False
+        self.limit: int | None = None
+        """The size of the page, if the caller wants fewer rows than `first` allows."""
         self.goes_on = False
         """Whether the last reply says what to try next, so that no pause is needed before that."""
 
@@ -406,9 +423,15 @@ class Attempts:
             if outcome == records.UNKNOWN:
                 self.no_reply()
             return None
+        if outcome == records.DECLINED and self.unanswered and not self._was_declined:
+            # This may be the result of the first attempt's command.  The log makes a refusal final
+            # only for a command that is marked as a repetition.
+            self._was_declined = self.goes_on = True
+            self.problem = f"the last attempt got: {reason}"
+            return None
         token = token_of(parts) | self.token
         if outcome == records.OK:
-            return Ok(self.next_id, self.signature.rows(rows, self.arguments), token)
+            return Ok(self.next_id, self.signature.rows(rows, self.arguments, self.limit), token)
         if outcome == records.REFUSED:
             raise Refused(reason, rows, token)
         if outcome == records.FULL:

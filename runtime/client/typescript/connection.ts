@@ -30,7 +30,7 @@ type HeaderTexts = Record<string, string>;
 
 interface CallOptions {
   timeout?: number;
-  /** Stops waiting for the answer. An operation may still take effect. */
+  /** Stops waiting for the answer. An operation that may still take effect throws Aborted. */
   signal?: AbortSignal;
 }
 export interface OperationOptions extends CallOptions {
@@ -43,6 +43,8 @@ export interface QueryOptions extends CallOptions {
 }
 export interface PageOptions extends QueryOptions {
   cursor?: string | null;
+  /** Ask for a page of at most this many rows. It is never larger than the query allows. */
+  limit?: number;
 }
 
 export interface Answer<Row> {
@@ -62,6 +64,10 @@ export interface WatchOptions<Result> {
   /** Gets the error that has ended the watch. An outage does not end it. */
   onError?: (error: ServiceError) => void;
   latest?: boolean;
+}
+export interface PageWatchOptions<Result> extends WatchOptions<Result> {
+  /** Watch only so many of the first rows. */
+  limit?: number;
 }
 export interface OpenWatch {
   close(): void;
@@ -125,6 +131,23 @@ export class OutcomeUnknown extends ServiceError {
   constructor(last: ProblemBody, idempotencyKey: string) {
     super({ ...last, error: "outcome_unknown", reason: `the call may take effect: ${last.reason}` });
     this.idempotencyKey = idempotencyKey;
+  }
+}
+
+/**
+ * The signal has ended an operation that may take effect. Repeat it with this key: it then takes effect
+ * at most once. The error has the name of the signal's reason, such as "AbortError".
+ */
+export class Aborted extends DOMException {
+  readonly idempotencyKey: string;
+  /** The reason of the signal. */
+  readonly reason: unknown;
+
+  constructor(reason: unknown, idempotencyKey: string) {
+    super("the call is aborted, and may take effect", reason instanceof DOMException ? reason.name : "AbortError");
+    Object.setPrototypeOf(this, new.target.prototype);
+    this.idempotencyKey = idempotencyKey;
+    this.reason = reason;
   }
 }
 
@@ -241,12 +264,19 @@ function mergedTokens(first: string, second: string): string {
 
 // --- calls
 
-/** An operation or a query. `cursor` names the option that asks for a later page. */
+/** An operation or a query. `cursor` and `limit` are the names of the options of its pages. */
 interface CallShape {
   name: string;
   takes: ValueShape;
   row: ValueShape;
   cursor?: string;
+  limit?: string;
+}
+
+/** Return the arguments of a query together with the options of its page. */
+function withPage(call: CallShape, args: object, { cursor, limit }: PageOptions): object {
+  if (!call.cursor || !call.limit) return args;
+  return { ...args, [call.cursor]: cursor || undefined, [call.limit]: limit };
 }
 
 const SESSION_HEADER = "Bloomish-Session";
@@ -298,7 +328,7 @@ export class ServiceConnection {
   }
 
   query<Result>(call: CallShape, args: object, options: PageOptions): Promise<Result> {
-    const given = call.cursor && options.cursor ? { ...args, [call.cursor]: options.cursor } : args;
+    const given = withPage(call, args, options);
     return this.repeated(call, options.latest ? "?latest=true" : "", given, options, undefined);
   }
 
@@ -311,8 +341,9 @@ export class ServiceConnection {
     } while (cursor);
   }
 
-  watch<Result>(call: CallShape, args: object, options: WatchOptions<Result>): OpenWatch {
-    const request = `"query":${JSON.stringify(call.name)},"arguments":${encoded(args, call.takes)}`;
+  watch<Result>(call: CallShape, args: object, options: PageWatchOptions<Result>): OpenWatch {
+    const given = encoded(withPage(call, args, options), call.takes);
+    const request = `"query":${JSON.stringify(call.name)},"arguments":${given}`;
     return this.stream.add({
       request: `{${request},"latest":${options.latest === true}}`,
       answer: (json) => options.onAnswer(answerOf(call, json) as Result),
@@ -329,8 +360,12 @@ export class ServiceConnection {
     const end = performance.now() + 1000 * (options.timeout ?? this.options.timeout ?? 30);
     const secondsLeft = () => (end - performance.now()) / 1000;
     let mayTakeEffect = false;
-    for (let failures = 0; ; failures++) {
+    const throwIfAborted = () => {
+      if (options.signal?.aborted && mayTakeEffect && key !== undefined) throw new Aborted(options.signal.reason, key);
       options.signal?.throwIfAborted();
+    };
+    for (let failures = 0; ; failures++) {
+      throwIfAborted();
       let headers: Headers;
       try {
         headers = await this.headers();
@@ -342,9 +377,9 @@ export class ServiceConnection {
       const seconds = Math.min(secondsLeft(), LONGEST_ATTEMPT);
       const outcome = await this.attempt(path, body, headers, seconds, options.signal);
       if ("json" in outcome) return answerOf(call, outcome.json) as Result;
-      options.signal?.throwIfAborted();
       const hadNoEffect = outcome.error === "unavailable" && outcome.status === 503;
       if (key !== undefined && isPassing(outcome) && !hadNoEffect) mayTakeEffect = true;
+      throwIfAborted();
       const wait = pauseAfter(failures);
       if (!isPassing(outcome) || 2 * wait >= secondsLeft()) {
         const isOpen = mayTakeEffect && outcome.error !== "refused";
@@ -402,6 +437,14 @@ interface Subscription {
   fail: (error: ServiceError) => void;
   /** The text of the last answer, so that a new stream does not repeat it. */
   last: string;
+}
+
+/** Return JSON that does not depend on the order of the members of objects. */
+function sortedJson(json: unknown): string {
+  return JSON.stringify(json, (_, one: unknown) => {
+    if (one === null || typeof one !== "object" || Array.isArray(one)) return one;
+    return Object.fromEntries(Object.entries(one).sort(([first], [second]) => (first < second ? -1 : 1)));
+  });
 }
 
 /** Call the user's function. Its exception is reported as usual, but leaves the stream alone. */
@@ -505,7 +548,7 @@ class SharedStream {
       if (isPassing(event) || event.error === "session_lost" || mayRenewToken) return false;
       this.fail(watch, event);
     } else {
-      const text = data.slice(data.indexOf(","));
+      const text = sortedJson(event);
       if (text !== watch.last) isolated(() => watch.answer(event));
       watch.last = text;
     }

@@ -128,7 +128,8 @@ class _Call:
         call = {"name": self._operation.name}
         call |= {"takes": _record(self._parameters), "row": _record(self._columns)}
         if self._has_pages:
-            call["cursor"] = cursor_option([one.name for one in self._parameters])
+            names = [one.name for one in self._parameters]
+            call |= {option: cursor_option(names, option) for option in ("cursor", "limit")}
         yield f"const {self._shape}: CallShape = {json.dumps(call)};"
 
     def methods(self, name: str, members: _Names) -> Iterator[str]:
@@ -141,7 +142,7 @@ class _Call:
         yield from self._method(name, doc, f"({optional}, {options}): Promise<{answer}>", kind)
         if kind == "query":
             doc = "Get the answer, and again after each change."
-            signature = f"({given}, options: WatchOptions<{answer}>): OpenWatch"
+            signature = f"({given}, options: {word}WatchOptions<{answer}>): OpenWatch"
             yield from self._method(members.unused(f"watch_{name}"), doc, signature, "watch")
         if self._has_pages:
             doc = "Yield the rows of each page."

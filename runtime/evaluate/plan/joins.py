@@ -367,7 +367,8 @@ class _Steps:
         least, most = (
             self._operand(found[side], ANY) if side in found else None for side in ("least", "most")
         )
-        start = self._operand(ir.Var(stop.start), ANY) if stop and stop.start else None
+        begin = stop and (advice.begin if advice.breaks_ties else stop.start)
+        start = self._operand(ir.Var(begin), ANY) if begin else None
         return Order(advice.column, advice.descending, stop.rows if stop else 0, least, most, start)
 
     def _range(self, atom: ir.Atom, relation: int, known: dict[int, Data]) -> Order | None:

@@ -89,7 +89,7 @@ def answer_of(
     """Return the sorted answer.  Rows that are equal in all plain columns merge their lattices.
 
     With `first`, the answer may be a later page.  `after` then has the first values of a row, with
-    the value of the column `by` in front, and a flag.  The page begins after the rows with these
+    the values of the columns `by` in front, and a flag.  The page begins after the rows with these
     values, or at these rows if the flag is set.  In a page, each set in a column of `Any` becomes a
     tuple.
     """
@@ -106,18 +106,20 @@ def answer_of(
     rows = sorted(found.values(), key=order_key)
     if not operation.first:
         return rows
-    place = [column.name for column in schema.collection.columns].index(operation.by)
-    rows.sort(key=lambda row: order_key(row[place]), reverse=operation.descending)
+    names = [column.name for column in schema.collection.columns]
+    descends = {names.index(operation.by): operation.descending}
+    descends |= {names.index(one.removeprefix("-")): one[0] == "-" for one in operation.then}
+    for place in reversed(descends):
+        rows.sort(key=lambda row: order_key(row[place]), reverse=descends[place])  # noqa: B023
     if after is not None:
         values, is_inclusive = after
-        bound = [*map(order_key, values)]
+        places = dict.fromkeys([*descends, *range(len(names))])
 
         def is_beyond(row: Row) -> bool:
-            compared = (row[place], *row[:place], *row[place + 1 :])[: len(bound)]
-            keys = [order_key(as_sent(one)) for one in compared]
-            if operation.descending and keys[0] != bound[0]:
-                return keys[0] < bound[0]
-            return keys >= bound if is_inclusive else keys > bound
+            for place, bound in zip(places, map(order_key, values), strict=False):
+                if (key := order_key(as_sent(row[place]))) != bound:
+                    return bool(key < bound if descends.get(place) else key > bound)
+            return is_inclusive
 
         rows = [*filter(is_beyond, rows)]
     return rows[: operation.first]

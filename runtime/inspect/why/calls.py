@@ -11,7 +11,7 @@ from typing import NamedTuple
 from bloomish import ir
 from bloomish.checks.drops import blind_body
 from bloomish.ir.order import order_key
-from bloomish.ir.service import ANSWER, DUE, ID, REFUSE, Written, part
+from bloomish.ir.service import ANSWER, DUE, HASHED, ID, REFUSE, SECRET, Written, part
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Misfit
@@ -41,9 +41,19 @@ class Call(State):
     """A state with the input of one call."""
 
     def __init__(
-        self, base: State, name: str, args: Row, id_: str = NEW_ID, now: float | None = None
+        self,
+        base: State,
+        name: str,
+        args: Row,
+        id_: str = NEW_ID,
+        now: float | None = None,
+        secret: str = "",
     ) -> None:
-        source = Given(base.source, {name: [args], part(name, ID): [(id_,)]})
+        given: dict[str, list[Row]] = {name: [args], part(name, ID): [(id_,)]}
+        if secret:  # otherwise a rule derives a text that stands for it
+            given[part(name, SECRET)] = [(secret,)]
+        source = Given(base.source, given)
+        self._secret = secret or HASHED + id_
         now = base.now if now is None else now
         super().__init__(base.rules, source, base.budget, base.node, now, base.tick)
         self.base, self.name, self.args, self.id = base, name, args, id_
@@ -95,7 +105,9 @@ class Call(State):
             return Verdict(NOT_DUE)
         for (table, place), prefixes in Written(self.rules.program).minted().items():
             pattern = self.rules.anything(table)
-            for key in (prefix + self.id for prefix in prefixes):
+            for key in (
+                (one + self.id).replace(HASHED + self.id, self._secret) for one in prefixes
+            ):
                 if row := self.first(table, (*pattern[:place], key, *pattern[place + 1 :])):
                     return Verdict(f"refused: {REPEATED}", [Fact(self, table, row)])
         name = part(self.name, REFUSE)

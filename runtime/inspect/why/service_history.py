@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import Any
 
-from bloomish.ir.service import SERVING, part, result_input
+from bloomish.ir.service import MADE_SECRET, SERVING, part, result_input
 from bloomish.programs.serving import records
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.inspect.why.calls import Call
@@ -48,10 +48,17 @@ class Replica:
                         found.setdefault(id_, Call(state, name, tuple(args), id_))
         return found
 
+    @cached_property
+    def secrets(self) -> dict[str, str]:
+        """The secrets that calls have read here, by id.  A trace lacks the key to compute them."""
+        made = (state.recorded.record.events.get(MADE_SECRET, ()) for state in self.ticks)
+        return {str(id_): str(secret) for rows in made for id_, secret in rows}
+
     def call(self, state: State, name: str, args: Row, id_: str, now: float) -> Call:
         """Return a call that the log ran, with the tick at which a client made it."""
         schema = self.rules.schemas[name]  # a query with pages has two more arguments
-        call = Call(state, name, schema.row(args[: len(schema.types)]), id_, now)
+        secret = next((one.secrets[id_] for one in self.replicas if id_ in one.secrets), "")
+        call = Call(state, name, schema.row(args[: len(schema.types)]), id_, now, secret)
         asked = (one.asked[id_].label for one in self.replicas if id_ in one.asked)
         is_timer = call.operation.kind == "timer"
         call.caller = next((f"called at {label}" for label in asked), "due" if is_timer else "")

@@ -3,6 +3,8 @@
 A replica runs the rules in its store until the log switches.  The files of an earlier version lack
 the functions that these rules have added.  So each version leaves its modules beside the store, in
 a zip file, together with the modules of the same project that they import.
+
+Under `run --reload`, any program does that, and a function may change in place.
 """
 
 from __future__ import annotations
@@ -18,6 +20,7 @@ from types import ModuleType
 from zipfile import ZIP_DEFLATED, ZipFile
 
 from bloomish import ir
+from bloomish.runtime.node.reloading import is_reloading
 from bloomish.runtime.store.copies import sync_file
 from bloomish.runtime.store.disk import make_private, sync_folder
 
@@ -40,7 +43,8 @@ def keep_code(store: Path, version: str, program: ir.Program, needed: Collection
         if file not in (_archive(store, name) for name in needed):
             file.unlink()
     path = _archive(store, version)
-    if program.service is None or path.exists() or not (sources := dict(_sources(program))):
+    is_wanted = program.service is not None or is_reloading()
+    if not is_wanted or path.exists() or not (sources := dict(_sources(program))):
         return
     make_private(draft)
     with ZipFile(draft, "w", ZIP_DEFLATED) as archive:

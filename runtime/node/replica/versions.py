@@ -4,8 +4,8 @@ All replicas must apply a command with the same rules, so they change to a new v
 slot: see `programs/log/versions.py`.  Until then, a replica that is started with a new version goes
 on with the old one.  Its store holds the old program, but not its Python functions.  These
 functions must still exist unchanged, either under the same names or as functions of the new
-version.  Only after a rollback may they be missing, and then the replica loads them with
-`kept_code.py`.
+version.  Only after a rollback, and under `run --reload`, may they be missing.  The replica then
+loads them with `kept_code.py`.
 """
 
 from __future__ import annotations
@@ -29,6 +29,7 @@ from bloomish.lattices.values import Values
 from bloomish.programs.log.interface import CONFIGURATION, NEW_DISK, Configuration
 from bloomish.programs.log.restoring import has_state
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
+from bloomish.runtime.node.reloading import is_reloading
 from bloomish.runtime.node.replica.digests import PREFIX, code_digest, digest, known_digests
 from bloomish.runtime.node.replica.kept_code import keep_code, kept_modules
 from bloomish.runtime.node.replica.membership import log_prefixes, membership_inputs
@@ -223,12 +224,15 @@ def _running_version(
         declared: list[Declared] = [*program.functions, *program.lattices]
         users = [one for one in declared if not one.path.startswith(OURS)]
         is_other = rules_mark(program) != rules_mark(newest.program)
-        if is_other and not any(_is_changed_in_place(one, newest) for one in users):
+        changed = [one for one in users if _is_changed_in_place(one, newest)]
+        # Stored values may not fit an edited lattice.
+        is_edit = is_reloading() and not any(isinstance(one, ir.LatticeDecl) for one in changed)
+        if is_edit or (is_other and not changed):
             try:
                 with kept_modules(path, name):
                     for one in users:
                         find_external(one)  # `saved_version` would hide why an import fails
-                    return saved_version(path, program, newest), lost
+                    return saved_version(path, program, newest), None if is_edit else lost
             except FileNotFoundError:
                 pass
             except (Exception, SystemExit) as fault:  # the user's code may raise anything

@@ -10,6 +10,7 @@ from bloomish import ir
 from bloomish.analysis.services.compiler.groups import compile_groups
 from bloomish.analysis.services.compiler.scans import lost_ties, without_order
 from bloomish.analysis.services.compiler.service import compile_service
+from bloomish.analysis.services.compiler.sorting import VALUES
 from bloomish.analysis.services.plan import Plan
 from bloomish.checks.ephemeral import ephemeral_collections
 from bloomish.ir.service import DUE, METERED, SCANNING, SERVING, TIMED, Written, part
@@ -83,7 +84,7 @@ def calls_alone(program: ir.Program) -> ir.Program:
     rules = tuple(
         rule
         for rule in program.rules
-        if rule.head.startswith((*_PATHS, _VIEW)) or rule.head in kept
+        if rule.head.startswith((*_PATHS, _VIEW, VALUES)) or rule.head in kept
         if not rule.head.startswith(_OF_EDITS)
     )
     derived = {rule.head for rule in rules}

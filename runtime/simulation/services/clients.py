@@ -156,6 +156,7 @@ class Clients:
         signature = self._signature(name)
         key, latest = named.pop("idempotency_key", None), named.pop("latest", False)
         caller, cursor = named.pop(CALLER, ""), named.pop(signature.cursor_option, None)
+        limit = signature.page_size(named.pop(signature.limit_option, None))
         arguments = signature.arguments(values, named, caller)
         after = signature.page_start(cursor, arguments)
         made_up = f"made up {next(self._numbers)}"
@@ -169,6 +170,7 @@ class Clients:
         sent = "" if signature.is_query else id
         attempts = Attempts(signature, arguments, token, sent, key is not None, latest, after)
         call = self._machine.call_of(name, (*arguments, after and after.values[-1]), id, 0.0)
+        attempts.limit, call = limit, replace(call, limit=limit)
         self.under_way, self.last_call = self.under_way + 1, self._world.now
 
         self._busy.add(session)
@@ -398,9 +400,10 @@ class Clients:
     def _turn_page(self, query: Call, node: str, page: Ok[Any]) -> None:
         """Ask for the page after a full one."""
         if page.cursor is not None:
-            self.repeat(
-                None, node, query, {self._signature(query.operation).cursor_option: page.cursor}
-            )
+            signature = self._signature(query.operation)
+            limit = max(1, len(page.rows) - 1) if self.under_way % 2 else None
+            named = {signature.cursor_option: page.cursor, signature.limit_option: limit}
+            self.repeat(None, node, query, named)
 
     def _rush(self, call: Call, node: str, left: int) -> None:
         """Repeat an escrow call while it succeeds, at most `left` times.

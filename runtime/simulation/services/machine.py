@@ -6,6 +6,7 @@ is computed in full, and so is each invariant, on a copy of the next state.
 
 from __future__ import annotations
 
+import hmac
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from copy import copy
 from dataclasses import dataclass, field, replace
@@ -19,6 +20,7 @@ from bloomish.checks.strata import strata
 from bloomish.checks.types import RuleChecker
 from bloomish.ir.externals import Externals
 from bloomish.ir.order import order_key
+from bloomish.ir.service import HASHED
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import mentions, walk
 from bloomish.lattices.values import Misfit, Values
@@ -36,6 +38,7 @@ from bloomish.runtime.evaluate.reference.calls import (
 from bloomish.runtime.evaluate.reference.expressions import Expressions, Moment
 from bloomish.runtime.evaluate.reference.relation import CollectionSchema, Conflict, Relation
 from bloomish.runtime.evaluate.reference.rules import LenientRule, RuleEvaluator
+from bloomish.runtime.trace.keys import TEST_KEY
 
 
 @dataclass(frozen=True)
@@ -51,6 +54,8 @@ class Call:
     time: float = 0.0
     after: tuple[Row, bool] | None = None
     """For a query with `first`: where its page begins.  See `answer_of`."""
+    limit: int | None = None
+    """How many rows of that page the caller wants."""
 
     def __str__(self) -> str:
         return row_text(self.operation, self.args)
@@ -283,7 +288,9 @@ class Machine:
         reading.give(name, call.args)
         if operation.kind != "query":
             reading.give(f"{name}.id", (call.id,))
-            keys = ((state.tables[t], place, text + call.id) for t, place, text in self._minted)
+            if f"{name}.secret" in self.schemas:
+                reading.give(f"{name}.secret", (_minted_key(HASHED, call.id),))
+            keys = ((state.tables[t], n, _minted_key(text, call.id)) for t, n, text in self._minted)
             if any(row[place] == key for table, place, key in keys for row in table):
                 return Outcome("refused", state, reason=REPEATED)
         if operation.kind == "timer" and call.args not in reading.relation(f"{name}.due"):
@@ -308,7 +315,7 @@ class Machine:
         if outcome.kind != "ok" or not answer:
             return outcome
         rows = answer_of(operation, self.schemas[f"{name}.answer"], answer, call.after)
-        return replace(outcome, rows=tuple(rows))
+        return replace(outcome, rows=tuple(rows[: call.limit]))
 
     def _edit(self, state: State, call: Call) -> Outcome:
         """Remove the old rows of an edit, which must be there, and add its new ones."""
@@ -458,6 +465,14 @@ class Machine:
                 if always and any(call.args[n] == row.args[place] != ir.Wild() for n in given):
                     return True
         return any(one.args[place] == value for one in _atoms(rule, table, negated=False))
+
+
+def _minted_key(prefix: str, id_: str) -> str:
+    """Return the key that a call makes from a prefix and its id, or from its secret."""
+    if not prefix.endswith(HASHED):
+        return prefix + id_
+    secret = hmac.new(TEST_KEY.encode(), id_.encode(), "sha256").hexdigest()[:32]
+    return prefix.removesuffix(HASHED) + secret
 
 
 def _atoms(rule: ir.Rule, collection: str, negated: bool) -> list[ir.Atom]:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field, replace
 
 from bloomish.checks.ephemeral import command_steps, has_standing_sends
+from bloomish.ir.service import DRAWN_KEY
 from bloomish.runtime.evaluate.evaluator import Evaluator, RejectedRow, Row, Tick, TickFailed
 from bloomish.runtime.network.framing import START_OF_DURABLE
 from bloomish.runtime.node.step.core import Core, Sync
@@ -19,6 +20,7 @@ from bloomish.runtime.node.step.suspended import SuspendedViews
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, ClusterMember
 from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk, Tables
+from bloomish.runtime.trace.keys import TEST_KEY
 
 
 def kind_of_core(evaluator: Evaluator) -> Callable[..., Core]:
@@ -74,6 +76,11 @@ class SimulatedNode:
         self.ever_suspended: dict[str, TickFailed] = {}
         """The views that the node has suspended at some time, each with its first failure."""
         self._fresh = self.evaluator.snapshot()
+        self._draw_key()
+
+    def _draw_key(self) -> None:
+        if any(one.name == DRAWN_KEY for one in self.member.program.collections):
+            self.evaluator.insert(DRAWN_KEY, [(TEST_KEY,)])
 
     def _new_core(self) -> None:
         self.core = kind_of_core(self.evaluator)(
@@ -169,3 +176,4 @@ class SimulatedNode:
         self._new_core()
         if not self._disk.is_new:
             self.core.load(self._disk.stored(self.member.program), self.clock(now))
+        self._draw_key()

@@ -215,6 +215,9 @@ async def _read(
         options[CALLER] = caller
     if call.cursor_option:
         options[call.cursor_option] = texts.pop(call.cursor_option, None)
+        limit = texts.pop(call.limit_option, None)
+        is_number = limit is not None and limit.isdecimal() and len(limit) < 20
+        options[call.limit_option] = int(limit or 0) if is_number else limit
     if not call.is_query:
         options["idempotency_key"] = request.idempotency_key()
         options[REPEATED] = request.headers.get("Bloomish-Repeated") == "true"
@@ -230,11 +233,12 @@ async def _read(
             "bad_argument",
             f"the URL has {shortened(min(texts))}\n  help: a POST has its arguments in the body",
         )
-    if call.cursor_option and isinstance(given, dict) and call.cursor_option in given:
-        given = dict(given)
-        if options[call.cursor_option] is not None:
-            raise Problem("bad_argument", f"`{call.cursor_option}` is in the URL and in the body")
-        options[call.cursor_option] = given.pop(call.cursor_option)
+    for option in (call.cursor_option, call.limit_option):
+        if option and isinstance(given, dict) and option in given:
+            given = dict(given)
+            if options[option] is not None:
+                raise Problem("bad_argument", f"`{option}` is in the URL and in the body")
+            options[option] = given.pop(option)
     arguments = call.arguments(given)
     if options.get("idempotency_key") is not None:
         with suppress(RecursionError):  # the call itself will report the deep nesting

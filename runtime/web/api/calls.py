@@ -108,6 +108,7 @@ class Call:
         }
         self._present_name = signature.present_name
         self.returns, self.cursor_option = signature.returns, signature.cursor_option
+        self.limit_option = signature.limit_option
 
     def arguments(self, given: object) -> list[object]:
         """Return the arguments that a JSON object names, or raise Problem."""

@@ -144,12 +144,18 @@ def check_tls(request: Request) -> None:
 
 def check_site(request: Request, origins: Collection[str] = ()) -> None:
     """Raise Problem if a page of another site has made a request, unless it is among `origins`."""
-    if _from_another_site(request) and request.headers.get("origin") not in origins:
-        raise Problem(
-            "forbidden",
-            "the request comes from a page of another site, whose origin is not listed\n"
-            "  help: to let it call the API, list it in `origins=`, or with `run --api-origin`",
+    headers = request.headers
+    if not _from_another_site(request) or headers.get("origin") in origins:
+        return
+    why = "the request comes from a page of another site, whose origin is not listed"
+    cure = "to let it call the API, list it in `origins=`, or with `run --api-origin`"
+    if headers.get("sec-fetch-site") not in ("cross-site", "same-site"):  # it may be the own page
+        why += "; or a proxy has changed the header Host, which does not match the header Origin"
+        cure += (
+            ". For the site's own page, let the proxy pass Host on unchanged (in nginx: "
+            "`proxy_set_header Host $http_host`), and send X-Forwarded-Proto"
         )
+    raise Problem("forbidden", f"{why}\n  help: {cure}")
 
 
 def _why_outside(request: Request) -> str:

@@ -39,6 +39,9 @@ _PARAMETERS = {
 _FOLLOWS = "The `cursor` of an earlier answer. This answer then has the rows that follow."
 _CURSOR = {"in": "query", "description": _FOLLOWS, "schema": _TEXT}
 _NEXT_PAGE = {"type": ["string", "null"], "description": _FOLLOWS}
+_FEWER = "The answer has at most this many rows, and never more than the query allows."
+_LIMIT = {"in": "query", "description": _FEWER, "schema": {"type": "integer", "minimum": 1}}
+_PAGE_SIZE = {"type": ["integer", "null"], "minimum": 1, "description": _FEWER}
 _PROBLEM = {
     "type": "object",
     "required": ["error", "reason"],
@@ -69,9 +72,13 @@ def openapi(program: ir.Program, calls: Mapping[str, Call], root: str) -> Json:
         route |= {"description": docs[name]} if docs.get(name) else {}
         options = [_shared("parameters", "latest" if call.is_query else "key")]
         options.append(_shared("parameters", "session"))
-        options += [_CURSOR | {"name": call.cursor_option}] * bool(call.cursor_option)
         schemas = {one.name: one.schema for one in call.parameters.values()}
-        schemas |= {call.cursor_option: _NEXT_PAGE} if call.cursor_option else {}
+        if call.cursor_option:
+            options += [
+                _CURSOR | {"name": call.cursor_option},
+                _LIMIT | {"name": call.limit_option},
+            ]
+            schemas |= {call.cursor_option: _NEXT_PAGE, call.limit_option: _PAGE_SIZE}
         needed = [one.name for one in call.parameters.values() if one.required]
         post = route | {
             "operationId": f"{name}.post" if call.is_query else name,

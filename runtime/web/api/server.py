@@ -18,6 +18,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.evaluate.garbage import collect_regularly
 from bloomish.runtime.network.directory import host_port_text
 from bloomish.runtime.network.transport import open_listener
+from bloomish.runtime.node.reloading import of_earlier_version, same_at_each_reload
 from bloomish.runtime.web.api.guard import checked_origins, is_loopback
 from bloomish.targets.modules import import_module, run_file
 
@@ -63,8 +64,8 @@ class WebServer:
         """The function that admits the users of the console, if it differs from the function for
         the API."""
         self.origins, self.error_details = checked_origins(origins), error_details
-        self._listener = _listen(host, int(found[2]), option)
-        self.port: int = self._listener.getsockname()[1]
+        self._listener = _listen(host, int(of_earlier_version("port") or found[2]), option)
+        self.port = int(same_at_each_reload("port", str(self._listener.getsockname()[1])))
         where = host_port_text((host, self.port))
         self.url = f"{'https' if certificate else 'http'}://{where}"
 

@@ -16,6 +16,7 @@ from starlette.responses import Response
 
 from bloomish.runtime.client.collection import CollectionInfo
 from bloomish.runtime.client.service.wire import has_callers
+from bloomish.runtime.node.reloading import same_at_each_reload
 from bloomish.runtime.web.api.guard import Authorize, Guard, check_site, check_tls
 from bloomish.runtime.web.api.problems import Problem
 
@@ -33,7 +34,7 @@ class ConsoleGuard(Guard):
     def __init__(self, own: Authorize | None, of_api: Authorize | None, port: int) -> None:
         super().__init__(own or of_api)
         self._has_own = own is not None
-        self._secret = secrets.token_hex(24)
+        self._secret = same_at_each_reload("console", secrets.token_hex(24))
         self._cookie = f"bloomish-console-{port}"  # all ports of a host share their cookies
         self.is_locked = False
         """Whether a request needs the secret."""

@@ -11,6 +11,7 @@ import sqlite3
 import subprocess
 import sys
 import time
+from contextlib import closing
 from dataclasses import replace
 from datetime import date
 from decimal import Decimal
@@ -103,6 +104,51 @@ def test_the_changes_of_a_round_follow_the_references(tmp_path):
         node.ask("forget", "ann")
         tables = [one.table for one in taken(node, 4)]
     assert tables == ["guests", "addresses", "addresses", "guests"]
+
+
+THREADS = """
+from bloomish import *
+
+(id_,) = variables("id_")
+
+class Forum(Service):
+    posts = table(id=Key(int), parent=int | None, poll=int | None)
+    polls = table(id=Key(int), post=int)
+    in_thread = reference(posts, "parent", to=posts, cascade=True)
+    with_poll = reference(posts, "poll", to=polls, cascade=True)
+    of_post = reference(polls, "post", to=posts, cascade=True)
+    change_feed(posts, polls)
+    remove = operation(id=int)
+    posts(id_) <- remove(id_)
+
+cluster = Cluster(replica=Forum * 1)
+"""
+
+
+def test_a_foreign_key_accepts_the_changes_of_tables_that_refer_to_themselves(tmp_path):
+    (tmp_path / "threads.py").write_text(THREADS)
+    ids = random.Random(1).sample(range(100), 30)
+    replies = [f"{n},{parent}," for parent, n in zip(["", *ids], ids[:20], strict=False)]
+    polls = [f"{n},{post}" for post, n in zip(ids[19:], ids[20:], strict=False)]
+    answers = [f"{n},,{n}" for n in ids[20:]]
+    copy = sqlite3.connect(":memory:")
+    copy.executescript("""
+        PRAGMA foreign_keys = ON;
+        CREATE TABLE posts (id INT PRIMARY KEY, parent REFERENCES posts, poll REFERENCES polls);
+        CREATE TABLE polls (id INT PRIMARY KEY, post REFERENCES posts);
+    """)
+    with site_of(tmp_path, str(tmp_path / "threads.py"), THREE[0]) as site, closing(copy):
+        node = site.nodes[THREE[0]]
+        assert site.load(posts="\n".join(replies + answers), polls="\n".join(polls))[0] == 0
+        node.ask("remove", ids[0])
+        assert site.load(posts="1,2,\n2,1,\n0,1,")[0] == 0  # these rows form a cycle
+        *changes, _, _, last = taken(node, 83)
+        for table, old, new, *_ in changes:
+            if new:
+                copy.execute(f"INSERT INTO {table} VALUES ({', '.join('?' * len(new))})", new)
+            else:
+                copy.execute(f"DELETE FROM {table} WHERE id = ?", old[:1])
+        assert not copy.execute("SELECT * FROM posts").fetchall() and last.new.id == 0
 
 
 def test_changes_that_no_single_answer_can_hold_come_in_parts(tmp_path, monkeypatch):

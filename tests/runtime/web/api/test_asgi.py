@@ -291,3 +291,12 @@ asgi("{TARGET}")
 """
     said = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True).stderr
     assert said.count("help: run `pip install '.[api]'`") == 2, said
+
+
+def test_a_page_behind_a_proxy_that_changes_host_is_told_so(tmp_path):
+    app = asgi(tmp_path / "cluster.toml", caller=lambda request: "ada")
+    headers = {"origin": "https://shop.example", "x-forwarded-for": "192.0.2.7"}
+    for site, is_named in (("same-origin", True), (None, True), ("cross-site", False)):
+        sent = headers | {"sec-fetch-site": site}
+        response = asyncio.run(request(app, "/bake", BAKE, sent, scheme="https"))
+        assert response.status == 403 and ("proxy_set_header Host" in response.text) == is_named

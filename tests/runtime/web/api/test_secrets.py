@@ -244,7 +244,9 @@ MEASURE_ALL = """measure_all = migration(letters=table(text=str))
 
 
 @pytest.mark.slow
-def test_no_log_and_no_metric_has_a_row_of_a_call_a_task_a_timer_or_a_migration(tmp_path, caplog):
+def test_no_log_and_no_metric_has_a_row_of_a_call_a_task_a_timer_or_a_migration(
+    tmp_path, caplog, capfd
+):
     (port,) = free_ports(1)
     caplog.set_level(logging.DEBUG, "bloomish")
     for name, more in (("leaky", ""), ("leakier", MEASURE_ALL)):
@@ -263,4 +265,7 @@ def test_no_log_and_no_metric_has_a_row_of_a_call_a_task_a_timer_or_a_migration(
         site.install(str(tmp_path / "leakier.py"))
         with join(site.file, **options):
             until(lambda: "the upgrade is called off" in caplog.text)
-    assert SECRET not in caplog.text
+            with urlopen(f"http://127.0.0.1:{port}/metrics") as metrics:
+                assert SECRET.encode() not in metrics.read()
+    assert SECRET not in caplog.text  # which also has the tracebacks of the records
+    assert SECRET not in "".join(capfd.readouterr())

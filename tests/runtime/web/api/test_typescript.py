@@ -1,5 +1,7 @@
 """The TypeScript client in Node, against a real API.  `drive.ts` has the scenes."""
 
+import lzma
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -10,6 +12,7 @@ from bloomish.cli.main import run
 from tests.runtime.web.api.served import served
 from tests.runtime.web.api.typescript import client_of, tsc
 
+HERE = Path(__file__).parent
 VAULT = """
 import time
 from datetime import date, datetime, timedelta
@@ -55,13 +58,14 @@ class Vault(Service):
 cluster = Cluster(vault=Vault * 1)
 """
 AUTH = """
+from collections import defaultdict
 from bloomish.runtime.web.api import guard
 
-guard.RECHECK, uses = 0.5, iter(range(20))
+guard.RECHECK, uses = 0.5, defaultdict(lambda: iter(range(20)))
 
 async def caller(request):
     user, _, expires = request.headers.get("Authorization", "").partition(" ")
-    return None if expires and next(uses, None) is None else user or None
+    return None if expires and next(uses[expires], None) is None else user or None
 """
 
 
@@ -72,17 +76,35 @@ def vault(tmp_path_factory):
     (folder / "auth.py").write_text(AUTH)
     (folder / "vault.ts").write_text(client_of(folder / "typed_vault.py"))
     (folder / "package.json").write_text('{"type": "module"}')
-    shutil.copy(Path(__file__).with_name("drive.ts"), folder)
-    assert tsc(folder, "drive.ts") == ""
+    (old := folder / "old").mkdir()
+    (old / "vault.ts").write_bytes(lzma.decompress((HERE / "vault-0.7.0.ts.xz").read_bytes()))
+    (old / "drive.ts").write_text(
+        re.sub(r'box: (["`])', r"box: \1old ", (HERE / "drive.ts").read_text()).replace(
+            "until soon", "until later"
+        )
+    )
+    for name in ("drive.ts", "drive_options.ts"):
+        shutil.copy(HERE / name, folder)
+    assert tsc(folder, "drive.ts", "drive_options.ts", "old/drive.ts") == ""
     with served(folder / "typed_vault.py", f"--api-caller={folder}/auth.py:caller") as api:
         yield folder, api.url
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("scene", ["values", "errors", "retries", "sessions", "pages", "watches"])
-def test_a_scene(vault, scene):
+@pytest.mark.parametrize("script", ["drive.js", "old/drive.js"])
+def test_a_scene_with_this_client_and_with_that_of_an_earlier_release(vault, script, scene):
+    drive(vault, script, scene)
+
+
+@pytest.mark.slow
+def test_aborts_repeated_refusals_smaller_pages_and_reordered_events(vault):
+    drive(vault, "drive_options.js")
+
+
+def drive(vault, script, *arguments):
     folder, url = vault
-    command = ["node", "drive.js", url, scene]
+    command = ["node", script, url, *arguments]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=100)
     assert (done.stdout, done.stderr) == ("passed\n", "")
 
