@@ -37,7 +37,8 @@ NOUNS = """
     mark median member message migration miss need needs node notice now number obstacle offer
     offset operation origin outcome pace part pause payment permit pin poll position postponement
     probe problem progress query quorum range reading reason receipt refusal removal repetition
-    replica reply request result return right role route row run salt scan schedule second sender
+    replica reply request result return right role route row run salt scan schedule second secret
+    sender
     setback shape share shortage signature size snapshot span stall step success sum suspect sweep
     table taker tick time total trial use value version waiter wish witness work write writes
 """.split()
@@ -153,7 +154,7 @@ def test_a_program_has_only_the_modules_that_its_service_uses():
         return modules_in(compile_service(compile(service), free, escrow=escrow).program)
 
     free = {"audits", "early_calls", "pending", "bundles", "admissions", "pins", "polls"}
-    free.add("generations")
+    free |= {"generations", "refusals"}
     assert used(Stock) == set()
     assert used(Stock, {"restock"}) == free
     assert used(Stock, {"restock"}, {"buy"}) == free | {"rights", "escrow"}
