@@ -19,21 +19,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from bloomish.analysis.checking import Checkable, deployed_of
-from bloomish.analysis.coordination.choose import FORCED
+from bloomish.analysis.coordination.attempt import Request, analysed
 from bloomish.analysis.coordination.guesses import broken, guesses, warnings
-from bloomish.analysis.coordination.kept import Kept
 from bloomish.analysis.coordination.log.order import with_unproved_tables
+from bloomish.analysis.coordination.mechanisms import FORCED, planned
 from bloomish.analysis.coordination.plan import LogKind, Plan, Unproved
-from bloomish.analysis.coordination.search import (
-    Analysed,
-    Attempt,
-    Request,
-    analysed,
-    best_attempt,
-    with_channel_guarantees,
-)
-from bloomish.analysis.coordination.streams import with_streams
-from bloomish.analysis.findings import PointKind
+from bloomish.analysis.coordination.streams import with_warnings
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.result import Report
@@ -64,8 +55,8 @@ class Coordinated:
 
     @property
     def status(self) -> int:
-        """The exit status of `coordinate`: 0 if all is proved and nothing is refused, else 1."""
-        return self.after.status or int(not self.runs)
+        """The exit status of `coordinate`: 0 if all is proved and guaranteed, else 1."""
+        return self.after.status or int(not self.runs or self.plan.breaks_a_guarantee)
 
     @property
     def not_proved(self) -> tuple[Unproved, ...]:
@@ -89,9 +80,6 @@ def coordinate(
     log: LogKind = "paxos",
     nodes: int = 1,
     shards: int = 1,
-    *,
-    earlier_windows: bool = False,
-    kept: Kept | None = None,
 ) -> Coordinated:
     """Insert the coordination that the points of order of a target need.
 
@@ -99,58 +87,47 @@ def coordinate(
     - `log` says how several nodes keep a log: see `LogKind`.
     - `nodes` is the number of nodes of a program that belongs to no cluster.
     - `shards` is the number of logs that share the work, if every rule keeps to one key.
-    - `earlier_windows` gives a stream the windows and the order that release 0.7 gave it.
-    - `kept` is the coordination that a store already has.
 
     A service is compiled instead.  Raise BloomishError for an unknown mechanism or a .ded program.
     """
-    deployed = deployed_of(target, nodes)
+    return coordinated_as(deployed_of(target, nodes), request_for(mechanism, log, shards))
+
+
+def request_for(mechanism: str, log: LogKind, shards: int) -> Request:
+    """Return the request for some options.  Raise BloomishError for an unknown mechanism."""
     if mechanism and mechanism not in FORCED:
-        known = ", ".join(FORCED)
+        known = ", ".join(sorted(FORCED))
         raise BloomishError(f"no mechanism is called {mechanism!r}; there are {known}")
+    return Request(FORCED.get(mechanism), log, shards)
+
+
+def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
+    """Insert coordination into a deployment.  The request may hold what a store has."""
     if any(is_source(role.program) for role in deployed.deployment.roles):
         return _compiled(deployed)
     start = analysed(deployed)
-    request = Request(FORCED.get(mechanism), log, shards, kept=kept or Kept())
     if start.report.status and not solver_version():
         raise BloomishError(
             f"{start.report.name}: coordination cannot be planned without the solver\n"
             "  help: pip install z3-solver"
         )
-    best = with_streams(start, request, _best, earlier_windows)
+    best = planned(start, request)
+    option = next((key for key, name in FORCED.items() if name == request.mechanism), "")
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
     gaps = (one for one in after.verdicts if one.collection in after.only_unproved)
     plan = Plan(
         start.report.name,
-        tuple(best.insertions),
-        (*best.all_refusals(), *dict.fromkeys(broken(best.ladder, best.insertions, mechanism))),
+        tuple(with_warnings(best)),
+        (*best.all_refusals(), *dict.fromkeys(broken(best.ladder, best.insertions, option))),
         tuple(best.proposals),
         tuple(Unproved(one.collection, one.proof) for one in gaps),
-        guesses=() if mechanism else tuple(guesses(best.ladder, best.insertions)),
+        guesses=() if option else tuple(guesses(best.ladder, best.insertions)),
+        breaks_a_guarantee=any(best.ladder.gaps(best.insertions)),
         warnings=tuple(dict.fromkeys(warnings(best.ladder, best.insertions))),
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
     return Coordinated(plan, deployed, start.report, after)
-
-
-def _best(start: Analysed, request: Request) -> Attempt:
-    best = best_attempt(start, request)
-    if start.report.races.status and _is_racy(best.result.report):
-        # No plan has a proof.  A plan that removes every known race is still better than no plan.
-        races = replace(start, report=start.report.races)
-        second = best_attempt(races, replace(request, proved=False))
-        best = best if second.unguarded else second
-    return with_channel_guarantees(best)
-
-
-def _is_racy(report: Report) -> bool:
-    """Return whether unguarded races remain, and none of them is of the kind `FORGOTTEN`.
-
-    A durable table alone would fix a race of that kind.
-    """
-    kinds = {point.kind for point in report.races.unguarded}
-    return bool(kinds) and PointKind.FORGOTTEN.value not in kinds
 
 
 def _compiled(services: CompiledCluster) -> Coordinated:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from bloomish.analysis.remembered import file_for, remembered, remembered_data
 from bloomish.analysis.replicated import replicated, target_of
@@ -50,22 +50,21 @@ def load_target(spec: TargetSpec, log: LogKind = "paxos") -> Target:
 
 def with_earlier_windows(spec: TargetSpec) -> Target | None:
     """Load a target with the windows that release 0.7 gave it.  Return None if it gave none."""
-    from bloomish.analysis.coordinate import coordinate
-
-    found = coordinate(load(spec.text), spec.mechanism, shards=spec.shards, earlier_windows=True)
-    return target_of(spec, found.deployed) if found.runs else None
+    return _for_a_store(spec, "earlier windows", earlier_windows=True)
 
 
 def with_kept(spec: TargetSpec, kept: Kept) -> Target | None:
     """Load a target with the coordination that a store has.  Return None if no plan has it."""
+    return _for_a_store(spec, str(kept), kept=kept)
+
+
+def _for_a_store(spec: TargetSpec, key: str, **stored: Any) -> Target | None:
+    """Load a target as a store needs it.  `stored` has fields of `Request`; `key` names them."""
     plain = load(spec.text)
-    # Sorted, because each process prints a set in another order, and would miss the cache.
-    paths = sorted(kept.logs.items()), sorted(kept.queues.items())
-    key = paths, sorted(kept.commands), sorted(kept.parts)
     try:
         cluster, _ = remembered(
-            file_for(plain, spec, "paxos", str(key)),
-            lambda: planned(runnable(plain, spec, kept=kept), spec),
+            file_for(plain, spec, "paxos", key),
+            lambda: planned(runnable(plain, spec, **stored), spec),
         )
     except CannotBeCoordinated:
         return None
@@ -89,13 +88,15 @@ def runnable(
     spec: TargetSpec,
     log: LogKind = "paxos",
     nodes: int = 1,
-    kept: Kept | None = None,
+    **stored: Any,
 ) -> Coordinated:
     """Return a program with its coordination.  Raise CannotBeCoordinated if a race remains."""
     # The analysis takes half a second to import, and most processes of nodes do not need it.
-    from bloomish.analysis.coordinate import coordinate
+    from bloomish.analysis.checking import deployed_of
+    from bloomish.analysis.coordinate import coordinated_as, request_for
 
-    found = coordinate(program, spec.mechanism, log, nodes, spec.shards, kept=kept)
+    request = replace(request_for(spec.mechanism, log, spec.shards), **stored)
+    found = coordinated_as(deployed_of(program, nodes), request)
     if not found.runs:
         raise refusal(spec, reasons(found.plan.refusals))
     return found

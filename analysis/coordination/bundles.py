@@ -9,7 +9,9 @@ from collections.abc import Collection, Mapping
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.plan import Inserted, Insertion, Price
+from bloomish.analysis.coordination import prices
+from bloomish.analysis.coordination.log.senders import Entry, roster_of_all
+from bloomish.analysis.coordination.plan import Inserted, Insertion
 from bloomish.analysis.coordination.splice import (
     embed,
     free_path,
@@ -19,15 +21,18 @@ from bloomish.analysis.coordination.splice import (
     replace_rules,
     role_of,
     with_fifo,
+    without_unused_channels,
 )
 from bloomish.analysis.coordination.template import columns_of, filled, insert
 from bloomish.analysis.coordination.templates import bundles as templates
-from bloomish.analysis.graph import System
+from bloomish.analysis.coordination.templates import log as log_templates
+from bloomish.analysis.graph import System, Unit
 from bloomish.checks.ephemeral import is_ephemeral
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
 VOICE, WHOLE_MODULE = "bloomish.programs.log.voice", "bloomish.programs.log.whole"
+GATE = "bloomish.programs.log.gate"
 ONE_VOICE, WHOLE = "coordination: one voice", "coordination: whole messages"
 
 
@@ -53,22 +58,75 @@ def insert_voice(
         tuple(reasons),
         (),
         f"what the {size} replicas send arrives once, in the order of their log",
-        Price(
-            size,
-            "one from each replica; each receiver adds at most two commands a second to the log",
-            0.5,
-            "nothing; rows for a node that is down wait at the replicas, up to a limit",
-        ),
+        prices.voice(size),
         tuple(dict.fromkeys(new_rules(before, deployed))),
         reasons=tuple(reasons.values()),
     )
     return Inserted(deployed, (insertion,))
 
 
-def with_whole_messages(
-    deployed: CompiledCluster, system: System, channels: Collection[str]
-) -> CompiledCluster:
+def insert_gate(
+    before: CompiledCluster, system: System, listener: str, reasons: Mapping[Unit, str]
+) -> Inserted:
+    """Let the replicas of a role speak as one to the log of the role `listener`.
+
+    `reasons` has the rules that send, each with the reason.
+    """
+    speaker = next(iter(reasons)).role
+    path = free_path(before, f"voice_{speaker}_to_{listener}")
+    deployed = embed(before, speaker, path, f"{GATE}:Numbering", {"listener": listener}, ONE_VOICE)
+    deployed = embed(deployed, listener, path, f"{GATE}:Gate", {}, ONE_VOICE)
+    channels = {unit.head: why for unit, why in reasons.items()}
+    taken = {one.name: f"{path}.taken_{_flat(one)}" for one in _read_by(system, listener, channels)}
+    rules = role_of(deployed, listener).program.rules
+    deployed = replace_rules(deployed, listener, {one.name: [reading(one, taken)] for one in rules})
+    for place, unit in enumerate(reasons, 1):
+        (channel,) = _read_by(system, listener, [unit.head])
+        texts = Entry(unit.head, channel, False).texts
+        roster = roster_of_all(system.program(speaker), unit.rule, listener)
+        moved = replace(unit.rule, head=f"{path}.sent_{place}", op="<=")
+        if roster:
+            body = tuple(part for part in moved.body if part is not roster)
+            moved = replace(moved, args=moved.args[1:], body=body)
+        names = {
+            "sent": moved.head,
+            "sent_to": f"{path}.nodes_{place}",
+            "submit": f"{path}.{'say_whole' if channel.fifo else 'say'}",
+            "deliver": f"{path}.take",
+            "ordered": taken[channel.name],
+            "taken": taken[channel.name],
+            "entry": channel.name,
+        }
+        sending = log_templates.Submitted if roster else log_templates.SubmittedForSome
+        taking = log_templates.Delivered if roster else log_templates.DeliveredToSome
+        parts: list[tuple[str, type[Program]]] = [(speaker, sending), (listener, taking)]
+        if any(other not in reasons for other in system.producers[unit.head]):
+            parts.append((listener, templates.Beside))
+        for role, template in parts:
+            deployed = _with(deployed, role, template, path, channel, names, ONE_VOICE, texts)
+        deployed = replace_rules(deployed, speaker, {unit.rule.name: [moved]})
+    size = system.sizes[speaker]
+    insertion = Insertion(
+        "one voice",
+        speaker,
+        (),
+        (),
+        tuple(channels),
+        (),
+        f"what the {size} replicas send to the log of {listener} counts once, and keeps its order",
+        prices.voice(size, listener),
+        tuple(dict.fromkeys(new_rules(before, deployed))),
+        reasons=tuple(channels.values()),
+    )
+    carried = {_carrier(deployed, listener, f"{path}.copy"): tuple(channels)}
+    return Inserted(without_unused_channels(before, deployed), (insertion,), carried=carried)
+
+
+def insert_whole_messages(
+    before: CompiledCluster, system: System, channels: Collection[str]
+) -> Inserted:
     """Send all rows that a tick has for one node, on these FIFO channels, as one row."""
+    deployed = before
     path = free_path(deployed, "whole")
     for role in dict.fromkeys(unit.role for id in channels for unit in system.producers[id]):
         deployed = embed(deployed, role, path, f"{WHOLE_MODULE}:Packer", {}, WHOLE)
@@ -82,7 +140,14 @@ def with_whole_messages(
             deployed = _with(deployed, role, templates.Unpacked, path, channel, names, WHOLE)
         rules = role_of(deployed, role).program.rules
         deployed = replace_rules(deployed, role, {one.name: [reading(one, taken)] for one in rules})
-    return deployed
+    carried = {_carrier(deployed, role, f"{path}.message"): tuple(channels)}
+    return Inserted(without_unused_channels(before, deployed), carried=carried)
+
+
+def _carrier(deployed: CompiledCluster, role: str, channel: str) -> str:
+    """Return the label of an inserted channel."""
+    declared = role_of(deployed, role).program.collections
+    return label_of(next(one for one in declared if one.name == channel))
 
 
 def _said(
@@ -115,10 +180,11 @@ def _with(
     channel: ir.Collection,
     names: Mapping[str, str],
     origin: str,
+    texts: Mapping[str, ir.Expr] | None = None,
 ) -> CompiledCluster:
     """Add the rules of a template for one channel, unless the role has them."""
     columns = {"row": tuple(replace(one, key=False) for one in columns_of(channel)["row"])}
-    part = filled(template, path, names, columns, {"entry": ir.Const(label_of(channel))})
+    part = filled(template, path, names, columns, texts or {"entry": ir.Const(label_of(channel))})
     known = {replace(one, name="", origin="") for one in role_of(deployed, role).program.rules}
     rules = [one for one in part.rules if replace(one, name="") not in known]
     return insert(deployed, role, part.collections, rules, origin)

@@ -10,13 +10,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
+from bloomish.analysis.coordination import prices
+from bloomish.analysis.coordination.attempt import Attempt, analysed
 from bloomish.analysis.coordination.cut import Rates
 from bloomish.analysis.coordination.ladder import Need
-from bloomish.analysis.coordination.plan import Inserted, Insertion, Price
+from bloomish.analysis.coordination.plan import Inserted, Insertion
 from bloomish.analysis.coordination.splice import label_of, with_channels, with_fifo
 from bloomish.analysis.graph import System
-from bloomish.analysis.inference import Inference
-from bloomish.analysis.result import Point, Report
+from bloomish.analysis.result import Point
 from bloomish.notation.cluster import CompiledCluster
 
 WHAT = {
@@ -25,16 +26,13 @@ WHAT = {
 }
 
 
-def insert_deliveries(
-    before: CompiledCluster, inference: Inference, report: Report, points: Sequence[Point]
-) -> Inserted:
+def insert_deliveries(before: CompiledCluster, system: System, points: Sequence[Point]) -> Inserted:
     """Make each channel durable if the rule of one of these points sends on it."""
-    system = inference.system
     rules: dict[tuple[str, str], dict[str, Point]] = {}
     for point in points:
         for unit in system.stated(point.role, point.rule):
             rules.setdefault((point.role, unit.head), {})[point.rule] = point
-    step = with_guarantees(before, system, (Need(id, role, "once", "") for role, id in rules))
+    step = _raised(before, system, (Need(id, role, "once", "") for role, id in rules))
     insertions = tuple(
         replace(one, points=tuple(point.id for point in sent.values()), rules=tuple(sent))
         for one, sent in zip(step.insertions, rules.values(), strict=True)
@@ -42,7 +40,35 @@ def insert_deliveries(
     return Inserted(step.deployed, insertions)
 
 
-def with_guarantees(deployed: CompiledCluster, system: System, needs: Iterable[Need]) -> Inserted:
+def for_guarantees(attempt: Attempt) -> list[Need]:
+    """Return what the inserted orders and the durable tables need, and their channels lack."""
+    system = attempt.result.inference.system
+    return [
+        need
+        for need in attempt.ladder.needs(attempt.insertions, attempt.result.whole.notes)
+        if need.channel in system.nodes and system.producers[need.channel]
+        for declared in (system.nodes[need.channel].collection,)
+        if not (declared.fifo if need.rung == "fifo" else declared.durable)
+    ]
+
+
+def with_guarantees(attempt: Attempt) -> Attempt:
+    """Give the channels what they lack.  A channel that was made durable before is listed once."""
+    needs, old = for_guarantees(attempt), attempt.insertions
+    step = _raised(attempt.result.deployed, attempt.ladder.system, needs)
+    raised = {need.channel for need in needs}
+    earlier = {one.entries[0]: one for one in old if one.mechanism == "delivery"}
+    rest = (one for one in old if one.mechanism != "delivery" or one.entries[0] not in raised)
+    added = (
+        replace(one, points=before.points, rules=before.rules)
+        for one in step.insertions
+        for before in (earlier.get(one.entries[0], one),)
+    )
+    result = analysed(step.deployed, attempt.request.proved)
+    return replace(attempt, result=result, insertions=[*rest, *added])
+
+
+def _raised(deployed: CompiledCluster, system: System, needs: Iterable[Need]) -> Inserted:
     """Make channels durable or FIFO."""
     rates, insertions = Rates(system), []
     for need in needs:
@@ -51,12 +77,7 @@ def with_guarantees(deployed: CompiledCluster, system: System, needs: Iterable[N
             deployed = with_fifo(deployed, wire)
         else:
             deployed = with_channels(deployed, wire, lambda one: replace(one, durable=True))
-        price = Price(
-            2 * rates.of(need.channel),
-            "each row, and the answer to it",
-            0.5,
-            "nothing; rows for a node that is down wait for it",
-        )
+        price = prices.delivery(rates.of(need.channel))
         what = f"{need.channel} {WHAT[need.rung]}"
         insertion = Insertion("delivery", need.sender, (), (), (need.channel,), (), what, price)
         insertions.append(replace(insertion, reasons=(need.why,) if need.why else ()))

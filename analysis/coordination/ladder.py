@@ -17,17 +17,18 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import combinations
+from itertools import combinations, permutations
 from typing import Literal as OneOf
 
 from bloomish.analysis.coordination.copies import Copies
 from bloomish.analysis.coordination.intent import Stated
 from bloomish.analysis.coordination.kept import Kept
 from bloomish.analysis.coordination.plan import Insertion
+from bloomish.analysis.coordination.splice import label_of
 from bloomish.analysis.coordination.ways.terms import SEVERAL, exclude
 from bloomish.analysis.coordination.ways.visits import Visit
 from bloomish.analysis.coordination.ways.ways import Logs, Ways
-from bloomish.analysis.graph import System, reach
+from bloomish.analysis.graph import System, Unit, reach
 from bloomish.analysis.result import Point
 
 Rung = OneOf["once", "fifo"]
@@ -57,6 +58,8 @@ class Ladder:
     def __init__(self, system: System, kept: Kept | None = None) -> None:
         self.system, self.kept = system, kept or Kept()
         self.stated = Stated(system)
+        self.carried: dict[str, tuple[str, ...]] = {}
+        """For the label of each inserted channel: the user's channels whose rows it carries."""
         self._copies: dict[frozenset[tuple[str, frozenset[str]]], Copies] = {}
 
     @cached_property
@@ -70,6 +73,10 @@ class Ladder:
         if (key := frozenset(others.items())) not in self._copies:
             self._copies[key] = Copies(Ways(self.system, others), self.stated)
         return self._copies[key]
+
+    def meant(self, entries: Iterable[str]) -> list[str]:
+        """Return the entries of an order, with the user's channels in place of inserted ones."""
+        return [*dict.fromkeys(one for id in entries for one in self.carried.get(id, (id,)))]
 
     def depth(self, role: str, arrivals: Collection[str]) -> int:
         """Count the messages on the shortest way of an input row to some arrivals."""
@@ -106,17 +113,27 @@ class Ladder:
             for visit in _from_replicas(copies.ways, role)
             if visit.arrival not in parts and not self._is_read_behind_a_log(copies, visit.arrival)
         ]
-        found: dict[str, str] = {}
-        for visit in spoken:
-            if why := _why_once(copies.ways, visit):
-                found.setdefault(visit.arrival, why)
-        written = {t.table for one in spoken if one.arrival in found for t in one.writes()}
-        for visit in spoken:
-            for touch in (t for t in copies.ways.clashes(visit) if t.table in written):
-                found.setdefault(
-                    visit.arrival, f"it must not overtake other rows for {touch.table}"
-                )
-        return found
+        return _reasons_for_one_voice(copies.ways, spoken)
+
+    def gated(self, logs: Logs, parts: Collection[str]) -> Iterator[tuple[str, dict[Unit, str]]]:
+        """Yield each role whose log gets rows from another log, with the rules that send them.
+
+        Each rule comes with the reason why its rows must count once.  A store that has these rows
+        in its log keeps them as they are.
+        """
+        ways, sizes = self.copies(logs).ways, self.system.sizes
+        for speaker, listener in permutations(logs, 2):
+            elsewhere = {visit.sender for visit in ways.visits if visit.role != listener}
+            spoken = [
+                visit
+                for visit in (_from_replicas(ways, speaker) if sizes[speaker] > 1 else ())
+                if ways.is_logged(visit) and visit.sender not in elsewhere
+                if visit.arrival not in parts
+                if label_of(self.system.nodes[visit.arrival].collection) not in self.kept.commands
+            ]
+            if found := _reasons_for_one_voice(ways, spoken):
+                rules = ((one.sender, found.get(one.arrival)) for one in spoken)
+                yield listener, {rule: why for rule, why in rules if rule and why}
 
     def _is_read_behind_a_log(self, copies: Copies, channel: str) -> bool:
         roles = {unit.role for unit in self.system.readers[channel]}
@@ -265,6 +282,19 @@ def _from_replicas(ways: Ways, role: str) -> list[Visit]:
         if visit.role != role and not (visit.is_signed or visit.is_repeated or visit.table)
         if any(cause.role == role and ways.is_logged(cause) for cause in visit.causes)
     ]
+
+
+def _reasons_for_one_voice(ways: Ways, spoken: Sequence[Visit]) -> dict[str, str]:
+    """Return the channels of these visits whose rows must arrive once, each with the reason."""
+    found: dict[str, str] = {}
+    for visit in spoken:
+        if why := _why_once(ways, visit):
+            found.setdefault(visit.arrival, why)
+    written = {t.table for one in spoken if one.arrival in found for t in one.writes()}
+    for visit in spoken:
+        for touch in (t for t in ways.clashes(visit) if t.table in written):
+            found.setdefault(visit.arrival, f"it must not overtake other rows for {touch.table}")
+    return found
 
 
 def _why_once(ways: Ways, first: Visit) -> str:

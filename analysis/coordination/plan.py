@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Literal as OneOf
 
 from bloomish import ir
@@ -167,7 +168,9 @@ class Plan:
     """Always False: no order is inserted into a target that `check` proves."""
     guesses: tuple[Guess, ...] = ()
     warnings: tuple[str, ...] = ()
-    """The guarantees that the plan cannot give."""
+    """The guarantees that the plan cannot give, and those that cost more than one may expect."""
+    breaks_a_guarantee: bool = False
+    """Whether a row may be counted twice or overtaken.  One of the `warnings` then says which."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,3 +180,5 @@ class Inserted:
     deployed: CompiledCluster
     insertions: tuple[Insertion, ...] = ()
     refusals: tuple[Refusal, ...] = ()
+    carried: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """For the label of each new channel: the user's channels whose rows it carries."""

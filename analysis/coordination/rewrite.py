@@ -11,15 +11,14 @@ from __future__ import annotations
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.coordination.plan import Insertion, Price
+from bloomish.analysis.coordination import prices
+from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.fixes.candidates import candidates
 from bloomish.analysis.fixes.edits import apply
 from bloomish.analysis.fixes.tried import settles
 from bloomish.analysis.graph import System
 from bloomish.analysis.result import Fix, Report
 from bloomish.notation.cluster import CompiledCluster
-
-FREE = Price(0, "none of its own", 0, "nothing")
 
 
 def rewritten(
@@ -34,7 +33,14 @@ def rewritten(
             assert isinstance(deployment, ir.Deployment)
             edited = tuple(dict.fromkeys(edit.name for edit in fix.edits))
             insertion = Insertion(
-                "rewrite", point.role, (point.id,), (point.rule,), edited, (), fix.text, FREE
+                "rewrite",
+                point.role,
+                (point.id,),
+                (point.rule,),
+                edited,
+                (),
+                fix.text,
+                prices.rewrite(),
             )
             return replace(before, deployment=deployment), insertion
     return None

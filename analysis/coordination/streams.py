@@ -14,9 +14,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from functools import partial
 
-from bloomish.analysis.coordination.plan import Insertion, Price, Proposal, Refusal
+from bloomish.analysis.coordination import prices
+from bloomish.analysis.coordination.attempt import Analysed, Attempt, Request, analysed
+from bloomish.analysis.coordination.plan import Insertion, Proposal, Refusal
 from bloomish.analysis.coordination.rewrite import rewritten
-from bloomish.analysis.coordination.search import Analysed, Attempt, Request, analysed
 from bloomish.analysis.coordination.splice import new_rules
 from bloomish.analysis.graph import System
 from bloomish.analysis.streams.checked_keys import with_checked_keys
@@ -47,7 +48,6 @@ LIVE = (
     "a live view shows each window while it fills, so the rows that it reads are never deleted. "
     "With `final=True`, it gets each window once, and these rows can go"
 )
-PER_MARK = "2 * producers * consumers per mark; the rows themselves are acknowledged"
 ARRIVAL = "rows are taken in the order of arrival, so the results are not final: runs may differ"
 GIVE_A_TIME = (
     ". Give it a time column, and insert it where the watermark is. If it only asks for rows, "
@@ -66,29 +66,39 @@ ENDLESS = (
 )
 
 
-def with_streams(
-    start: Analysed, request: Request, search: Search, is_narrow: bool = False
-) -> Attempt:
-    """Return the best attempt.  `search` inserts all mechanisms except windows and rounds.
+def _may_wait(attempt: Attempt) -> bool:
+    """Return whether waits may be inserted.  A program that was printed already has its waits."""
+    roles = attempt.start.deployed.deployment.roles
+    return attempt.request.may_wait and not any(inserted_paths(role.program) for role in roles)
 
-    With `is_narrow`, the program gets only the waits that release 0.7 gave it.
+
+def wants_windows(attempt: Attempt) -> bool:
+    roles = attempt.start.deployed.deployment.roles
+    return _may_wait(attempt) and any(watermarks(role.program) for role in roles)
+
+
+def _is_a_batch(attempt: Attempt) -> bool:
+    """Return whether a program may wait for the end of its input."""
+    return _may_wait(attempt) and not (attempt.request.mechanism or wants_windows(attempt))
+
+
+def wants_rounds(attempt: Attempt) -> bool:
+    return _is_a_batch(attempt) and bool(attempt.result.whole.status or _orders(attempt))
+
+
+def with_warnings(attempt: Attempt) -> list[Insertion]:
+    """Return the insertions, with a warning for each seal that a watermark would improve on."""
+    if not _may_wait(attempt) or wants_windows(attempt):
+        return attempt.insertions
+    return [_with_warning(one, attempt.start) for one in attempt.insertions]
+
+
+def with_windows(empty: Attempt, search: Search) -> Attempt:
+    """Return the best attempt for a program with a watermark.  The order of time comes first.
+
+    `search` inserts all mechanisms except waits.
     """
-    roles = start.deployed.deployment.roles
-    if any(inserted_paths(role.program) for role in roles):
-        return search(start, request)  # the program already has its waits
-    if any(watermarks(role.program) for role in roles):
-        return _with_watermarks(start, request, search, is_narrow)
-    best = search(start, request)
-    if request.mechanism is None and (best.result.whole.status or _orders(best)):
-        best = _or_rounds(best, start, request, search, is_narrow)
-    if request.mechanism is None and not is_narrow and _wants_rest(start, best):
-        best = _or_rest(best, start, request, search)
-    best.insertions = [_with_warning(one, start) for one in best.insertions]
-    return best
-
-
-def _with_watermarks(start: Analysed, request: Request, search: Search, is_narrow: bool) -> Attempt:
-    """Return the best attempt for a program with a watermark.  The order of time comes first."""
+    start, request, is_narrow = empty.start, empty.request, empty.request.earlier_windows
     flow, unordered = Flow(start.deployed.deployment), dict[str, str]()
     survey = survey_of(flow, marked_columns(flow))
     if not is_narrow and (earliest := with_earliest_rows(start.deployed, survey)):
@@ -144,10 +154,9 @@ def _needing_order(flow: Flow, stream: Set[Name], flagged: Set[tuple[str, str]])
     return [*dict.fromkeys(one.role for one in ordering_rules(flow, stream) if matters(one))]
 
 
-def _or_rounds(
-    best: Attempt, start: Analysed, request: Request, search: Search, is_narrow: bool
-) -> Attempt:
+def or_rounds(best: Attempt, search: Search) -> Attempt:
     """Return an attempt with rounds if it is better than `best`; otherwise return `best`."""
+    start, request, is_narrow = best.start, best.request, best.request.earlier_windows
     for waiting, keys in _forms(start, partial(with_rounds, is_narrow=is_narrow)):
         if not best.result.whole.status and any(one.name == END for one in waiting.ends):
             rules = {wait.stated.rule.name for wait in waiting.waits}
@@ -163,11 +172,13 @@ def _or_rounds(
     return best
 
 
-def _wants_rest(start: Analysed, best: Attempt) -> bool:
+def wants_rest(best: Attempt) -> bool:
     """Return whether a final output is flagged, or depends on order although all inputs end."""
+    if not _is_a_batch(best) or best.request.earlier_windows:
+        return False
     if _finals(best.result, FLAGGED):
         return True
-    programs = [role.program for role in start.deployed.deployment.roles]
+    programs = [role.program for role in best.start.deployed.deployment.roles]
     with_inputs = (one for one in programs if any(c.kind == "input" for c in one.collections))
     have_ends = all(any(x.kind == "ends" for x in one.assumptions) for one in with_inputs)
     return have_ends and bool(_finals(best.result, "ordered"))
@@ -180,8 +191,9 @@ def _finals(result: Analysed, word: str) -> list[str]:
     return [id for id in found if id in nodes and nodes[id].collection.final]
 
 
-def _or_rest(best: Attempt, start: Analysed, request: Request, search: Search) -> Attempt:
+def or_rest(best: Attempt, search: Search) -> Attempt:
     """Return an attempt that waits for rest if it is better than `best`; otherwise `best`."""
+    start, request = best.start, best.request
     roles = start.deployed.deployment.roles
     if any(one.kind == "ends" and one.key for role in roles for one in role.program.assumptions):
         return best  # the input ends job by job, and rest comes only once
@@ -291,7 +303,6 @@ def _queue(start: Analysed, waiting: Waiting, queue: Queue) -> Insertion:
     keys = keys_of(flow, queue)
     arriving = (name for name in queue.entries if not name.role and name not in queue.timers)
     pairs = sum(_pairs(start.inference.system, flow, channel) for channel in arriving)
-    stops = "all later rows, while a producer is down or inserts no watermark"
     is_alone = not waiting.waits and queue == waiting.queues[-1]
     return Insertion(
         "time order",
@@ -301,7 +312,7 @@ def _queue(start: Analysed, waiting: Waiting, queue: Queue) -> Insertion:
         tuple(flow.ids[name] for name in queue.entries),
         tuple(dict.fromkeys(one.columns[keys[one.name]].name for one in entries if keys)),
         f"each row waits for the watermark, and is delivered by its time: {', then '.join(times)}",
-        Price(2.0 * pairs, PER_MARK, 0.5 * bool(pairs), stops),
+        prices.time_order(pairs),
         tuple(dict.fromkeys(new_rules(start.deployed, waiting.deployed))) if is_alone else (),
         growing=tuple(flow.ids[name] for name in waiting.growing) if is_alone else (),
     )
@@ -324,18 +335,15 @@ def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion
     if waiting.mechanism == "rest":
         what = f"{who} until no node has work and no row is on its way"
         what += f"; first, a client must insert {ends}" if ends else ""
-        formula = "2 * nodes * nodes per wave of reports, until a wave finds all nodes idle"
-        price = Price(2.0 * nodes * nodes, formula, 0.5, "the result, while one node is down")
+        price = prices.rest(nodes)
     elif waiting.mechanism == "rounds":
         what = f"{who} until all nodes have finished the round before"
         what += f"; the first round waits until a client inserts {ends}" if ends else ""
-        formula = "2 * nodes * nodes per round; the rows themselves are acknowledged"
-        price = Price(2.0 * nodes * nodes, formula, 0.5, "all rounds, while one node is down")
+        price = prices.rounds(nodes)
     else:
         what = f"{who} until each window is behind {ends} at all nodes"
         pairs = sum(_pairs(system, flow, channel) for channel in waiting.channels)
-        stops = "all later windows, while a producer is down or inserts no watermark"
-        price = Price(2.0 * pairs, PER_MARK, 0.5 * bool(pairs), stops)
+        price = prices.watermark(pairs)
     return Insertion(
         waiting.mechanism,
         ", ".join(dict.fromkeys(role for role, _ in stated)),

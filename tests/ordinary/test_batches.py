@@ -14,8 +14,6 @@ from bloomish import coordinate, simulate
 NAMES = sorted(
     f"{path.parent.name}.{path.stem}" for path in Path(__file__).parent.glob("*/[a-z]*.py")
 )
-WARNED = {"second.certificates": "each replica of authority sends Wire.publish"}
-"""The programs that do not get what their authors meant, and how their plans say so."""
 WORDS = {"consensus": "log", "local order": "queue", "atomic commit": "commit"}
 
 
@@ -37,14 +35,12 @@ def test_the_plan_is_the_expected_one(name):
         found = {role: word for role, word in expected.items() if word == "commit"} | found
     # A queue makes no node wait for another, so not all authors list the queues of clients.
     assert dict.fromkeys(found, "queue") | expected == found
-    assert [one.partition(",")[0] for one in made.plan.warnings] == (
-        [WARNED[name]] if name in WARNED else []
-    )
+    assert not made.plan.warnings
 
 
 @pytest.mark.slow
 @pytest.mark.sample(6)
-@pytest.mark.parametrize("name", [name for name in NAMES if name not in WARNED])
+@pytest.mark.parametrize("name", NAMES)
 def test_the_oracle_holds_under_faults(name):
     simulate(program(name).cluster, coordinate=True, seeds=3, faults="network")(
         program(name).play

@@ -21,7 +21,7 @@ from itertools import combinations
 import networkx as nx
 
 from bloomish.analysis.coordination.commit.effects import Effects
-from bloomish.analysis.coordination.commit.fan_out import fan_outs, goes_to_several, has_broadcast
+from bloomish.analysis.coordination.commit.fan_out import fan_outs, goes_to_several
 from bloomish.analysis.coordination.cut import is_private
 from bloomish.analysis.coordination.ladder import Ladder
 from bloomish.analysis.coordination.splice import label_of
@@ -267,8 +267,7 @@ class Transactions:
         parts_of_others = {
             system.id(fan_out.role, message.rule.head)
             for fan_out in every
-            if has_broadcast(program := system.program(fan_out.role), fan_out)
-            or goes_to_several(program, fan_out)
+            if goes_to_several(system, fan_out)
             for message in fan_out.messages
         }
         home: set[Place] = set()

@@ -21,6 +21,7 @@ from dataclasses import dataclass, replace
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.commit.claims import Place, Transactions
 from bloomish.analysis.coordination.commit.effects import Effects
 from bloomish.analysis.coordination.commit.fan_out import (
@@ -42,7 +43,7 @@ from bloomish.analysis.coordination.commit.vote import Voting
 from bloomish.analysis.coordination.cut import by_a_timer, is_private, placement, still_open
 from bloomish.analysis.coordination.log.behind import tables_of_the_log
 from bloomish.analysis.coordination.log.shard import key_columns
-from bloomish.analysis.coordination.plan import Inserted, Insertion, LogKind, Price, Refusal
+from bloomish.analysis.coordination.plan import Inserted, Insertion, LogKind, Refusal
 from bloomish.analysis.coordination.splice import (
     embed,
     free_path,
@@ -58,7 +59,7 @@ from bloomish.analysis.coordination.templates import commit as templates
 from bloomish.analysis.coordination.templates.common import Nodes
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
-from bloomish.analysis.result import Point, Report
+from bloomish.analysis.result import Point
 from bloomish.analysis.verdicts.verdict import judged
 from bloomish.checks.ephemeral import is_volatile
 from bloomish.notation.cluster import CompiledCluster
@@ -70,7 +71,6 @@ ORIGIN = "coordination: atomic commit"
 def insert_transactions(
     before: CompiledCluster,
     inference: Inference,
-    report: Report,
     points: Sequence[Point],
     transactions: Transactions,
     log: LogKind = "paxos",
@@ -430,13 +430,6 @@ def _insertion(
         tuple(dict.fromkeys(node for _, node in work.entries)),
         work.gate,
         f"two-phase commit for {channels}, coordinated by the first node of {work.keeper}{apart}",
-        Price(
-            4 * nodes + 2,
-            "4n + 2 for n nodes: submission and answer; request, vote, decision and "
-            "acknowledgement for each node",
-            2,
-            "everything, while the coordinator is down; while another node is down, all "
-            "transactions with a part for it, and those that wait for them",
-        ),
+        prices.commit(nodes),
         tuple(dict.fromkeys(new_rules(before, deployed))),
     )

@@ -16,11 +16,13 @@ from bloomish import ir
 from bloomish.analysis.coordination.meeting import sources
 from bloomish.analysis.coordination.splice import replace_rules
 from bloomish.analysis.coordination.template import unused_variables, with_value
+from bloomish.analysis.coordination.ways.matching import Collections, Match
+from bloomish.analysis.coordination.ways.terms import ORIGIN, Term
 from bloomish.analysis.graph import System
 from bloomish.analysis.properties.unfolding import Unfolding
 from bloomish.checks.ephemeral import ephemeral_collections
 from bloomish.ir.binding import is_positive
-from bloomish.ir.walk import variables_of, walk
+from bloomish.ir.walk import variables_of
 from bloomish.notation.cluster import CompiledCluster
 
 
@@ -110,69 +112,25 @@ def _trigger(program: ir.Program, rule: ir.Rule, ephemeral: Collection[str]) -> 
     return next(iter(events or changing), None)
 
 
-def goes_to_several(program: ir.Program, fan_out: FanOut) -> bool:
-    """Return whether the messages go to different nodes.  Broadcasts are ignored."""
-    kinds = {c.name: c.kind for c in program.collections}
-    addresses: set[object] = set()
+def goes_to_several(system: System, fan_out: FanOut) -> bool:
+    """Return whether the messages of one trigger are broadcast, or may go to different nodes."""
+    known, addresses = Collections(system), set()
     for message in fan_out.messages:
-        address = _address(message, kinds)
-        if address == "several":
-            return True
-        if address != "all":
-            addresses.add(address)
-    return len(addresses) > 1
+        (unit,) = system.stated(fan_out.role, message.rule.name)
+        trigger = next(use for use in unit.positives if use.atom == message.trigger)
+        row = [Term("column", place) for place in range(len(message.trigger.args))]
+        addresses.add(Match(known, unit, trigger, row, ORIGIN, {}).head()[0])
+    is_broadcast = bool(broadcasts(system.program(fan_out.role), fan_out))
+    return is_broadcast or len(addresses) > 1 or any(one.is_several for one in addresses)
 
 
 def broadcasts(program: ir.Program, fan_out: FanOut) -> dict[str, Message]:
-    """Map each role that receives a broadcast of `fan_out` to the message that is broadcast."""
+    """Map each role whose roster gives a message of `fan_out` its address to that message."""
     declared = {c.name: c for c in program.collections}
-    kinds = {name: c.kind for name, c in declared.items()}
     return {
-        declared[part.collection].role: message
+        declared[atom.collection].role: message
         for message in fan_out.messages
-        if _address(message, kinds) == "all"
-        for part in message.rule.body
-        if isinstance(part, ir.Atom) and kinds[part.collection] == "roster"
-        if message.rule.args[0] in part.args
+        if (to := message.rule.args[0]) not in message.trigger.args
+        for atom in [a for a in message.rule.body if is_positive(a) and to in a.args][:1]
+        if declared[atom.collection].kind == "roster"
     }
-
-
-def has_broadcast(program: ir.Program, fan_out: FanOut) -> bool:
-    """Return whether some message goes to all nodes of a roster."""
-    kinds = {c.name: c.kind for c in program.collections}
-    return any(_address(message, kinds) == "all" for message in fan_out.messages)
-
-
-def _address(message: Message, kinds: dict[str, ir.Kind]) -> object:
-    """Return how a message is addressed, in terms of the trigger's columns.
-
-    Equal results mean equal addresses.  "several" and "all" stand for several nodes.
-    """
-    to = message.rule.args[0]
-    columns: dict[str, object] = {
-        arg.name: n for n, arg in enumerate(message.trigger.args) if isinstance(arg, ir.Var)
-    }
-    if not isinstance(to, ir.Var) or to.name in columns:
-        return _by_columns(to, columns)
-    for part in message.rule.body:
-        match part:
-            case ir.Condition(ir.Binary("==", left, right)) if left == to:
-                return _by_columns(right, columns)
-            case ir.Each(items) if to in items:
-                return "several"
-            case ir.Atom(collection, args, False) if to in args:
-                if kinds[collection] == "roster":
-                    return "all"
-                others = [arg for arg in args if arg != to]
-                if any(isinstance(a, ir.Var) and a.name not in columns for a in others):
-                    return "several"
-                return (collection, tuple(_by_columns(arg, columns) for arg in others))
-    return to
-
-
-def _by_columns(expr: ir.HeadArg, columns: dict[str, object]) -> object:
-    """Return `expr` with each variable replaced by the index of its column in the trigger."""
-    names = [part.name for part in walk(expr) if isinstance(part, ir.Var)]
-    if isinstance(expr, ir.Var):
-        return columns.get(expr.name, expr.name)
-    return (expr if not names else repr(expr), tuple(columns.get(name, name) for name in names))

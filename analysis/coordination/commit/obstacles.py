@@ -6,12 +6,7 @@ from collections.abc import Iterable, Set
 
 from bloomish import ir
 from bloomish.analysis.coordination.commit.claims import Place
-from bloomish.analysis.coordination.commit.fan_out import (
-    FanOut,
-    fan_outs,
-    goes_to_several,
-    has_broadcast,
-)
+from bloomish.analysis.coordination.commit.fan_out import FanOut, fan_outs, goes_to_several
 from bloomish.analysis.graph import System
 from bloomish.checks.strata import components
 from bloomish.ir.walk import atoms_of
@@ -41,8 +36,7 @@ def splits_a_transaction(system: System, wires: Set[str], home: Iterable[Place])
         for name, role in system.roles.items() if trigger.kind == "channel" else ():
             for one in fan_outs(name, role.program, wires | {trigger.wire}):
                 heads = {system.id(name, message.rule.head) for message in one.messages}
-                several = goes_to_several(role.program, one) or has_broadcast(role.program, one)
-                if node in heads and (several or len(one.messages) > 1):
+                if node in heads and (len(one.messages) > 1 or goes_to_several(system, one)):
                     return (
                         f"{trigger.name} belongs together with the other messages of "
                         f"{one.trigger}, and also with those that its receiver sends on, but a row "

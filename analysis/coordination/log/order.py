@@ -27,6 +27,7 @@ from dataclasses import dataclass, replace
 import networkx as nx
 
 from bloomish import ir
+from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.copies import REPLICAS, Copies, Layout
 from bloomish.analysis.coordination.cut import (
     is_private,
@@ -39,7 +40,7 @@ from bloomish.analysis.coordination.ladder import Ladder, Rung
 from bloomish.analysis.coordination.log.agreed import Agreement, agreement, with_agreed_values
 from bloomish.analysis.coordination.log.behind import tables_of_the_log
 from bloomish.analysis.coordination.log.keys import Shard, key_of
-from bloomish.analysis.coordination.log.kinds import CONTRACT, FOLLOWING, QUEUES, Log, log_for
+from bloomish.analysis.coordination.log.kinds import CONTRACT, QUEUES, Log, log_for
 from bloomish.analysis.coordination.log.refusals import never_rests, refused, unsettled
 from bloomish.analysis.coordination.log.senders import (
     FOR_SOME,
@@ -113,8 +114,6 @@ class LogOptions:
     """The number of logs that share a role's work, if none of its rules combines two keys."""
     proved: bool = True
     """Whether to order every rule that lacks a proof.  If False, only known races count."""
-    agreed: bool = False
-    """Whether `now()` and `random()` behind a log get agreed values."""
     forced: Mechanism | None = None
     """The mechanism that the user forces.  With "consensus", even shards share a log.  With "local
     order", replicas follow the order of their one sender."""
@@ -157,7 +156,7 @@ def insert_order(
     """
 
     def ordering(points: Sequence[Point], options: LogOptions) -> _Ordering:
-        _, goals = by_role(inference, points, options.agreed)[role]
+        _, goals = by_role(inference, points)[role]
         return _Ordering(before, inference, role, points, goals, options, beside)
 
     first = ordering(points, options)
@@ -165,30 +164,26 @@ def insert_order(
     if not left:
         return step
     # A log would not settle these points, so they are no reason to insert one.
-    refusals = [
-        refused(point, inference, first.goals, left=why, agreed=options.agreed)
-        for point, why in left.items()
-    ]
+    refusals = [refused(point, inference, first.goals, left=why) for point, why in left.items()]
     rest = [point for point in points if point not in left]
     step = ordering(rest, options).insert()[0] if rest else first.refusing(())
     return replace(step, real=replace(step.real, refusals=(*refusals, *step.real.refusals)))
 
 
 def by_role(
-    inference: Inference, points: Sequence[Point], agreed: bool
+    inference: Inference, points: Sequence[Point]
 ) -> dict[str, tuple[list[Point], list[Unit]]]:
     """Group points by the role that needs a log, with the rules that need an order.
 
     The order is not always needed at the flagged rule.  If a clock decides what is sent, the
-    receiving rules need it, unless the sender gets an `agreed` time anyway.  If a message comes
-    from a join whose rows meet only by chance, that join needs it.
+    receiving rules need it.  If a message comes from a join whose rows meet only by chance, that
+    join needs it.
     """
     system = inference.system
     found: dict[str, tuple[list[Point], list[Unit]]] = {}
-    timed = {point.role for point in points if agreed and point.kind != PointKind.CLOCK.value}
     for point in points:
         units = system.stated(point.role, point.rule)
-        if point.kind == PointKind.CLOCK.value and point.role not in timed:
+        if point.kind == PointKind.CLOCK.value:
             sent = {unit.head for unit in units if unit.op == "<~"}
             units = [reader for node in sent for reader in system.readers[node]] or units
         if point.kind == PointKind.UNGUARDED_JOIN.value:
@@ -254,7 +249,7 @@ class _Ordering:
     """The insertion of a log at one role, before the rules `goals`.
 
     A trial uses the simplified log "contract", which promises the same as Multi-Paxos with a tenth
-    of the rules.  The search judges the result once more, with the real log.
+    of the rules.  The planner judges the result once more, with the real log.
     """
 
     before: Ordered
@@ -276,8 +271,8 @@ class _Ordering:
             entry: f"{nearest(system, entry, goals).rule.name} depends on its order"
             for entry in cut.entries
         }
-        trial, reasons = self._closed(self._kept() | reasons, self.options.agreed)
-        if trial.unguarded and not trial.agreed and agreement(self.inference, role, trial.entries):
+        trial, reasons = self._closed(self._kept() | reasons, agrees=False)
+        if trial.unguarded and agreement(self.inference, role, trial.entries):
             # Time stamps change the commands that a log stores.  So only a log that needs them gets
             # them.
             stamped, more = self._closed(reasons, agrees=True)
@@ -328,8 +323,8 @@ class _Ordering:
         system, role, options = self.inference.system, self.role, self.options
         agreed = agreement(self.inference, role, entries) if agrees else Agreement()
         key = key_of(system, role, entries, self.goals[0].head, _shared_gate(self.points))
-        layout = options.copies(role).layout(role, entries)
-        is_log = options.wants_log(role, entries)
+        layout = options.copies(role).layout(role, options.ladder.meant(entries))
+        is_log = options.wants_log(role, options.ladder.meant(entries))
         log = log_for(system.sizes[role], options.kind) if is_log else QUEUES
         may_split = key.names and not agreed and not any(map(self._is_fifo, entries))
         paths = self._paths(log, options.shards if may_split else 1)
@@ -479,7 +474,8 @@ class _Ordering:
         follows = bool(layout.sender) and not log.outbox and layout.kind != "shards"
         system = options.ladder.system
         # The plan names only the user's collections.
-        entries = tuple(one for one in trial.entries if one in system.nodes)
+        reasons = {one: reasons[id] for id in trial.entries for one in options.ladder.meant([id])}
+        entries = tuple(one for one in reasons if one in system.nodes)
         labels = {label_of(system.nodes[one].collection) for one in entries}
         submitted = (
             one
@@ -494,7 +490,7 @@ class _Ordering:
             entries,
             trial.key.names,
             f"{log.what}, which follows the order of one sender" if follows else log.what,
-            FOLLOWING if follows else log.price,
+            prices.queue(follows) if follows else log.price,
             tuple(dict.fromkeys(new_rules(before, deployed))),
             len(paths),
             tuple(one for one in together if one.removesuffix(FOR_SOME) in labels),

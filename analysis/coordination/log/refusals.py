@@ -21,16 +21,14 @@ def refused(
     goals: Sequence[Unit],
     uncut: str = "",
     left: str = "",
-    agreed: bool = False,
 ) -> Refusal:
     """Return the refusal of a log for a point.
 
     `goals` are the rules that need an order.  `uncut` is a collection whose rows always reach them
     unordered, because nothing can be inserted behind it; "" if there is none.  If a log was tried,
-    `left` says what is still wrong behind that log.  `agreed` says whether the log gave agreed
-    values to `now()` and `random()`.
+    `left` says what is still wrong behind that log.
     """
-    why = _why(point, inference, goals, uncut, left, agreed)
+    why = _why(point, inference, goals, uncut, left)
     return Refusal(point.id, point.rule, point.span, why)
 
 
@@ -47,9 +45,7 @@ def never_rests(rule: str) -> str:
     )
 
 
-def _why(
-    point: Point, inference: Inference, goals: Sequence[Unit], uncut: str, left: str, agreed: bool
-) -> str:
+def _why(point: Point, inference: Inference, goals: Sequence[Unit], uncut: str, left: str) -> str:
     node = inference.system.nodes.get(uncut)
     logs = inference.known.lineage.logs
     if node is not None and node.kind == "periodic":
@@ -58,7 +54,7 @@ def _why(
         return f"it depends on {uncut}, and that belongs to a protocol with an order of its own"
     if uncut:
         return f"no log can be inserted between {uncut} and {point.rule}"
-    if question := _asks_the_clock(inference, point, agreed):
+    if question := _asks_the_clock(inference, point):
         return (
             f"{question} at each node, and no order of messages makes the answers equal: ask once, "
             "where the message is sent, and send the answer with it"
@@ -83,18 +79,18 @@ def _why(
     return never_rests(restless.rule.name) if restless else unsettled(point)
 
 
-def _asks_the_clock(inference: Inference, point: Point, agreed: bool) -> str:
+def _asks_the_clock(inference: Inference, point: Point) -> str:
     """Describe a rule that feeds a point and reads a clock or chance, or return "".
 
     An example of the result is "p_1 asks for now()".
 
-    If `agreed`, a `now()` or `random()` that gets an agreed value does not count.
+    A `now()` or `random()` that gets an agreed value does not count.
     """
     system, lineage = inference.system, inference.known.lineage
     queue, seen = system.stated(point.role, point.rule), set[str]()
     for unit in queue:
         clocks = lineage.clocks(unit)
-        if agreed and not polls(system, unit):
+        if not polls(system, unit):
             clocks = tuple(one for one in clocks if one == "tick_number()")
         if clocks:
             return f"{unit.rule.name} asks for {clocks[0]}"

@@ -6,26 +6,25 @@ one node, so the roles behind it may need only a queue.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from bloomish.analysis.coordination.bundles import insert_voice, with_whole_messages
+from bloomish.analysis.coordination.bundles import insert_gate, insert_voice, insert_whole_messages
 from bloomish.analysis.coordination.cut import placement, sharing_an_order
 from bloomish.analysis.coordination.ladder import logs_of
 from bloomish.analysis.coordination.log.order import LogOptions, Ordered, by_role, insert_order
 from bloomish.analysis.coordination.plan import Inserted
-from bloomish.analysis.coordination.splice import without_unused_channels
+from bloomish.analysis.coordination.ways.ways import Logs
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
-from bloomish.analysis.result import Point, Report
+from bloomish.analysis.result import Point
 from bloomish.notation.cluster import CompiledCluster
 
 
 def insert_orders(
     before: CompiledCluster,
     inference: Inference,
-    report: Report,
     points: Sequence[Point],
     options: LogOptions,
     parts: Collection[str],
@@ -34,21 +33,34 @@ def insert_orders(
 
     `parts` are the channels of transactions.
     """
-    roles = by_role(inference, points, options.agreed)
+    roles = by_role(inference, points)
     entries = {
         role: placement(inference, role, goals).entries for role, (_, goals) in roles.items()
     }
+    logs = _new_logs(options, entries)
     turns = _Turns(before, inference, options, parts)
-    while roles:
-        logs = [role for role in roles if turns.options.wants_log(role, entries[role])]
-        nearest = min(logs, key=lambda one: options.ladder.depth(one, entries[one]), default=None)
-        role = nearest or next(iter(roles))
-        mine, _ = roles.pop(role)
-        if nearest and options.forced is None:
+    # Several logs have no common order, and so cannot number their messages.
+    if options.forced is None and options.shards == 1:
+        turns.gates(logs)
+    gates = len(turns.done.real.insertions)
+    for role in (*logs, *(role for role in roles if role not in logs)):
+        mine, _ = roles[role]
+        if role in logs and options.forced is None:
             turns.log(role, mine)
         else:
             turns.order(role, mine)
-    return turns.done.real
+    done = turns.done.real  # the plan shows a gate after the logs that it connects
+    return replace(done, insertions=(*done.insertions[gates:], *done.insertions[:gates]))
+
+
+def _new_logs(options: LogOptions, entries: Mapping[str, Sequence[str]]) -> Logs:
+    """Return the roles that need a log for their entries, in turn, with what goes through it."""
+    logs: dict[str, Collection[str]] = {}
+    while wanting := [r for r in entries if r not in logs and options.wants_log(r, entries[r])]:
+        role = min(wanting, key=lambda one: options.ladder.depth(one, entries[one]))
+        logs[role] = options.copies(role).logged(role).union(entries[role])
+        options = replace(options, logs={**options.logs, **logs})
+    return logs
 
 
 class _Turns:
@@ -65,6 +77,14 @@ class _Turns:
         self.options, self._inference, self._parts = options, inference, parts
         self._unordered = before
         """The deployment that `_inference` is about: it has the new channels, but no order."""
+
+    def gates(self, logs: Logs) -> None:
+        """Give one voice to the rows that one of these logs will send to another."""
+        for listener, reasons in self.options.ladder.gated(logs, self._parts):
+            system = self._inference.system
+            rules = {system.stated(u.role, u.rule.name)[0]: why for u, why in reasons.items()}
+            gate = partial(insert_gate, system=system, listener=listener, reasons=rules)
+            self._prepared(gate, lambda: True)
 
     def log(self, role: str, points: Sequence[Point]) -> None:
         """Insert a log, with one voice for what its replicas send."""
@@ -101,23 +121,19 @@ class _Turns:
         system = self._inference.system
         step = insert_order(self.done, self._inference, role, points, self.options, {*beside})
         entries = [entry for one in step.real.insertions for entry in one.entries]
-        if not (torn := self.options.ladder.torn(role, entries)):
+        sent = [entry for entry in entries if system.producers.get(entry)]
+        if not (torn := self.options.ladder.torn(role, sent)):
             return self._take(step)
         channels = (*sorted(torn), *sharing_an_order(system, role, torn))
 
-        def whole(deployed: CompiledCluster) -> Inserted:
-            bundled = with_whole_messages(deployed, system, channels)
-            return Inserted(without_unused_channels(deployed, bundled))
-
         def again() -> bool:
             step = insert_order(self.done, self._inference, role, points, self.options, {*beside})
-            insertions = tuple(
-                replace(one, entries=(*one.entries, *channels), bundled=channels)
-                for one in step.real.insertions
-            )
+            insertions = tuple(replace(one, bundled=channels) for one in step.real.insertions)
             return self._take(replace(step, real=replace(step.real, insertions=insertions)))
 
-        return self._prepared(whole, again)
+        return self._prepared(
+            partial(insert_whole_messages, system=system, channels=channels), again
+        )
 
     def _prepared(
         self, change: Callable[[CompiledCluster], Inserted], order: Callable[[], bool]
@@ -125,6 +141,7 @@ class _Turns:
         """Change the channels, and then insert an order.  If that fails, undo the change."""
         done, unordered, inference = self.done, self._unordered, self._inference
         changed = change(done.real.deployed)
+        self.options.ladder.carried |= changed.carried
         self.done = Ordered(
             replace(done.real, deployed=changed.deployed), change(done.sketch).deployed
         )

@@ -13,12 +13,12 @@ from bloomish.analysis.coordination.splice import role_of
 
 def insertions(splice: Splice, questions: Sequence[WaitingRule]) -> Iterator[Insertion]:
     """Yield one insertion for each role that has a rule which waits for a seal."""
-    plan = _Plan(splice)
+    plan = SealPlan(splice)
     for role in dict.fromkeys(question.unit.role for question in questions):
         yield plan.insertion(role, [q for q in questions if q.unit.role == role])
 
 
-class _Plan:
+class SealPlan:
     """Texts and prices for the streams of one insertion."""
 
     def __init__(self, splice: Splice) -> None:

@@ -38,3 +38,12 @@ class Unpacked(Program):
     taken = scratch(to=Address, row=Any)
 
     taken(here, field(item, 1, Any)) <= take(item) & (field(item, 0, str) == "entry")
+
+
+class Beside(Program):
+    """The user's rules read `taken`, so it also gets the rows that still come by the channel."""
+
+    entry = scratch(to=Address, row=Any)
+    taken = scratch(to=Address, row=Any)
+
+    taken(here, row) <= entry(_, row)

@@ -117,6 +117,8 @@ class Round(NamedTuple):
 
     commands: Sequence[Row]
     time: float
+    gates: Rows
+    """The tables that decide which of these commands reach the user's rules."""
     after_suspension: bool
     """Whether the replica had already suspended a view at this position. If so, the original
     program cannot be compared with it from here on.

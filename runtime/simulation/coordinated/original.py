@@ -248,7 +248,15 @@ class ChangedRole:
     def heard(self) -> Set[str]:
         """The channels on which the replicas of a log speak with one voice to this role."""
         own = {rule.head for rule in self.before.rules if rule.op == "<~"}
-        return {rule.head for rule in self.after.rules if rule.op == "<~"} - own
+        gated = _downstream(self.after, {*self.gates}, "<=")
+        passed = {name for name, stand_in in self.of_logs.items() if stand_in in gated}
+        return ({rule.head for rule in self.after.rules if rule.op == "<~"} - own) | passed
+
+    @cached_property
+    def gates(self) -> Mapping[str, str]:
+        """The inserted tables that decide which commands count, in the form of `stand_ins`."""
+        read = (one.name for one in self.decoder.collections if one.kind == "input")
+        return {name: name for name in read if self.declared_after[name].kind == "table"}
 
     @cached_property
     def never_lost(self) -> Set[str]:

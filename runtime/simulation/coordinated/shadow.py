@@ -178,18 +178,19 @@ class Shadow:
             aborted = (parts for *_, parts, _, yes in self._rows(module + "answer") if not yes)
             self._note("aborted", (message(*part[:3]) for parts in aborted for part in parts))
         due = {log: rows for log in role.logs if (rows := self._rows(log + DUE))}
+        gates = self._contents(self.node.evaluator, role.gates) if due else {}
         for log in due.keys() & role.shared_logs:
             position = self.applied[log] = due[log][0][0]
-            own = Round(due[log], now, bool(self.node.ever_suspended))
+            own = Round(due[log], now, gates, bool(self.node.ever_suspended))
             if self._rounds.setdefault((log, position), own).commands != own.commands:
                 text = f"another replica has applied other commands at position {position}"
                 self._object("false plan:", log + DELIVER, None, text)
         delivered = [(log, row) for log in due for row in self._rows(log + DELIVER)]
         for command in ((log, row) for log in due for row in due[log]):
             if command not in delivered:
-                self._check_refusal(self._decoded([command]), given, now)
+                self._check_refusal(self._decoded([command], gates), given, now)
         if len(delivered) > 1 and not self._again:
-            self._check_shared_tick(delivered, now)
+            self._check_shared_tick(delivered, gates, now)
 
     # ------------------------------------------------------------------ the shadow's ticks
 
@@ -221,13 +222,15 @@ class Shadow:
     def _was_given(self, messages: Sequence[Message]) -> bool:
         return any(one.what == "given" and one.message in messages for one in self.journal.entries)
 
-    def _decoded(self, commands: Iterable[tuple[str, Row]]) -> dict[str, list[Row]]:
+    def _decoded(self, commands: Iterable[tuple[str, Row]], gates: Rows) -> dict[str, list[Row]]:
         """Decode (log, command) pairs into the rows that the user's rules get, by collection."""
         role = self.role
         if self._decoder is None:
             self._decoder = self.make(role.decoder, role.externals_after)
         for log, row in commands:
             self._decoder.insert(log + DELIVER, [row])
+        for name, rows in gates.items():
+            self._decoder.insert(name, rows)
         self._decoder.tick()
         return self._contents(self._decoder, role.of_logs)
 
@@ -240,7 +243,7 @@ class Shadow:
             self.follows &= not round_.after_suspension
             self.applied[log], time = number, round_.time if self.role.agreed_time else now
             for command in round_.commands:
-                given = self._decoded([(log, command)])
+                given = self._decoded([(log, command)], round_.gates)
                 if self._fails(given, time):
                     self._note("rejected", self._messages(given))
                     continue
@@ -365,12 +368,17 @@ class Shadow:
                     "lost:", name, refused[name][0], "it was rejected; the original takes it"
                 )
 
-    def _check_shared_tick(self, commands: Sequence[tuple[str, Row]], now: float) -> None:
+    def _check_shared_tick(
+        self, commands: Sequence[tuple[str, Row]], gates: Rows, now: float
+    ) -> None:
         """Check that commands in a shared tick have the same effect as in separate ticks."""
-        each = [rows for command in commands if (rows := self._decoded([command]))]
+        each = [rows for command in commands if (rows := self._decoded([command], gates))]
         if len(each) < 2:
             return
-        together, apart = self._effect([self._decoded(commands)], now), self._effect(each, now)
+        together, apart = (
+            self._effect([self._decoded(commands, gates)], now),
+            self._effect(each, now),
+        )
         if together is not None and together != apart:
             names = sorted(name for name, _ in together ^ apart) if apart else [""]
             texts = [listed(name, one[name]) for one in each for name in one]

@@ -28,6 +28,7 @@ from bloomish import (
 from bloomish.analysis.coordination.commit.effects import Effects
 from bloomish.analysis.coordination.commit.fan_out import fan_outs, goes_to_several
 from bloomish.analysis.coordination.splice import role_of
+from bloomish.analysis.graph import System
 from bloomish.notation.program import compile
 from bloomish.runtime.simulation.explore.explorer import explore
 from bloomish.runtime.simulation.explore.outcomes import by_decided_log, outcomes
@@ -408,7 +409,7 @@ def test_the_messages_of_a_transaction_are_those_that_one_event_prompts() -> Non
     program = compile(Teller).program
     (found,) = fan_outs("teller", program, [c.wire for c in program.collections])
     assert (found.trigger, len(found.messages)) == ("move", 2)
-    assert goes_to_several(program, found)
+    assert goes_to_several(System(program), found)
 
 
 def test_an_address_may_have_another_name() -> None:
@@ -423,5 +424,5 @@ def test_an_address_may_have_another_name() -> None:
 
     program = compile(Forwarding).program
     found = fan_outs("user", program, [c.wire for c in program.collections])
-    several = {one.trigger: goes_to_several(program, one) for one in found}
+    several = {one.trigger: goes_to_several(System(program), one) for one in found}
     assert several == {"once": False, "twice": True}

@@ -8,6 +8,7 @@ from bloomish import coordinate, ir, simulate
 from bloomish.analysis.coordination.splice import role_of, with_role
 from bloomish.runtime.node.status.health import health
 from bloomish.runtime.node.status.voices import accept_gaps, voice_status
+from bloomish.runtime.simulation.random.fault_rates import parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
 from bloomish.runtime.simulation.world.world import World
 from tests.analysis.coordination.case_files import Case
@@ -60,6 +61,7 @@ def test_a_queue_takes_each_message_once_and_in_its_senders_order(servers):
 @pytest.mark.parametrize("servers", [1, 3])
 def test_the_rows_of_a_fifo_message_take_effect_together(servers):
     text = f"""  server * {servers}:
+    assume("copies", value)
     value(k, v) <+- d(_, k, v)
   client * 2:
     d(x, 0, v) <~ put(_, v) & servers(x)
@@ -72,6 +74,7 @@ def test_the_rows_of_a_fifo_message_take_effect_together(servers):
         run.insert("client-1", "put", (0, 2))
         run.quiet()
         assert dict(run.rows("server-0", "value")) in ({0: 1, 1: -1}, {0: 2, 1: -2})
+        assert run.rows("server-0", "value") == run.rows(f"server-{servers - 1}", "value")
 
     pairs()
 
@@ -91,6 +94,47 @@ def test_three_replicas_hand_each_row_out_once_and_in_the_order_of_their_log():
 
     simulate(cluster(BROKERS), coordinate=True, seeds=3, faults=faults)(hand_out)()
     simulate(cluster(BROKERS), coordinate=True, seeds=2, schedule=outage)(hand_out)()
+
+
+TWO_LOGS = """  server * 3:
+    assume("copies", value)
+    value(k, v) <+- a(_, k, v)
+    {}
+  worker * 3:
+    assume("copies", value, other)
+    other <= [(0, 0)]
+    other(0, n + 1) <+- b(_, _, _) & other(0, n)
+    value(k, 12 // v) <+- b(_, k, v)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+    {}
+"""
+TO_ALL = "b(x, k, v) <~ a(_, k, v) & workers(x)"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("server", "client", "count"),
+    [
+        (TO_ALL, "pass", 11),
+        (f"{TO_ALL}; b(x, k + 2, v) <~ a(_, k, v) & workers(x)", "pass", 22),
+        (TO_ALL, "b(x, 9, 1) <~ put(_, 5) & workers(x)", 12),
+    ],
+    ids=["one row", "two rows for a command", "beside a client's rows"],
+)
+def test_a_second_log_takes_each_row_of_the_first_once(server, client, count):
+    """The row with the value 0 fails at the workers, and must not hold back the later ones."""
+    made = coordinate(cluster(TWO_LOGS.format(server, client)))
+    assert not (made.status or made.plan.warnings)
+    outages = [NodeFault("restart", node, SECOND, 3 * SECOND) for node in ("server-0", "worker-1")]
+    world = World(simulated(made.deployed), 1, parse_rates(FAULTS), outages)
+    world.run(SECOND // 2)
+    put(world, (1, 2, 0, *range(3, 12)))
+    world.run(15 * SECOND)
+    ((_, last),) = world.rows("server-1", "value")
+    for worker in ("worker-0", "worker-1", "worker-2"):
+        assert world.rows(worker, "other") == [(0, count)]
+        assert (0, 12 // last) in world.rows(worker, "value")
 
 
 @pytest.fixture(scope="module")

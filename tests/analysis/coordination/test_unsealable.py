@@ -7,9 +7,9 @@ from dataclasses import replace
 import pytest
 
 from bloomish.analysis.coordinate import deployed_of
+from bloomish.analysis.coordination.attempt import Analysed, analysed
 from bloomish.analysis.coordination.seal.seal import insert_seals
 from bloomish.analysis.coordination.seal.streams import Survey, Unsealable
-from bloomish.analysis.coordination.search import Analysed, analysed
 from bloomish.analysis.findings import PointKind
 from tests.analysis.coordination.case_files import Case
 

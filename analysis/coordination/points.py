@@ -1,0 +1,241 @@
+"""Which points of order each mechanism is wanted for, and its insertion for these points.
+
+The mechanism depends on what the rule asks:
+
+- Does a rule send a row once that must not be lost?  The channel keeps the row until it arrives.
+- Does the rule need all rows, as a negation or a total does?  A seal, if all producers are known
+  and each can say that it has finished.  Otherwise an order.
+- Does a read with a parameter need all rows?  An order, if a seal would wait for all clients.
+- Does an output declared `final=True` need all rows?  Only a seal, because the next command of a
+  log could take back rows that the output has shown.
+- Which of two competing messages comes first, if more may always come?  An order.  If one trigger
+  sends messages to several nodes, and a node may refuse its message: atomic commit.
+- Do two messages meet in one tick?  Nothing is inserted: the author must say how long one waits
+  for the other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Set
+
+from bloomish.analysis.coordination.attempt import Attempt, place_of
+from bloomish.analysis.coordination.commit.commit import insert_transactions
+from bloomish.analysis.coordination.cut import is_private, placement
+from bloomish.analysis.coordination.delivery import insert_deliveries
+from bloomish.analysis.coordination.ladder import logs_of
+from bloomish.analysis.coordination.log.order import LogOptions, by_role
+from bloomish.analysis.coordination.log.turn import insert_orders
+from bloomish.analysis.coordination.meeting import kept_apart, only_by_chance
+from bloomish.analysis.coordination.seal.reads import would_wait_for_ever
+from bloomish.analysis.coordination.seal.seal import insert_seals, sealable, too_fine
+from bloomish.analysis.findings import PointKind
+from bloomish.analysis.inference import Inference
+from bloomish.analysis.result import Point
+
+QUESTIONS = (PointKind.LATCH.value, PointKind.EXPORT.value, PointKind.FINAL_OUTPUT.value)
+"""Kinds of points that ask whether all rows have come."""
+LOSSES = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
+"""Kinds of points at which a crash loses a row."""
+
+
+# ------------------------------------------------------------------ delivery
+
+
+def for_delivery(attempt: Attempt) -> list[Point]:
+    return [point for point in attempt.open if point.kind in LOSSES]
+
+
+def with_deliveries(attempt: Attempt) -> Attempt:
+    """Make channels durable.  A table that must be durable is left to the author."""
+    for point in for_delivery(attempt):
+        if point.kind == PointKind.FORGOTTEN.value:
+            attempt.refuse(point, "a table must be durable: see `check`")
+    if points := for_delivery(attempt):
+        now = attempt.result
+        attempt.take(insert_deliveries(now.deployed, now.inference.system, points), points)
+    return attempt
+
+
+# ------------------------------------------------------------------ seals
+
+
+def for_seals(attempt: Attempt) -> list[Point]:
+    """Return the points that get a seal."""
+    points = [point for point in attempt.open if point.kind not in LOSSES]
+    if attempt.request.mechanism:
+        return points if attempt.request.mechanism == "seal" else []
+    inference, report = attempt.result.inference, attempt.result.report
+    sealed = [
+        point
+        for point in points
+        if _is_final_view(inference, point)
+        or (_may_wait(attempt, point) and not sealable(inference, report, point))
+    ]
+    ordered = {p.role for p in points if p not in sealed and not _why_no_order(attempt, p)}
+    # If the role gets an order anyway, that also settles a total over one tick.
+    return [
+        point
+        for point in sealed
+        if not (_is_batch(point) and point.role in ordered) or _is_final_view(inference, point)
+    ]
+
+
+def _may_wait(attempt: Attempt, point: Point) -> bool:
+    """Return whether a point asks for all rows, and its author can wait for them."""
+    inference = attempt.result.inference
+    return (
+        point.role not in attempt.unsealed
+        and not attempt.transactions.needed_by(point)
+        and (point.kind in QUESTIONS or (_is_batch(point) and not _replaces(inference, point)))
+        and not would_wait_for_ever(inference, point)
+    )
+
+
+def with_seals(attempt: Attempt) -> Attempt:
+    """Insert all seals.  Two mistakes show only behind a seal, and are then corrected:
+
+    - A stream is sealed hour by hour, so nobody can say when a day is complete.  Then the stream
+      is sealed day by day.
+    - Another rule of the role needs an order, but a log cannot deliver what a seal holds back.
+      Then the role gets no seal, and the order serves both rules.
+    """
+    coarse: Set[str] = frozenset()
+    sealed = _sealed(attempt, coarse)
+    while not (columns := _too_fine(sealed)) <= coarse:
+        coarse |= columns
+        if not _is_better(wider := _sealed(attempt, coarse), sealed):
+            break
+        sealed = wider
+    if not attempt.request.mechanism and (held := _held_back(sealed) - attempt.unsealed):
+        attempt.unsealed |= held
+        return attempt
+    return sealed
+
+
+def _sealed(start: Attempt, coarse: Set[str]) -> Attempt:
+    """Seal one question after the other.  No stream is divided by a column in `coarse`."""
+    attempt = start.copy()
+    while points := for_seals(attempt):
+        now = attempt.result
+        attempt.take(insert_seals(now.deployed, now.inference, now.report, points, coarse), points)
+        for point in points if not attempt.request.mechanism else ():
+            if place_of(point) in attempt.given_up and not _is_final_view(now.inference, point):
+                attempt.given_up.remove(place_of(point))
+                attempt.unsealed.add(point.role)
+    return attempt
+
+
+def _too_fine(attempt: Attempt) -> set[str]:
+    """Return the columns that divide sealed streams into parts too small for some question."""
+    questions = (point for point in attempt.unguarded if point.kind in QUESTIONS)
+    return {name for point in questions for name in too_fine(attempt.result.inference, point)}
+
+
+def _is_better(wider: Attempt, narrower: Attempt) -> bool:
+    """Return whether larger parts settle more rules, and let all streams go on that did.
+
+    A stream that ends as a whole can never go on.  Only a `final=True` output is worth that.
+    """
+
+    def ending(attempt: Attempt) -> int:
+        seals = (one for one in attempt.insertions if one.mechanism == "seal" and one.entries)
+        return sum(not seal.gate for seal in seals)
+
+    is_final = any(point.kind == PointKind.FINAL_OUTPUT.value for point in narrower.unguarded)
+    settles_more = len(wider.unguarded) < len(narrower.unguarded)
+    return settles_more and (is_final or ending(wider) <= ending(narrower))
+
+
+def _held_back(attempt: Attempt) -> set[str]:
+    """Return the sealed roles at which a rule needs an order of the sealed rows."""
+    inference = attempt.result.inference
+    roles = {one.role for one in attempt.insertions if one.mechanism == "seal"}
+    points = [point for point in attempt.open if point.role in roles and point.kind not in LOSSES]
+    return {
+        role
+        for role, (_, goals) in by_role(inference, points).items()
+        if role in roles and (uncut := placement(inference, role, goals).uncut)
+        if is_private(inference.system, role, uncut)
+    }
+
+
+def _is_final_view(inference: Inference, point: Point) -> bool:
+    """Return whether a point is the rule of a view that must never take back a row."""
+    system = inference.system
+    return any(system.is_final_view(unit.head) for unit in system.stated(point.role, point.rule))
+
+
+def _is_batch(point: Point) -> bool:
+    """Return whether a point aggregates the rows of one tick, but may be meant for all ticks."""
+    return point.kind == PointKind.PARTIAL_TOTAL.value
+
+
+def _replaces(inference: Inference, point: Point) -> bool:
+    """Return whether a point's total feeds a `<-` or `<+-`, so that a later total replaces it."""
+    system = inference.system
+    queue = [unit.head for unit in system.stated(point.role, point.rule)]
+    for node in queue:
+        for unit in system.readers[node]:
+            if unit.op in ("<-", "<+-"):
+                return True
+            if unit.op == "<=" and not system.nodes[unit.head].persisted and unit.head not in queue:
+                queue.append(unit.head)
+    return False
+
+
+# ------------------------------------------------------------------ queues and logs
+
+
+def for_orders(attempt: Attempt) -> list[Point]:
+    """Return the points that get a queue or a log.  The ladder says which of the two."""
+    if forced := attempt.request.mechanism:
+        return attempt.open if forced in ("local order", "consensus") else []
+    return [point for point in attempt.open if not attempt.transactions.needed_by(point)]
+
+
+def with_orders(attempt: Attempt) -> Attempt:
+    now, request = attempt.result, attempt.request
+    for point in for_orders(attempt) if not request.mechanism else ():
+        if why := _why_no_order(attempt, point):
+            attempt.refuse(point, why)
+    if points := for_orders(attempt):
+        logs = logs_of(attempt.insertions)
+        options = LogOptions(
+            attempt.ladder, logs, request.log, request.shards, request.proved, request.mechanism
+        )
+        parts = attempt.transactions.claim.channels
+        attempt.take(insert_orders(now.deployed, now.inference, points, options, parts), points)
+    return attempt
+
+
+def _why_no_order(attempt: Attempt, point: Point) -> str:
+    """Return why an order would change what a rule means, or ""."""
+    inference, report = attempt.result.inference, attempt.result.report
+    if attempt.transactions.needed_by(point):
+        return "it belongs to a transaction"
+    if any(fix.detects_termination for fix in point.fixes) and _may_wait(attempt, point):
+        # No log can tell when a cycle of messages ends, so its result would not be final.
+        if any(_is_final_view(inference, one) for one in attempt.start.report.unguarded):
+            return sealable(inference, report, point)
+    for unit in inference.system.stated(point.role, point.rule):
+        if apart := kept_apart(inference, unit):
+            return only_by_chance(apart)
+    return ""
+
+
+# ------------------------------------------------------------------ atomic commit
+
+
+def for_commits(attempt: Attempt) -> list[Point]:
+    if forced := attempt.request.mechanism:
+        return attempt.open if forced == "atomic commit" else []
+    return [point for point in attempt.open if attempt.transactions.needed_by(point)]
+
+
+def with_commits(attempt: Attempt) -> Attempt:
+    now, request, points = attempt.result, attempt.request, for_commits(attempt)
+    step = insert_transactions(
+        now.deployed, now.inference, points, attempt.transactions, request.log, request.proved
+    )
+    attempt.take(step, points)
+    return attempt
