@@ -2,6 +2,8 @@
 
 Each has a model-labelled plan in `ORDERS`, which was noted before any plan was seen, and an oracle
 of its own in `play`.  The lines that the first plan proposed were added afterwards.
+
+The folder `classic` is no such batch.  It has well-known systems, which also run on processes.
 """
 
 import importlib
@@ -10,6 +12,8 @@ from pathlib import Path
 import pytest
 
 from bloomish import coordinate, simulate
+from tests.ordinary.processes import played
+from tests.runtime.node.support import async_test
 
 NAMES = sorted(
     f"{path.parent.name}.{path.stem}" for path in Path(__file__).parent.glob("*/[a-z]*.py")
@@ -27,9 +31,8 @@ def program(name):
 def test_the_plan_is_the_expected_one(name):
     made = coordinate(program(name).cluster)
     assert made.runs and not made.plan.guesses
-    found = {
-        one.role: WORDS[one.mechanism] for one in made.plan.insertions if one.mechanism in WORDS
-    }
+    orders = [one for one in made.plan.insertions if one.mechanism in WORDS]
+    found = {one.role: WORDS[one.mechanism] for one in reversed(orders)}  # a log comes first
     expected = program(name).ORDERS
     if "commit" in found.values():  # a commit is listed only at the role of its coordinator
         found = {role: word for role, word in expected.items() if word == "commit"} | found
@@ -45,3 +48,11 @@ def test_the_oracle_holds_under_faults(name):
     simulate(program(name).cluster, coordinate=True, seeds=3, faults="network")(
         program(name).play
     )()
+
+
+@pytest.mark.slow
+@pytest.mark.sample("classic.pub_sub", "classic.sharded_bank")
+@pytest.mark.parametrize("name", [name for name in NAMES if name.startswith("classic.")])
+@async_test
+async def test_the_oracle_holds_on_processes_that_are_killed(name, tmp_path):
+    await played(program(name).__file__, program(name).play, program(name).VICTIMS, tmp_path)
