@@ -160,6 +160,15 @@ class Meaning:
                 if role.intent_of(table) == kind and is_whole:
                     yield from self._different(one, other, table, needs_same_causes=not kind)
 
+    def _is_elsewhere(self, one: Shadow, other: Shadow, table: str, key: Row) -> bool:
+        """Return whether a node has a key only as a fact, because its writes go to other nodes."""
+        declared, facts = one.role.declared[table], one.role.before.facts
+        stated = {key_of(declared, row) for f in facts if f.collection == table for row in f.rows}
+        nodes = one.node.name, other.node.name
+        causes = {cause for node in nodes for cause in self._causes.get((node, table, key), ())}
+        is_missed = (all(Message(n, *cause) not in self._sent for cause in causes) for n in nodes)
+        return key in stated and any(is_missed)
+
     def _different(
         self, one: Shadow, other: Shadow, table: str, needs_same_causes: bool
     ) -> Iterator[Objection]:
@@ -167,7 +176,9 @@ class Meaning:
         mine, theirs = _by_key(one, table), _by_key(other, table)
         for key in (*mine, *theirs):
             causes = [self._causes.get((node, table, key)) for node in (first, second)]
-            is_shared = None not in causes or (key in mine and key in theirs)
+            is_shared = None not in causes or (
+                key in mine and key in theirs and not self._is_elsewhere(one, other, table, key)
+            )
             if needs_same_causes:
                 is_shared = bool(causes[0]) and causes[0] == causes[1]
             if is_shared and mine.get(key) != theirs.get(key):

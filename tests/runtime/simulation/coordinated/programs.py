@@ -19,7 +19,8 @@ from bloomish import _
 to, who, i, k, n, m, p, t = variables("to who i k n m p t")
 """
 KINDS = {"plain": "", "durable": ", durable=True", "fifo": ", fifo=True"}
-TO_SOME = {"by key", "by value", "first", "pair", "others", "next", "local input"}
+PATHS = ("order", "turn", "commit", "seal", "whole", "voice_alpha", "stream_keys", "ordered_shop")
+"""Names for a module of the user that look like those of inserted modules."""
 LARGE = 2**53
 """From here on, two ints may be one float."""
 
@@ -42,6 +43,8 @@ class Table:
     atom: str
     of_key: str
     is_keyed: bool = False
+    is_own: bool = False
+    """Whether its rows depend on the node."""
 
 
 @dataclass
@@ -51,6 +54,10 @@ class Role:
     lines: list[str] = field(default_factory=list)
     rules: list[str] = field(default_factory=list)
     tables: list[Table] = field(default_factory=list)
+    routes: set[str] = field(default_factory=set)
+    """How rows come to the role's nodes."""
+    sent: list[str] = field(default_factory=list)
+    pairs: list[tuple[str, str]] = field(default_factory=list)
 
     def declare(self, line):
         if line not in self.lines:
@@ -70,12 +77,16 @@ class Generated:
 
 
 def generated(seed):
-    return _Composer(random.Random(f"coordinated/{seed}")).compose()
+    return _Composer(
+        random.Random(f"coordinated/{seed}"), random.Random(f"intent/{seed}")
+    ).compose()
 
 
 class _Composer:
-    def __init__(self, chance):
-        self.chance, self.count = chance, 0
+    def __init__(self, chance, style):
+        self.chance, self.style, self.count = chance, style, 0
+        self.has_spares = style.random() < 0.4
+        """Whether each key is at two of three nodes."""
         self.channels, self.events, self.features = [], [], set()
         self.client = Role("client", chance.choice((1, 2)))
         names = ("alpha", "beta")[: chance.choice((1, 1, 2))]
@@ -105,6 +116,7 @@ class _Composer:
         if self.maybe(0.12):
             self.features.add("local input")
             self.input(self.servers[0])
+            self.servers[0].routes.add("local input")
         for _ in range(chance.randint(1, 4)):
             self.step(chance.choice([one for one in self.events if one.role is not self.client]))
         for server in self.servers[1:]:
@@ -122,28 +134,51 @@ class _Composer:
         shards = 2 if self.maybe(0.2) else 1
         if not mechanism and "all" in self.features and self.client.size == 1 and self.maybe(0.3):
             mechanism = "fifo"
-        for role in self.servers:
-            self.state_intent(role)
+        for role in (*self.servers, self.client):
+            self.state_tables(role)
+            self.state_messages(role)
         keys = (LARGE, LARGE + 1, 1) if "float key" in self.features else (0, 1, 2)
         return Generated(self.text(), mechanism, shards, frozenset(self.features), keys)
 
-    def state_intent(self, role):
-        """Say of some tables whether they are copies, which needs rows that go to all nodes."""
+    def state_tables(self, role):
+        """Say of each table whether it has copies, which needs rows that go to all its nodes."""
+        is_replicated = role.routes in ({"all"}, {"two"}) and self.style.random() < 0.75
         for table in role.tables:
-            if table.is_keyed and self.maybe(0.4):
-                kind = self.pick(copies=2, varies=1)
-                kind = kind if self.features.isdisjoint(TO_SOME) else "varies"
-                role.declare(f'assume("{kind}", {table.name})')
+            is_copy = (
+                is_replicated and not table.is_own and (table.is_keyed or "all" in role.routes)
+            )
+            kind = "copies" if is_copy else "varies"
+            self.features.add("some copies" if is_copy and "two" in role.routes else kind)
+            role.declare(f'assume("{kind}", {table.name})')
+
+    def state_messages(self, role):
+        """Say of each channel whether it carries transactions.  A FIFO channel cannot."""
+        apart = role.sent
+        for pair in role.pairs:
+            declared = (one for one in self.channels if f"Wire.{one.split()[0]}" in pair)
+            if not any("fifo" in one for one in declared) and self.style.random() < 0.8:
+                self.features.add("together")
+                role.declare(f'assume("together", {", ".join(pair)})')
+                apart = [one for one in apart if one not in pair]
+        if apart:
+            self.features.add("apart")
+            role.declare(f'assume("apart", {", ".join(apart)})')
 
     def text(self):
         roles = [*self.servers, self.client]
         classes = [("Wire(Program)", self.channels)]
         classes += [(f"{one.name.title()}(Wire)", [*one.lines, "", *one.rules]) for one in roles]
+        outer = ""
+        if self.style.random() < 0.2:
+            self.features.add("renamed")
+            outer, path = "Outer", self.style.choice(PATHS)
+            names = (one.name.title() for one in roles)
+            classes += [(f"Outer{name}(Program)", [f"{path} = use({name})"]) for name in names]
         parts = [
             f"class {head}:\n" + "".join(f"    {line}".rstrip() + "\n" for line in lines)
             for head, lines in classes
         ]
-        sizes = ", ".join(f"{one.name}={one.name.title()} * {one.size}" for one in roles)
+        sizes = ", ".join(f"{one.name}={outer}{one.name.title()} * {one.size}" for one in roles)
         return "\n\n".join([HEAD, *parts, f"cluster = Cluster({sizes})\n"])
 
     # ------------------------------------------------------------------ events
@@ -195,8 +230,9 @@ class _Composer:
 
     # ------------------------------------------------------------------ messages
 
-    def channel(self):
+    def channel(self, sender):
         name = self.name("say")
+        sender.sent.append(f"Wire.{name}")
         kind = self.usual_kind if self.maybe(0.7) else self.chance.choice([*KINDS])
         self.features.add(kind)
         columns = "to=Address, who=Address, id=int, key=int, n=int"
@@ -223,6 +259,7 @@ class _Composer:
         if route == "next":
             return f"{place}(p, here) & {place}(p + 1, to)"
         number = {"by key": f"k % {target.size}", "by value": f"n % {target.size}", "first": "0"}
+        number["spare"] = f"(k + 1) % {target.size}"
         return f"{place}({number[route]}, to)"
 
     def send(self, event, target):
@@ -236,17 +273,23 @@ class _Composer:
         if route == "pair" and self.is_batch:
             route = "by key"
         self.features.add(route)
+        has_spare = route == "by key" and self.has_spares and target.size == 3
+        target.routes.add("two" if has_spare else route)
+        self.features.update(["relay"] * bool(event.depth))
         body = self.body(event, 0.4)
         for one in ("by key", "by value") if route == "pair" else (route,):
-            channel, to = self.channel(), self.address(one, role, target)
-            role.rules.append(f"{channel}(to, {self.who(event)}, i, k, n) <~ {body} & {to}")
+            channel = self.channel(role)
+            for to in (self.address(way, role, target) for way in (one, *["spare"] * has_spare)):
+                role.rules.append(f"{channel}(to, {self.who(event)}, i, k, n) <~ {body} & {to}")
             arrived = self.event(target, f"{channel}(_, who, i, k, n)", event.depth + 1)
             if route == "pair":
                 self.change(arrived, "debit" if one == "by key" else self.pick(add=3, debit=1))
+        if route == "pair":
+            role.pairs.append(tuple(role.sent[-2:]))
 
     def answer(self, event):
         """Send a value to the clients, or back to the node at which the request began."""
-        role, channel, body = event.role, self.channel(), self.body(event, 0.8)
+        role, channel, body = event.role, self.channel(event.role), self.body(event, 0.8)
         value = "m" if "m <= n" in body else "n"
         if "who" in event.atom and self.maybe(0.7):
             role.rules.append(f"{channel}(who, here, i, k, {value}) <~ {body}")
@@ -340,6 +383,7 @@ class _Composer:
 
     def signed(self, event):
         rows = self.table(event.role, "key=Key(int), n=int, node=Address", "k, m, _", "k, _, _")
+        event.role.tables[-1].is_own = True
         event.role.rules.append(f"{rows}(k, n, here) <+- {self.body(event)}")
 
     def chosen(self, event):
@@ -348,6 +392,7 @@ class _Composer:
         self.collect(event)
         offers = role.tables[-1].atom
         rows = self.table(role, "key=Key(int), n=int", "k, m", "k, _")
+        role.tables[-1].is_own = True
         role.declare(f"{view} = scratch(node=Address, key=int, n=int)")
         read = event.atom.replace("(_, ", "(to, ")
         node = "to" if "(to, " in read else "here"
@@ -370,7 +415,8 @@ class _Composer:
     def publish(self, role, table):
         """Send the rows of a table for as long as they are there."""
         later = self.servers[self.servers.index(role) + 1 :]
-        target, channel = self.chance.choice([*later, self.client]), self.channel()
+        target, channel = self.chance.choice([*later, self.client]), self.channel(role)
+        target.routes.add("published")
         to = self.address(self.chance.choice(("all", "first")), role, target)
         role.rules.append(f"{channel}(to, here, 0, k, m) <~ {table.atom} & {to}")
         self.collect(self.event(target, f"{channel}(_, who, i, k, n)", 2))
@@ -391,7 +437,7 @@ class _Composer:
             how = self.pick(rows=3, total=2, failing_view=1)
         total = self.chance.choice(("count()", "sum_(m)", "max_(m)"))
         if how == "sent_total":
-            channel, to = self.channel(), self.address("first", role, self.client)
+            channel, to = self.channel(role), self.address("first", role, self.client)
             role.declare(f"{name} = scratch(key=Key(int), n=int)")
             role.rules += [
                 f"{name}(k, {total}) <= {table.atom}",

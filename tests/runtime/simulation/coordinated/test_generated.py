@@ -17,7 +17,7 @@ FEATURES = {
     *("all", "by key", "by value", "first", "pair", "others", "next", "local input", "publish"),
     *("plain", "durable", "fifo", "durable_table", "volatile_table", "show", "answer", "next_tick"),
     *("receipt", "lease", "draw", "sweep", "divide", "failing_view", "final", "sent_total"),
-    *("copies", "varies"),
+    *("copies", "varies", "some copies", "together", "apart", "relay", "renamed"),
 }
 
 
@@ -41,12 +41,18 @@ def test_the_judge_has_no_objection_to_a_few_programs():
     assert_no_objection(range(2, 8))
 
 
+RARE = {
+    "two roles with shards": 869,
+    "only forwarded": 908,
+    "whole messages from a queue": 21,
+    "facts at a node that holds no copy": 32,
+}
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    "seed", [pytest.param(869, id="two roles with shards"), pytest.param(908, id="only forwarded")]
-)
-def test_the_judge_has_no_objection_to_rare_programs(seed):
-    assert_no_objection([seed])
+@pytest.mark.parametrize("name", RARE)
+def test_the_judge_has_no_objection_to_rare_programs(name):
+    assert_no_objection([RARE[name]])
 
 
 @pytest.mark.campaign

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from bloomish.analysis.coordinate import coordinate
 from bloomish.runtime.simulation.coordinated.load import judged, verdicts_of
+from bloomish.runtime.simulation.coordinated.waits import needless_waits
 from bloomish.runtime.simulation.coordinated.world import JudgedWorld
 from bloomish.runtime.simulation.random.fault_rates import FaultRates, draw_faults, parse_rates
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault, NodeFault
@@ -56,6 +57,9 @@ def outcome(seed, spoil=None, lies=False):
         if objections := [one for one in world.violations if not is_announced(one, cluster)]:
             return Outcome("objected", mechanisms, objections)
         was_compared |= world.was_compared
+    if not (program.mechanism or program.shards > 1):  # these options ask for waits
+        if waits := [wait for wait, lines in needless_waits(cluster) if not lines]:
+            return Outcome("objected", mechanisms, waits)
     return Outcome("passed" if was_compared else "idle", mechanisms)
 
 
@@ -105,7 +109,7 @@ def workload(cluster, keys, chance, time):
     inputs = [
         (member.node, one.name)
         for member, one in cluster.collections("input")
-        if one.name.startswith("ask")
+        if one.name.rpartition(".")[2].startswith("ask")
     ]
     moments = [chance.randrange(time * 9 // 10) for _ in range(ROWS // 2)]
     inserts = []
