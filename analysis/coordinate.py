@@ -24,6 +24,7 @@ from bloomish.analysis.coordination.guesses import broken, guesses, warnings
 from bloomish.analysis.coordination.log.order import with_unproved_tables
 from bloomish.analysis.coordination.mechanisms import FORCED, planned
 from bloomish.analysis.coordination.plan import LogKind, Plan, Unproved
+from bloomish.analysis.coordination.splice import with_marks
 from bloomish.analysis.coordination.streams import with_warnings
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.replicated import replicated, target_of
@@ -127,7 +128,7 @@ def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
         warnings=tuple(dict.fromkeys(warnings(best.ladder, best.insertions))),
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
-    return Coordinated(plan, deployed, start.report, after)
+    return Coordinated(plan, with_marks(start.deployed, deployed), start.report, after)
 
 
 def _compiled(services: CompiledCluster) -> Coordinated:

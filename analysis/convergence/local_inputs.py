@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping
 from bloomish import ir
 from bloomish.analysis.graph import System, Unit
 from bloomish.analysis.properties.contracts import within
+from bloomish.checks.behind_logs import ORDERED, SEEN
 
 
 def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
@@ -76,14 +77,14 @@ def _delivered(system: System, input: str) -> Iterator[str]:
     node = system.nodes[input]
     flat = node.collection.name.replace(".", "_")
     for unit in system.readers[input]:
-        if _command(unit).endswith("@"):
+        if _command(unit).endswith("@") and _in_protocol(system, unit.head):
             path = unit.rule.head.rpartition(".")[0]
             for other in system.nodes.values():
                 if other.role != node.role or other.kind != "scratch":
                     continue
-                if other.collection.name.endswith(f".ordered_{flat}"):
+                if other.collection.name == f"{path}{ORDERED}{flat}":
                     yield other.id
-                elif other.collection.name.endswith(f".at_{flat}"):
+                elif other.collection.name == f"{path}{SEEN}{flat}":
                     yield system.id(node.role, f"{path}.submit")
 
 

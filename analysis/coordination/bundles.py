@@ -159,10 +159,11 @@ def _said(
     origin: str,
 ) -> CompiledCluster:
     """Let the rules that send events on some channels derive `say` instead."""
-    program = system.program(role)
+    program = role_of(deployed, role).program  # unlike in `system`, it may have its order by now
     declared = {one.name: one for one in program.collections}
+    labels = {label_of(system.nodes[id].collection) for id in channels}
     for rule in program.rules:
-        is_moved = rule.op == "<~" and system.id(role, rule.head) in channels
+        is_moved = rule.op == "<~" and label_of(declared[rule.head]) in labels
         if is_moved and (origin == WHOLE or is_ephemeral(program, rule)):
             channel = declared[rule.head]
             sent = f"{path}.sent_{_flat(channel)}"

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import combinations, permutations
+from itertools import chain, combinations, permutations
 from typing import Literal as OneOf
 
 from bloomish.analysis.coordination.copies import Copies
@@ -74,9 +74,10 @@ class Ladder:
             self._copies[key] = Copies(Ways(self.system, others), self.stated)
         return self._copies[key]
 
-    def meant(self, entries: Iterable[str]) -> list[str]:
-        """Return the entries of an order, with the user's channels in place of inserted ones."""
-        return [*dict.fromkeys(one for id in entries for one in self.carried.get(id, (id,)))]
+    def meant(self, system: System, entries: Iterable[str]) -> list[str]:
+        """Return some entries of `system`, with the user's channels in place of inserted ones."""
+        carried = (self.carried.get(label_of(system.nodes[id].collection), [id]) for id in entries)
+        return [*dict.fromkeys(chain.from_iterable(carried))]
 
     def depth(self, role: str, arrivals: Collection[str]) -> int:
         """Count the messages on the shortest way of an input row to some arrivals."""

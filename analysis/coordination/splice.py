@@ -12,6 +12,7 @@ from bloomish.ir.embedding import Columns, embedded, merged, union
 from bloomish.ir.externals import Externals
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
+from bloomish.notation.layout import INSERTED
 from bloomish.targets.load import load
 
 
@@ -166,6 +167,25 @@ def new_rules(before: CompiledCluster, after: CompiledCluster) -> list[str]:
         for rule in role.program.rules
         if (role.name, rule.name) not in known
     ]
+
+
+def with_marks(before: CompiledCluster, after: CompiledCluster) -> CompiledCluster:
+    """Note in each inserted collection which mechanism has inserted it."""
+    for role in after.deployment.roles:
+        written = {one.name for one in role_of(before, role.name).program.collections}
+        origins: dict[str, str] = {}
+        for rule in (rule for rule in role.program.rules if rule.origin.startswith(INSERTED)):
+            origins.setdefault(rule.head, rule.origin)
+            origins.setdefault(rule.head.partition(".")[0], rule.origin)
+        collections = tuple(
+            one if one.name in written else replace(one, inserted_by=origin or INSERTED)
+            for one in role.program.collections
+            for origin in (origins.get(one.name) or origins.get(one.name.partition(".")[0]),)
+        )
+        if any(one.inserted_by for one in collections):
+            program = replace(role.program, collections=collections)
+            after = with_role(after, role.name, program, after.externals[role.name])
+    return after
 
 
 def label_of(collection: ir.Collection) -> str:

@@ -5,8 +5,9 @@ It is wrong for a table that *depends on its node*: on a command that is address
 a row that arrives without the log, or on `here`.  A snapshot also leaves out what the commands
 would have sent and answered.
 
-The rules are recognised by their form.  So this also holds for a program in the store of an earlier
-release, and for a file of `coordinate -o`.
+A log is recognised by its embedded module, and by the views that were put under that module's
+path.  So this also holds for a program in the store of an earlier release, and for a file of
+`coordinate -o`.
 """
 
 from __future__ import annotations
@@ -65,13 +66,11 @@ class BehindLog:
 def behind_logs(program: ir.Program) -> Mapping[str, BehindLog]:
     """Map the path of each inserted log that has snapshots to its `BehindLog`."""
     names = {one.name for one in program.collections}
-    delivering = (
-        atom.collection.removesuffix(".deliver")
-        for rule in program.rules
-        if ORDERED in rule.head
-        for atom in atoms_of(rule)
-    )
-    paths = sorted({path for path in delivering if f"{path}.installed" in names})
+    modules = {guard.scope for guard in program.guards if f"{guard.scope}.installed" in names}
+    views = tuple(path + ORDERED for path in modules)
+    reading = (rule for rule in program.rules if rule.head.startswith(views))
+    read = {atom.collection for rule in reading for atom in atoms_of(rule)}
+    paths = sorted(path for path in modules if f"{path}.deliver" in read)
     if not paths:
         return {}
     flow = _Flow(program, paths)

@@ -33,7 +33,7 @@ CLASSES: dict[str, type[Any]] = {
     if isinstance(cls, type) and dataclasses.is_dataclass(cls)
 }
 _FIELDS = {name: {f.name: f for f in dataclasses.fields(cls)} for name, cls in CLASSES.items()}
-_UNSTORED = ("span", "extensible", "intents")
+_UNSTORED = ("span", "extensible", "intents", "inserted_by")
 """Fields that never change how a program runs, and so are no part of its version."""
 _DEFAULTS = {
     cls: [(f.name, f.default) for f in dataclasses.fields(cls)] for cls in CLASSES.values()

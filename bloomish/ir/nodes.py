@@ -406,6 +406,8 @@ class Collection:
     - `fifo` asks that a channel keeps the order of each sender.  Such a channel is `durable`, too.
     - `final` asks that an output never takes back a row that it showed.
     - `was` is the name of a table in an older version of the program.
+    - `inserted_by` is set if `coordinate` has added the collection, as `Rule.origin` is.  It is no
+      part of a version, so a program from a store does not have it.
 
     Each row of an `invariant` is a violation.  An `eventually` must have rows at the end of a run.
     """
@@ -422,6 +424,7 @@ class Collection:
     was: str = field(default="", compare=False)
     doc: str = ""
     span: Span = field(default=Span(), compare=False)
+    inserted_by: str = field(default="", compare=False, repr=False, kw_only=True)
 
 
 MethodClass = OneOf["morphism", "monotone", "plain"]

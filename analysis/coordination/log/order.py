@@ -23,6 +23,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
+from functools import partial
 
 import networkx as nx
 
@@ -323,8 +324,8 @@ class _Ordering:
         system, role, options = self.inference.system, self.role, self.options
         agreed = agreement(self.inference, role, entries) if agrees else Agreement()
         key = key_of(system, role, entries, self.goals[0].head, _shared_gate(self.points))
-        layout = options.copies(role).layout(role, options.ladder.meant(entries))
-        is_log = options.wants_log(role, options.ladder.meant(entries))
+        meant = options.ladder.meant(system, entries)
+        layout, is_log = options.copies(role).layout(role, meant), options.wants_log(role, meant)
         log = log_for(system.sizes[role], options.kind) if is_log else QUEUES
         may_split = key.names and not agreed and not any(map(self._is_fifo, entries))
         paths = self._paths(log, options.shards if may_split else 1)
@@ -474,7 +475,8 @@ class _Ordering:
         follows = bool(layout.sender) and not log.outbox and layout.kind != "shards"
         system = options.ladder.system
         # The plan names only the user's collections.
-        reasons = {one: reasons[id] for id in trial.entries for one in options.ladder.meant([id])}
+        meant = partial(options.ladder.meant, self.inference.system)
+        reasons = {one: reasons[id] for id in trial.entries for one in meant([id])}
         entries = tuple(one for one in reasons if one in system.nodes)
         labels = {label_of(system.nodes[one].collection) for one in entries}
         submitted = (

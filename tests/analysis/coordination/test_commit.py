@@ -407,7 +407,7 @@ def test_the_messages_of_a_transaction_are_those_that_one_event_prompts() -> Non
         credit(node, number - value) <~ fees(node, value) & move(_, node, number)
 
     program = compile(Teller).program
-    (found,) = fan_outs("teller", program, [c.wire for c in program.collections])
+    (found,) = fan_outs(*System(program).roles, program, [c.wire for c in program.collections])
     assert (found.trigger, len(found.messages)) == ("move", 2)
     assert goes_to_several(System(program), found)
 
@@ -423,6 +423,6 @@ def test_an_address_may_have_another_name() -> None:
         Counting.add(value, "x", 1) <~ twice(node, old) & (value == old)
 
     program = compile(Forwarding).program
-    found = fan_outs("user", program, [c.wire for c in program.collections])
+    found = fan_outs(*System(program).roles, program, [c.wire for c in program.collections])
     several = {one.trigger: goes_to_several(System(program), one) for one in found}
     assert several == {"once": False, "twice": True}

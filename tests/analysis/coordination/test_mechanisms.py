@@ -5,8 +5,11 @@ from typing import get_args
 
 import pytest
 
+from bloomish import coordinate
 from bloomish.analysis.coordination.mechanisms import FORCED, MECHANISMS
 from bloomish.analysis.coordination.plan import Mechanism
+from bloomish.ir.json import stored_text, to_json
+from tests.analysis.coordination.case_files import Case
 
 
 def test_each_kind_of_insertion_has_a_record():
@@ -20,3 +23,17 @@ def test_a_record_names_its_proof_and_its_judge(record):
     assert find_spec(f"bloomish.runtime.simulation.coordinated.{record.judge}")
     before = MECHANISMS[MECHANISMS.index(record) - 1]
     assert record.wanted or record.insert is before.insert
+
+
+def test_the_result_says_who_inserted_each_collection_and_rule_but_its_version_does_not():
+    text = """  server:
+    value(k, v) <+- a(_, k, v)
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+    program = coordinate(Case("", text, {}).cluster()).deployed.deployment.roles[0].program
+    marks = {one.name: one.inserted_by for one in program.collections}
+    assert {name for name, mark in marks.items() if not mark} == {"a", "value"}
+    assert marks["turn.queue"] == marks["turn.ordered_a"] == "coordination: order"
+    assert [rule.name for rule in program.rules if not rule.origin] == ["value_1"]
+    assert "inserted_by" in to_json(program) and "inserted_by" not in stored_text(program)

@@ -210,7 +210,7 @@ def test_a_protocol_gets_no_second_one() -> None:
 
 
 def test_a_mechanism_that_there_is_not() -> None:
-    with pytest.raises(BloomishError, match="there are paxos, 2pc, seal"):
+    with pytest.raises(BloomishError, match="there are 2pc, fifo, paxos, seal"):
         coordinate(cluster(ToAll), "raft")
 
 
