@@ -20,7 +20,7 @@ class Broker(Wire):
     readers = table(topic=str, reader=Address, durable=True)
 
     readers(topic, reader) <+ Wire.listen(_, reader, topic)
-    readers(topic, reader) <- Wire.ignore(_, reader, topic) & readers(topic, reader)
+    readers(topic, reader) <- Wire.ignore(_, reader, topic)
     Wire.pass_on(reader, topic, text) <~ Wire.send(_, topic, text) & readers(topic, reader)
 
 

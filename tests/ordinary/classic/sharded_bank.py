@@ -29,9 +29,11 @@ class Shard(Wire):
     )
     balance(account, amount) <+- paid(_, account, amount)
     balance(account, had + amount) <+- Wire.give(_, account, amount) & balance(account, had)
-    Wire.answer(asker, request, "ok") <~ Wire.take(_, asker, request, _, _) & paid(request, _, _)
+    Wire.answer(asker, request, "ok") <~ (
+        Wire.take(_, asker, request, account, _) & paid(request, account, _)
+    )
     Wire.answer(asker, request, "no") <~ (
-        Wire.take(_, asker, request, _, _) & notin(paid(request, _, _))
+        Wire.take(_, asker, request, account, _) & notin(paid(request, account, _))
     )
     in_debt(account) <= balance(account, amount) & (amount < 0)
 
