@@ -20,21 +20,24 @@ def local_inputs(system: System, replicas: Mapping[str, int]) -> Iterator[str]:
     for role in system.roles:
         if replicas.get(role, 1) < 2:
             continue
+        lines = system.program(role).intents
+        varying = {name for line in lines if line.kind == "varies" for name in line.collections}
         changed = {
-            node.collection.name: tables
+            node.collection.name: own
             for node in system.nodes.values()
             if node.role == role and node.kind == "input" and not _in_protocol(system, node.id)
             if not system.is_of_a_wait(node.id)
-            if (tables := _changed_here_alone(system, node.id))
+            if (own := [t for t in _changed_here_alone(system, node.id) if t not in varying])
         }
         if changed:
-            names = dict.fromkeys(table for tables in changed.values() for table in tables)
+            names = dict.fromkeys(table for own in changed.values() for table in own)
+            tables = ", ".join(names)
             changes = "changes" if len(changed) == 1 else "change"
             yield (
-                f"the replicas of {role} hold different rows in {', '.join(names)}: "
+                f"the replicas of {role} hold different rows in {tables}: "
                 f"{', '.join(changed)} {changes} only the node that got the row\n"
                 "  help: for one state on all replicas, write a `Service`, or send the rows to "
-                "all nodes"
+                f'all nodes. If each node has rows of its own, write `assume("varies", {tables})`'
             )
 
 
@@ -57,7 +60,8 @@ def _changed_here_alone(system: System, input: str) -> list[str]:
     ]
     if any(sent for _, sent in tables):
         return []
-    return [table.collection.name for table, _ in tables if not _empties_itself(system, table.id)]
+    own = (table for table, _ in tables if not table.collection.inserted_by)
+    return [table.collection.name for table in own if not _empties_itself(system, table.id)]
 
 
 def _empties_itself(system: System, table: str) -> bool:

@@ -193,7 +193,8 @@ class Copies:
         if id not in self._watched and self._is_reconciled(shared):
             return "your own rules reconcile the nodes"
         if lead is not None and not self._is_client(lead, shared):
-            return f"all writes to a key pass one node of {lead.role}, whose order is kept"
+            first = "the log" if self.ways.is_logged(lead) else "one node"
+            return f"all writes to a key pass {first} of {lead.role}, whose order is kept"
         return ""
 
     def _is_contested(self, id: str, shared: Sequence[Write]) -> bool:

@@ -120,9 +120,9 @@ def _mixed(inference: Inference, unit: Unit) -> str:
     for use in unit.uses:
         if inference.modes[use.node] is SEQ:
             name = nodes[use.node].collection.name
-            return f"{unit.rule.name} reads it together with {name}, which depends on the log"
+            return f"{unit.rule.name} reads it together with {name}, which depends on that order"
     name = nodes[unit.head].collection.name
-    return f"{unit.rule.name} derives {name} from it, and {name} also depends on the log"
+    return f"{unit.rule.name} derives {name} from it, and {name} also depends on that order"
 
 
 def _with_rivals(system: System, goals: Iterable[Unit], kinds: Collection[str]) -> list[Unit]:

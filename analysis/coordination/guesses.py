@@ -28,9 +28,8 @@ def guesses(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[Guess]:
         if found := [one for one in tables if one in logged and one.guess == "copies"]:
             yield _about_tables(system, role, found, "copies", found[0].reason)
         if found := [one for one in tables if one in logged and one.guess == "varies"]:
-            yield _about_tables(
-                system, role, found, "copies", "rules use them together with copies"
-            )
+            why = "rules use them together with copies"
+            yield _about_tables(system, role, found, "copies", why)
         if found := [one for one in tables if one not in logged]:
             yield _about_tables(system, role, found, "varies", found[0].reason)
     has_commit = any(one.mechanism == "atomic commit" for one in insertions)
@@ -71,7 +70,11 @@ def _about_messages(system: System, group: Group) -> Guess:
     trigger = declared[group.cause.arrival].name
     question = f"must the messages of one {trigger} take effect together?"
     answers = (together, apart) if group.is_transaction else (apart, together)
-    return Guess(role, program.name, question, group.guessed, *answers)
+    between = None
+    if records := [written(program, declared[id]) for id in group.records]:
+        price = f"the same, but {' and '.join(records)} is sent also if the others are refused"
+        between = Answer(line_text("together", [n for n in names if n not in records]), price)
+    return Guess(role, program.name, question, group.guessed, *answers, between)
 
 
 def broken(ladder: Ladder, insertions: Sequence[Insertion], forced: str) -> Iterator[Refusal]:

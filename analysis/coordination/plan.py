@@ -121,6 +121,8 @@ class Guess:
     why: str
     taken: Answer
     other: Answer
+    between: Answer | None = None
+    """A third answer: the transaction without the rows that an auditor only records."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,10 +18,11 @@ from bloomish.ir.errors import counted, where
 
 WIDTH = 100
 ONLY_UNPROVED = (
-    "no race is known: this is inserted only because a proof is missing. `bloomish check` may "
-    "have a cheaper fix"
+    "a short search has found no race, so this is inserted only because a proof is missing. A "
+    "race may still exist"
 )
 WAITS_TOO = ": the result is final only when all its rows have come"
+FOLLOWS = ": depends on the rows that the other rules write"
 UNORDERED = (
     "a sender's later row may overtake its earlier one. To keep their order, declare these "
     "channels with `fifo=True`"
@@ -102,8 +103,8 @@ def _lines(coordinated: Coordinated) -> Iterator[str]:
 
 def _guess(guess: Guess) -> Iterator[str]:
     yield from _wrapped(f"guess: {guess.question} Write one line into class {guess.program}.", "  ")
-    for name, answer in (("taken", guess.taken), ("or", guess.other)):
-        yield f"   {name:<8} {answer.line}"
+    for answer in filter(None, (guess.taken, guess.between, guess.other)):
+        yield f"   {'taken' if answer is guess.taken else 'or':<8} {answer.line}"
         yield from _field("", answer.price)
     yield from _field("because", guess.why)
 
@@ -145,7 +146,7 @@ def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
     other = WAITS_TOO if insertion.mechanism in ("watermark", "rounds", "rest") else ""
     for reason in dict.fromkeys(reasons.get(rule, other) for rule in insertion.rules):
         rules = [rule for rule in insertion.rules if reasons.get(rule, other) == reason]
-        yield from _field("rules", ", ".join(rules) + reason)
+        yield from _field("rules", ", ".join(rules) + (reason or FOLLOWS))
     yield from _field("channels", ", ".join(insertion.entries)) if insertion.entries else ()
     for entry, reason in zip(insertion.entries, insertion.reasons, strict=False):
         yield from _field("because", f"{entry}: {reason}")

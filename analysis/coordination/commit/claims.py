@@ -55,6 +55,8 @@ class Group:
     is_transaction: bool
     guessed: str = ""
     """Why the answer is what it is, if the author has not given one."""
+    records: tuple[str, ...] = ()
+    """The channels of the parts that a whole role only records."""
 
     @property
     def collections(self) -> list[str]:
@@ -140,9 +142,8 @@ class Transactions:
         addressed = [one for one in sent if one in weighty or not one.is_for_all]
         if refusing and self._are_parts(addressed):
             why = f"one row reaches several nodes, and {refusing[0].role} may refuse its message"
-            if recorded := ", ".join({one.arrival: 0 for one in sent if one not in addressed}):
-                why += f". Leave {recorded} out of the line if refused rows must be recorded, too"
-            return Group(cause, tuple(sent), False, True, why)
+            records = dict.fromkeys(one.arrival for one in sent if one not in addressed)
+            return Group(cause, tuple(sent), False, True, why, tuple(records))
         if refusing and self._are_parts(sent):
             return Group(cause, tuple(sent), False, False, "the other nodes only record the row")
         if self._are_parts(weighty):

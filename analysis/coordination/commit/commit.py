@@ -422,6 +422,7 @@ def _insertion(
         dict.fromkeys(work.system.nodes[node].collection.name for _, node in work.entries)
     )
     apart = f", one at a time for each {' or '.join(work.gate)}" if work.gate else ""
+    others = f" with {' and '.join(work.participants[1:])}" if work.participants[1:] else ""
     return Insertion(
         "atomic commit",
         work.keeper,
@@ -429,7 +430,8 @@ def _insertion(
         tuple(dict.fromkeys(point.rule for point in points)),
         tuple(dict.fromkeys(node for _, node in work.entries)),
         work.gate,
-        f"two-phase commit for {channels}, coordinated by the first node of {work.keeper}{apart}",
+        f"two-phase commit{others} for {channels}, coordinated by the first node of {work.keeper}"
+        + apart,
         prices.commit(nodes),
         tuple(dict.fromkeys(new_rules(before, deployed))),
     )

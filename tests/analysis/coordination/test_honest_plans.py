@@ -64,7 +64,10 @@ def test_inputs_that_stay_at_their_node_are_named_also_behind_a_log(log):
     assert as_data(made)["warnings"] == [before] and before in render(made)
 
 
-@pytest.mark.parametrize("text", [SENT, FORWARDED, CLIENTS, LOCAL.replace(" * 3", "")])
+VARYING = LOCAL.replace(":\n", ':\n    assume("varies", value)\n', 1)
+
+
+@pytest.mark.parametrize("text", [SENT, FORWARDED, CLIENTS, LOCAL.replace(" * 3", ""), VARYING])
 def test_inputs_that_reach_other_nodes_get_no_warning(text):
     assert not warnings(deployed_of(cluster(text)).deployment)
     assert not warnings(coordinate(cluster(text), log="contract").deployed.deployment)
@@ -91,7 +94,7 @@ def test_the_plan_says_why_each_entry_is_in_the_log():
     text = SHARED.replace("<= b(_, k, v)", "<= b(_, k, _) & value(k, v)")
     plan = " ".join(render(coordinate(cluster(text), log="contract")).split())
     assert "because a: value_1 depends on its order" in plan
-    assert "because b: done_2 reads it together with value, which depends on the log" in plan
+    assert "because b: done_2 reads it together with value, which depends on that order" in plan
 
 
 def test_coordinate_refuses_what_the_schedules_of_check_refute(monkeypatch, capsys):

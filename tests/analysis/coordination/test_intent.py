@@ -145,6 +145,9 @@ def test_a_reply_and_an_audit_row_stay_outside_a_stated_transaction():
     made, steps = plan(text + "  clerk:\n    noted(k, v) <= c(_, k, v)\n")
     assert steps == {("atomic commit", "server", "a", "b"), ("delivery", "client", "c")}
     assert made.status == 0 and not made.plan.guesses
+    unstated = BANK + client(*TRANSFER, audit) + "  clerk:\n    noted(k, v) <= c(_, k, v)\n"
+    (guess,) = plan(unstated)[0].plan.guesses
+    assert guess.between.line == guess.taken.line.replace(", c)", ")") != guess.taken.line
 
 
 @pytest.mark.slow
