@@ -39,6 +39,7 @@ ROOMS = (
         for room in "evaluate trace input network store client node inspect operate web".split()
     ),
     "runtime.simulation",
+    "pipes",
     "cli",
 )
 """Each room may import itself and the rooms before it."""

@@ -384,7 +384,7 @@ def finished(
     }
     state -= {column.of for column in survey.timed}  # such a table has a row for each window
     tables = [name for name in tables if name not in state]
-    finals = sorted(name for name in heads if flow.declared[name].final)
+    finals = sorted(x for x in heads if flow.declared[x].final and not flow.declared[x].sink)
     others = (one for name in tables for one in survey.other_readers(name, waits))
     results = flow.downstream(heads) - feeding
     read = (flow.head(one) for one in others if not flow.is_prompted(one))

@@ -381,7 +381,7 @@ class Judge:
     def _final_anyway(self) -> Iterator[str]:
         """Yield a warning for each output of events that is declared final."""
         for id, node in self.system.nodes.items():
-            if node.collection.final and id not in self.system.views:
+            if node.collection.final and not node.collection.sink and id not in self.system.views:
                 yield f"`final=True` has no effect on {id}: it hands over events, which are final"
 
     def _derivations(self) -> tuple[Derivation, ...]:

@@ -47,6 +47,9 @@ class Output:
             for one in role.program.collections
             for node in role.nodes
         }
+        self._sinks = {
+            c.name for role in declared.roles for c in role.program.collections if c.sink
+        }
         self._json = form == "json"
         self.problems: list[str] = []
         self.violations = 0
@@ -63,6 +66,8 @@ class Output:
     def row(self, node: str, collection: str, change: Change) -> None:
         """Print a row that a watched collection has gained or lost."""
         invariant = self._kinds[node, collection] == "invariant"
+        if collection in self._sinks and not change.added:
+            return  # the row has moved on to the sink, and was not taken back
         if invariant and change.added:
             self.violations += 1
         if self._json:

@@ -38,6 +38,7 @@ from bloomish.runtime.operate.cluster.cluster import (
     roles_to_launch,
 )
 from bloomish.runtime.operate.cluster.launcher import Launcher, LocalProcesses, StartFailed
+from bloomish.runtime.operate.feed_jumps import FeedJumps
 from bloomish.runtime.operate.feed_marks import FeedMarks
 from bloomish.runtime.operate.feeds import (
     BadOption,
@@ -83,6 +84,13 @@ class _Command(click.Command):
     help="Let --feed insert watermarks, this far behind the latest time of its rows: in the unit "
     "of that column, or in seconds for dates. A row that is further behind an earlier row of its "
     "file is late. Without it, windows close when the feeds end.",
+)
+@click.option(
+    "--max-jump",
+    type=Seconds(),
+    metavar="NUMBER",
+    help="Hold a row of --feed that is further ahead than this, and set it aside if the next 100 "
+    "rows stay behind it. In the unit of --lateness.",
 )
 @click.option(
     "--keep-open",
@@ -164,6 +172,7 @@ def run(
     target: TargetSpec,
     feeds: Sequence[str],
     lateness: float | None,
+    max_jump: float | None,
     keep_open: bool,
     time_zone: tzinfo | None,
     time_unit: str | None,
@@ -240,6 +249,7 @@ def run(
     )
     session = _Session(declared, parsed, marks, watched, seconds, until_quiet, output, web)
     session.keeps_data, session.evaluator = data is not None, evaluator
+    session.max_jump = max_jump
     return asyncio.run(session.run(cluster))
 
 
@@ -312,6 +322,7 @@ class _Session:
     web: WebServer | None = None
     keeps_data: bool = False
     evaluator: str = "auto"
+    max_jump: float | None = None
     fed: int = 0
     late_before: Mapping[str, Any] = field(default_factory=dict)
     """The statuses at the start.  They count the late rows of earlier runs with the same data."""
@@ -431,8 +442,10 @@ class _Session:
 
         async def one_feed(number: int, one: Feed) -> bool:
             holds_back = partial(self.marks.holds_back, number, self.output.message)
+            to = one.selection
+            jumps = FeedJumps(self.declared, to.nodes[0], to.collection, self.max_jump)
             try:
-                async for rows in feed(one, nodes, self.output.problem, ends, holds_back):
+                async for rows in feed(one, nodes, self.output.problem, ends, holds_back, jumps):
                     self.fed += len(rows)
                     await mark(number)
                 await mark(number, has_ended=True)

@@ -22,6 +22,7 @@ from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.node.status.clocks import duration
 from bloomish.runtime.node.status.health import Statuses, health, newest_backup
+from bloomish.runtime.node.status.pipes import sink_text, source_text
 from bloomish.runtime.operate.cluster.statuses import (
     PATIENCE,
     escrow_rights,
@@ -107,6 +108,7 @@ def status(
     for held in (
         *_rights(statuses),
         *_frontiers(statuses),
+        *_pipes(statuses),
         *_commits(statuses),
         *_scheduled(statuses),
         *_backup(statuses),
@@ -147,6 +149,14 @@ def _frontiers(statuses: Statuses) -> Iterator[str]:
             reached = f"has reached {stream['time']}" if stream["time"] else "has no frontier yet"
             holders = ", ".join(stream["held_by"]) or "its clients"
             yield f"{name}: {stream['stream']} {reached}, held by {holders}"
+
+
+def _pipes(statuses: Statuses) -> Iterator[str]:
+    """Yield how far each source and each sink has come."""
+    for name, status in statuses.items():
+        if isinstance(status, dict):
+            yield from (f"{name}: {source_text(one)}" for one in status.get("sources", ()))
+            yield from (f"{name}: {sink_text(one)}" for one in status.get("sinks", ()))
 
 
 def _commits(statuses: Statuses) -> Iterator[str]:

@@ -405,6 +405,7 @@ class Collection:
     - `role` is the role of a roster.  A roster has one column, the Address.
     - `fifo` asks that a channel keeps the order of each sender.  Such a channel is `durable`, too.
     - `final` asks that an output never takes back a row that it showed.
+    - `sink` asks that a node numbers the rows of a final output, and keeps them for a sink.
     - `was` is the name of a table in an older version of the program.
     - `inserted_by` is set if `coordinate` has added the collection, as `Rule.origin` is.  It is no
       part of a version, so a program from a store does not have it.
@@ -418,6 +419,7 @@ class Collection:
     durable: bool = False
     fifo: bool = field(default=False, repr=False, kw_only=True)
     final: bool = False
+    sink: bool = field(default=False, repr=False, kw_only=True)
     wire: str = ""
     period: float = 0.0
     role: str = ""

@@ -40,9 +40,22 @@ def _declare(
         if kind != "output":
             fail("DEC13", f"a {kind} cannot be final", "leave out `final`; it is for an output")
         options["final"] = columns.pop("final")
+    if isinstance(columns.get("sink"), bool):
+        if kind != "output":
+            fail("DEC13", f"a {kind} cannot have a sink", "leave out `sink`; it is for an output")
+        if columns.pop("sink"):
+            if not options.setdefault("final", True):
+                fail("DEC13", "an output for a sink is always final", "leave out `final=False`")
+            options["sink"] = True
     if kind == "table" and isinstance(columns.get("renamed"), str):
         options["was"] = columns.pop("renamed")
     declared = columns_.columns(columns)
+    if options.get("sink") and any(isinstance(one.type, ir.Lattice) for one in declared):
+        fail(
+            "DEC13",
+            "an output for a sink cannot have a lattice column, because such a value may grow",
+            "give the column a plain type, such as `int` for a `Max(int)`",
+        )
     lattices = frozenset(
         lattice for written in columns.values() for lattice in columns_.lattice_classes(written)
     )
@@ -93,7 +106,8 @@ def input(*args: Any, **columns: Any) -> Collection:
 def output(*args: Any, **columns: Any) -> Collection:
     """Declare rows that clients read: events, or a live view with its additions and removals.
 
-    With `final=True`, a view shows only rows that are never taken back.
+    With `final=True`, a view shows only rows that are never taken back.  With `sink=True`, the
+    node also numbers these rows, and keeps each until `bloomish sink` has stored it.
     """
     return _declare("output", args, columns)
 

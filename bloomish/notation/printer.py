@@ -231,7 +231,7 @@ class _File(Names):
         if collection.was:
             inside.append(f"renamed={value_text(collection.was)}")
         if collection.final:
-            inside.append("final=True")
+            inside.append("sink=True" if collection.sink else "final=True")
         target = self.collection(collection.name)
         start, end = f"{target} = {self.word(collection.kind)}(", ")"
         wire = f"{owner}.{collection.name}" if collection.kind == "channel" else ""

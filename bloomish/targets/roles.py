@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
+from bloomish.ir.pipes import with_durable_ways
 from bloomish.targets.load import Target
 from bloomish.targets.spec import TargetSpec
 
@@ -32,7 +33,7 @@ class Role:
     @property
     def durable(self) -> bool:
         """Whether its nodes keep rows on disk."""
-        return any(collection.durable for collection in self.program.collections)
+        return any(one.durable or one.sink for one in self.program.collections)
 
 
 @dataclass(frozen=True)
@@ -87,11 +88,12 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
             }
         )
         externals = target.cluster.externals
+        programs = with_durable_ways({role.name: role.program for role in deployment.roles})
         return Roles(
             deployment.name,
             target,
             tuple(
-                Role(role.name, role.program, externals[role.name], rosters[role.name])
+                Role(role.name, programs[role.name], externals[role.name], rosters[role.name])
                 for role in deployment.roles
             ),
             rosters,
@@ -109,7 +111,7 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
     name = program.name.lower()
     running = tuple(nodes) or (f"{name}-0",)
     rosters = {one.role: running for one in program.collections if one.kind == "roster"}
-    role = Role(name, program, compiled.externals, running)
+    role = Role(name, with_durable_ways({name: program})[name], compiled.externals, running)
     return Roles(program.name, target, (role,), rosters | {name: running})
 
 

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, overload
 
 from bloomish.deprecated import former_keywords, former_name
+from bloomish.ir.pipes import ASIDE
 from bloomish.ir.service import PENDING_CALLS, REPLY, SERVING
 from bloomish.runtime.client.answer import Answer, answer_of
 from bloomish.runtime.client.collection import UNKNOWN, CollectionInfo, collections_in
@@ -421,13 +422,18 @@ class RemoteNode(SharedState):
         return str(await self._session.request("why_not_ready"))
 
     async def rejected_rows(self) -> list[RejectedRow]:
-        """Return the rows that made ticks fail, oldest first."""
+        """Return the rows that made ticks fail, oldest first.
+
+        After them come the latest rows of a stream that were late, implausible or unreadable.
+        These have negative numbers, and cannot be replayed.
+        """
         rows: list[RejectedRow] = []
         while page := await self._session.request("rejected_rows", rows[-1].number if rows else 0):
             for number, collection, row, tick, reason in page:
                 (decoded,) = self._known(collection).received([row])
                 rows.append(RejectedRow(number, collection, decoded, tick, reason))
-        return rows
+        aside: list[Any] = await self.contents(ASIDE) if ASIDE in self.collections else []
+        return rows + [RejectedRow(-n, input, row, 0, reason) for n, (input, row, reason) in aside]
 
     set_aside = former_name("set_aside", "rejected_rows")
 

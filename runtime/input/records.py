@@ -166,7 +166,7 @@ def json_records(lines: Iterable[Line]) -> Iterator[Record]:
             if first and getattr(fault, "pos", 0) >= len(line.rstrip()):
                 yield from _document(number, line, rest)
             else:
-                yield Record(number, fault=_not_json(fault))
+                yield Record(number, fault=not_json(fault))
         first = False
 
 
@@ -186,13 +186,14 @@ def _document(number: int, first: str, rest: Iterator[Line]) -> Iterator[Record]
             value, at = JSON.raw_decode(text, space.end())
         except (ValueError, RecursionError) as fault:
             where = number + fault.lineno - 1 if isinstance(fault, json.JSONDecodeError) else 0
-            yield Record(where or line_number, fault=_not_json(fault))
+            yield Record(where or line_number, fault=not_json(fault))
             return
         yield Record(line_number, value)
         line_number += text.count("\n", space.end(), at)
 
 
-def _not_json(fault: Exception) -> str:
+def not_json(fault: Exception) -> str:
+    """Return why a text is not JSON."""
     if isinstance(fault, json.JSONDecodeError):
         return f"not JSON: {fault.msg}, at column {fault.colno}"
     return f"not JSON: {'it is nested too deeply' if isinstance(fault, RecursionError) else fault}"

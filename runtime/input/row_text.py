@@ -122,7 +122,7 @@ class RowReader:
         optional = {column.name for column in columns if column.default and for_table}
         self.names = Names([column.name for column in columns], optional)
         self.conform = [_conforming(column, values) for column in columns]
-        self._from_json = [
+        self.from_json = [
             partial(typed_json, type_=one.nullable or one.type, times=self.times) for one in columns
         ]
         self._durations = [
@@ -253,23 +253,27 @@ class RowReader:
         return scalars or all(isinstance(item, (list, dict)) for item in value)
 
     def _json_row(self, line: int, data: Any, item: str = "") -> Row | BadRow:
-        names = self.names.names
         try:
-            if isinstance(data, dict):
-                data = self._in_order(line, data)
-            elif not isinstance(data, list):
-                if len(names) != 1:
-                    raise ValueError(f"{shortened(data)} is neither an array nor an object")
-                data = [data]
-            if len(data) != len(names):
-                raise ValueError(f"{len(data)} values for {len(names)} columns")
-            for at in self._durations:
-                if type(data[at]) is int or isinstance(data[at], float):
-                    what = f"a number in {names[at]} is read as seconds; pandas writes milliseconds"
-                    self.note(line, what)
-            return self.row(data, self._from_json)
+            return self.row_of_json(line, data)
         except ValueError as fault:
             return self.bad(line, f"{item}{fault}")
+
+    def row_of_json(self, line: int, data: Any) -> Row:
+        """Return a JSON value as a row, or raise ValueError."""
+        names = self.names.names
+        if isinstance(data, dict):
+            data = self._in_order(line, data)
+        elif not isinstance(data, list | tuple):
+            if len(names) != 1:
+                raise ValueError(f"{shortened(data)} is neither an array nor an object")
+            data = [data]
+        if len(data) != len(names):
+            raise ValueError(f"{len(data)} values for {len(names)} columns")
+        for at in self._durations:
+            if type(data[at]) is int or isinstance(data[at], float):
+                what = f"a number in {names[at]} is read as seconds; pandas writes milliseconds"
+                self.note(line, what)
+        return self.row(data, self.from_json)
 
     def _in_order(self, line: int, data: dict[str, Any]) -> list[Any]:
         names, values = self.names.names, list(data.values())

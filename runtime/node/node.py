@@ -24,6 +24,8 @@ from bloomish.runtime.node.clients.administration import Administration
 from bloomish.runtime.node.clients.copies import Copies
 from bloomish.runtime.node.clients.requests import ClientRequests
 from bloomish.runtime.node.guards.greetings import Greetings
+from bloomish.runtime.node.pipes.sinks import Sinks
+from bloomish.runtime.node.pipes.sources import Sources
 from bloomish.runtime.node.replica.founding import Founding
 from bloomish.runtime.node.replica.membership import present_in_logs
 from bloomish.runtime.node.replica.repairs import RepairFiles
@@ -126,6 +128,9 @@ class Node:
         self.administration = Administration(
             program, self, loop, clients, upkeep, repair_files, recorder
         )
+        sources, sinks = Sources(program, evaluator, clients), Sinks(program, core, clients)
+        self.administration.pipes = {"sources": sources.status, "sinks": sinks.status}
+        clients.verbs |= sources.verbs | sinks.verbs
         self.copies = Copies(context.address, self, upkeep, clients.replies)
         self.memory = MemoryWatch(program, self, core, context, loop.wake)
         clients.verbs |= self.administration.verbs | self.copies.verbs | self.memory.verbs

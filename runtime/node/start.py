@@ -51,6 +51,7 @@ from bloomish.runtime.node.guards.greetings import Greetings, Needs
 from bloomish.runtime.node.guards.needs import fixed_rosters, needs_its_disk
 from bloomish.runtime.node.guards.rosters import check_rosters
 from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.pipes.rules import with_pipes
 from bloomish.runtime.node.refuted import unrefuted
 from bloomish.runtime.node.replica.comparing import compare_for_ever
 from bloomish.runtime.node.replica.founding import RETRY, Founding
@@ -271,6 +272,8 @@ def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tupl
         raise BloomishError(str(fault)) from fault
     if refusal is not None and version is newest:
         raise refusal
+    if (piped := with_pipes(version.program, declared)) is not version.program:
+        version = replace(version, program=piped)
     return declared, version
 
 

@@ -7,13 +7,10 @@ the watermark has passed it.  Its node then refuses the row, whatever the batche
 
 from __future__ import annotations
 
-import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import date, timedelta
-from decimal import Decimal
 from heapq import heappop, heappush
 from itertools import count
 from typing import Any, NamedTuple
@@ -21,6 +18,7 @@ from typing import Any, NamedTuple
 from bloomish.ir.text import row_text, value_text
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.input.end_of_input import EndInput, end_inputs
+from bloomish.runtime.input.jumps import span_like
 from bloomish.runtime.operate.feeds import BadOption, Feed, Inserts
 from bloomish.targets.roles import Roles
 
@@ -164,12 +162,4 @@ def _watermarks(declared: Roles, feeds: Sequence[Feed]) -> Iterator[_Watermark]:
 
 
 def _earlier(time: Any, lateness: float) -> Any:
-    """Return `time` minus `lateness`.  For dates and durations, `lateness` is in seconds."""
-    if isinstance(time, date | timedelta):
-        whole_days = type(time) is date
-        return time - timedelta(
-            seconds=math.ceil(lateness / 86_400) * 86_400 if whole_days else lateness
-        )
-    if isinstance(time, Decimal):
-        return time - Decimal(str(lateness))
-    return time - (math.ceil(lateness) if isinstance(time, int) else lateness)
+    return time - span_like(time, lateness)

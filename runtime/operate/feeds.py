@@ -23,13 +23,17 @@ from select import select as readable
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.pipes import PUT_ASIDE
+from bloomish.ir.text import row_text
 from bloomish.lattices.values import Values
 from bloomish.readers.text import STANDARD_INPUT, lines
 from bloomish.runtime.client.client import RemoteNode, RowsRejected
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.input.end_of_input import EndOfInput
+from bloomish.runtime.input.jumps import IMPLAUSIBLE
 from bloomish.runtime.input.row_text import RowReader
 from bloomish.runtime.input.times import Times
+from bloomish.runtime.operate.feed_jumps import FeedJumps
 from bloomish.targets.roles import Role, Roles
 
 BATCH = 256
@@ -173,6 +177,7 @@ async def feed(
     report: Callable[[str], None],
     ends: EndOfInput,
     holds_back: Callable[[Row, Sequence[str]], bool],
+    jumps: FeedJumps,
 ) -> AsyncIterator[Sequence[Row]]:
     """Insert the rows of a feed.  Yield each batch when the nodes have it.
 
@@ -181,15 +186,27 @@ async def feed(
     """
     selection = option.selection
     turns = cycle([selection.nodes] if selection.every_node else zip(selection.nodes))
-    async for batch in _batches(option, report):
+    first = selection.nodes[0]
+
+    async def share(rows: Sequence[Row], is_held: Callable[[Row, Sequence[str]], bool]) -> None:
         shares: Inserts = {}
-        for row, names in zip(batch, turns, strict=False):
-            for name in () if holds_back(row, names) else names:
+        for row, names in zip(rows, turns, strict=False):
+            for name in () if is_held(row, names) else names:
                 shares.setdefault((name, selection.collection), []).append(row)
-        for (name, collection), rows in shares.items():
-            ends.record(name, collection, rows)
+        for (name, collection), own in shares.items():
+            ends.record(name, collection, own)
         await insert(shares, nodes, report)
+
+    async for batch in _batches(option, report):
+        passing, implausible = jumps.sort_out(batch)
+        for row in implausible:
+            reason = f"implausible: {option.name}: {IMPLAUSIBLE}"
+            report(f"{reason}\n  {row_text(selection.collection, row)}")
+            if PUT_ASIDE in nodes[first].collections:
+                await nodes[first].insert(PUT_ASIDE, [((selection.collection, row, reason),)])
+        await share(passing, holds_back)
         yield batch
+    await share(jumps.undecided, lambda row, names: False)
 
 
 async def insert(

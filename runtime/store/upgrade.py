@@ -22,6 +22,7 @@ from bloomish.checks.partition import moved_answers
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.json import stored_program, stored_text
 from bloomish.ir.migrations import CLOSING, new_migrations, old_tables, stored_name
+from bloomish.ir.pipes import is_bookkeeping
 from bloomish.ir.service import FEATURE_TABLES, PENDING_CALLS, SERVING, moved_rows
 from bloomish.ir.signatures import EARLIER, Change, changed_signatures, forgotten_keys
 from bloomish.ir.upgraded_calls import misread_calls, misread_state
@@ -292,6 +293,7 @@ def upgraded(
     problems = _all_misfits(old, new)
     queues = [guard.scope for guard in old.guards if LOCAL_ORDER in guard.by]
     counters = {f"{queue}.{name}" for queue in queues for name in ("free", "applied")}
+    counters |= {*filter(is_bookkeeping, before)}
     for name in before.keys() - sources.values() - FEATURE_TABLES - counters:
         if count := len(list(tables.get(name, ()))):
             has = f"has {counted(count, 'row')}"

@@ -50,6 +50,8 @@ class Administration:
         """For each task of a service: how many calls of its function are running."""
         self.checksum_seconds = 0.0
         """The processor time that the node has spent on checksums."""
+        self.pipes: Mapping[str, Callable[[], list[dict[str, Any]]]] = {}
+        """The functions that describe the node's sources and sinks, by their keys in a status."""
         self._program, self._node, self._loop, self._clients = program, node, loop, clients
         self._upkeep, self._repair_files, self._recorder = upkeep, repair_files, recorder
         self.followers = Followers(node, upkeep.store.path if upkeep.store else None)
@@ -119,6 +121,7 @@ class Administration:
             **({"kept_plan": context.kept_plan} if context.kept_plan else {}),
             **voice_status(self._program, evaluator),
             "late_rows": late_rows(self._program, evaluator),
+            **{key: found for key, describe in self.pipes.items() if (found := describe())},
             "snapshot": core.snapshots.status(),
             "suspended": sorted(core.suspended.views),
             "checksums": core.checksums.sums,

@@ -364,7 +364,7 @@ class ClientRequests:
         """Return whether a request must wait, because its rows would take too much memory now."""
         if verb in ("watch", "contents", "select", "program", "copy_of_store"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
-        return verb == "insert" and self.congested
+        return verb in ("insert", "insert_at") and self.congested
 
     @property
     def congested(self) -> bool:
@@ -405,7 +405,7 @@ class ClientRequests:
         self, session: ClientSession, request: int, collection: str, rows: Sequence[Row]
     ) -> None:
         """Put rows into the next tick.  `after_ticks` sends the reply later."""
-        self._put(collection, rows)
+        self.put(collection, rows)
         self.expect_insert(session, request, collection, rows)
 
     def expect_insert(
@@ -414,7 +414,8 @@ class ClientRequests:
         """Answer an insert after the tick that has its rows."""
         self._inserts.append(_Insert(session, request, collection, rows))
 
-    def _put(self, collection: str, rows: Sequence[Row]) -> None:
+    def put(self, collection: str, rows: Sequence[Row]) -> None:
+        """Put the rows of a client into the next tick.  Raise RequestError or RowRefused."""
         declared = self._find(collection)
         if declared.kind != "input":
             raise RequestError(
@@ -445,7 +446,7 @@ class ClientRequests:
             self.questions.find_old_answer(self._core.evaluator.contents)
             if name not in self.questions:
                 return
-        self._put(collection, [(name, *row[1:])])
+        self.put(collection, [(name, *row[1:])])
         self.questions.ask(name, session, request, collection)
         self._has_asked(session, 1, len(pack(row)))
 

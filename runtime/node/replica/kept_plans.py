@@ -22,6 +22,7 @@ from pathlib import Path
 from bloomish import ir
 from bloomish.analysis.coordination.kept import Kept
 from bloomish.analysis.load import load_target, with_kept
+from bloomish.ir.pipes import PIPES
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.programs.log.interface import FOUNDERS, LOCAL_ORDER
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -133,7 +134,7 @@ def _gone(saved: ir.Program, program: ir.Program) -> set[str]:
 def _modules(program: ir.Program) -> set[str]:
     """Return the names of the embedded programs that have durable tables."""
     tables = (one for one in program.collections if one.durable and one.kind == "table")
-    return {one.name.partition(".")[0] for one in tables if "." in one.name}
+    return {one.name.partition(".")[0] for one in tables if "." in one.name} - {PIPES}
 
 
 def _queues(program: ir.Program) -> set[str]:

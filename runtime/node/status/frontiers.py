@@ -35,13 +35,17 @@ def frontiers(program: ir.Program, evaluator: Evaluator) -> list[dict[str, Any]]
 
 def _frontier(stream: str, times: list[Any], holders: list[Any]) -> dict[str, Any]:
     reached = min(times, default=None)
-    text = reached.isoformat() if isinstance(reached, date) else str(reached)
     return {
         "stream": stream,
-        "time": text if times else None,
+        "time": time_text(reached) if times else None,
         "number": _number(reached),
         "held_by": sorted(map(str, holders)),
     }
+
+
+def time_text(reached: Any) -> str:
+    """Return the time of a stream as `status` shows it."""
+    return reached.isoformat() if isinstance(reached, date) else str(reached)
 
 
 def late_rows(program: ir.Program, evaluator: Evaluator) -> dict[str, Any]:

@@ -31,6 +31,7 @@ from bloomish.runtime.node.replica.kept_commands import lost_rows_warning
 from bloomish.runtime.node.replica.logs import SAME_VERSION, STUCK
 from bloomish.runtime.node.status import memory
 from bloomish.runtime.node.status.clocks import CORRECT_CLOCK, duration, times_ahead, wrong_clocks
+from bloomish.runtime.node.status.pipes import pipe_warnings
 
 BEHIND = 100
 """A replica that is this many slots behind is a problem."""
@@ -530,9 +531,10 @@ def _warnings_of(status: Status, statuses: Statuses) -> Iterator[tuple[str, str]
     for input, rows in status.get("late_rows", {}).items():
         yield (
             f"has refused {counted(rows, 'row')} of {input} that came behind the watermark",
-            f"the output stream_late.{input.replace('.', '_')} shows such rows. To accept them in "
-            "future, keep the watermark further behind",
+            "`bloomish rejected` prints the latest ones. To accept such rows in future, keep the "
+            "watermark further behind",
         )
+    yield from pipe_warnings(status)
     if copied := sorted({one for log in status["logs"] for one in log.get("copied_tables", ())}):
         yield lost_rows_warning(copied)
     for log in status["logs"]:

@@ -34,6 +34,20 @@ PATIENCE = 5.0
 """Seconds that the event loop may take to answer."""
 
 Result = TypeVar("Result")
+OF_SOURCES = {
+    "lag": "What is left to read: bytes of a file, or records",
+    "records": "Records that were read",
+    "holds_back": "1: the watermark waits for this partition",
+    "silent_seconds": "Since the source has last reported its lag",
+    "late": "Records that were set aside as late",
+    "implausible": "Records that were set aside, because their time jumped ahead",
+    "unreadable": "Records that were set aside, because they are no rows",
+}
+OF_SINKS = {
+    "lag": "Results that wait for the sink",
+    "stored": "Results that the sink has stored",
+    "silent_seconds": "Since the sink has last asked for results",
+}
 
 
 class HttpServer:
@@ -145,6 +159,7 @@ class HttpServer:
         for name, count in status["late_rows"].items():
             late.add_metric([name], count)
         yield from (frontier, held, late)
+        yield from _of_pipes(status)
         sizes = GaugeMetricFamily("bloomish_table_rows", "Rows of a table", labels=["table"])
         for name, count in self._in_loop(lambda: self._node.administration.table_sizes()).items():
             sizes.add_metric([name], count)
@@ -160,6 +175,16 @@ class HttpServer:
             yield HistogramMetricFamily(
                 f"bloomish_{name}_seconds", text, buckets, histogram.seconds
             )
+
+
+def _of_pipes(status: dict[str, Any]) -> Iterator[GaugeMetricFamily]:
+    """Yield the metrics of the node's sources and sinks."""
+    for kind, label, texts in (("source", "name", OF_SOURCES), ("sink", "output", OF_SINKS)):
+        for key, text in texts.items():
+            family = GaugeMetricFamily(f"bloomish_{kind}_{key}", text, labels=[kind])
+            for one in (one for one in status.get(f"{kind}s", ()) if one[key] is not None):
+                family.add_metric([one[label]], one[key])
+            yield family
 
 
 def _handler(server: HttpServer) -> type[BaseHTTPRequestHandler]:

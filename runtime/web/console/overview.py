@@ -51,11 +51,14 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
         ],
         "groups": list(_groups(statuses)),
         "rights": list(escrow_rights(statuses)),
-        "frontiers": [
-            {"node": name, **frontier}
-            for name, status in statuses.items()
-            for frontier in (() if isinstance(status, str) else status.get("frontiers", ()))
-        ],
+        **{
+            key: [
+                {"node": name, **one}
+                for name, status in statuses.items()
+                for one in (() if isinstance(status, str) else status.get(key, ()))
+            ]
+            for key in ("frontiers", "sources", "sinks")
+        },
         "scheduled": [
             {"name": name, "node": node, **state}
             for node, service in services.items()

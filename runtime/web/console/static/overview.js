@@ -121,6 +121,23 @@ function frontierTable({ frontiers, nodes }) {
   return frontiers.length > 0 && card("Frontiers", "all earlier windows are closed", table(columns, frontiers));
 }
 
+function pipeTable({ sources, sinks }) {
+  const isStopped = (one) => one.silent_seconds === null || one.silent_seconds > 10;
+  const notes = (one) => [
+    one.state && one.state !== "open" ? badge(one.state, "accent") : isStopped(one) && badge("not running", "warn"),
+    one.holds_back && " holds the watermark",
+  ];
+  const columns = [
+    ["Node", (one) => el("b", one.node)],
+    ["Name", (one) => (one.output ? `sink ${one.output}` : `source ${one.name}`), "wraps"],
+    ["Done", (one) => number(one.stored ?? one.records), "number"],
+    ["Lag", (one) => (one.lag === null ? "" : `${number(one.lag)} ${one.lag_unit ?? "results"}`), "number"],
+    ["State", notes, "wraps"],
+  ];
+  const pipes = [...sources, ...sinks];
+  return pipes.length > 0 && card("Sources and sinks", "what is left to read, and to store", table(columns, pipes));
+}
+
 function changeTable({ changes }) {
   const columns = [["Time", (one) => clock(one.time)], ["Change", (one) => [el("b", one.node), " ", one.text]]];
   return changes.length > 0 && card("Changes", "while the console has looked", table(columns, changes));
@@ -133,7 +150,7 @@ export function overview(place, roles) {
     elements: [top, charts.length > 0 && el("div.pair", charts.map((one) => one.element)), bottom],
     update(state) {
       show(top, findings(state), nodeTable(state));
-      show(bottom, groupTable(state), rightTable(state), frontierTable(state), changeTable(state));
+      show(bottom, groupTable(state), rightTable(state), frontierTable(state), pipeTable(state), changeTable(state));
       charts.forEach((one) => one.update(state));
     },
   };

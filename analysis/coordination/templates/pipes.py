@@ -1,0 +1,90 @@
+"""The rules that a real node adds for sources and sinks: see `runtime/node/pipes`.
+
+All of it is in durable tables.  So a position shares a commit with its rows, and a result shares
+a commit with the deletion of the rows that it was computed from.
+"""
+
+from bloomish import (
+    Any, Key, Program, _, count, index, input, max_, notin, scratch, table, variables,
+)
+
+entry, identity, last, more, name, number, old, rank, row, state, version = variables(
+    "entry identity last more name number old rank row state version"
+)
+
+KEPT = 1_000
+"""How many of the rows that were set aside a node keeps."""
+
+
+class Counting(Program):
+    """Knows how many rows were `added` in all ticks `before` this one."""
+
+    added = scratch(rows=int)
+    before = scratch(rows=int)
+    total = table(one=Key(int), rows=int, durable=True)
+
+    before(number) <= total(_, number)
+    before(0) <= notin(total(_, _))
+    total(0, number + more) <+- before(number) & added(more)
+
+
+class Sources(Counting):
+    """Keeps the position of each source, and the latest rows that were set aside."""
+
+    moved = input(source=str, version=int, state=Any)
+    # Both versions are there in the tick that brings the new one.
+    positions = table(source=str, version=int, state=Any, durable=True)
+    declare_idle = input(partition=str, records=int)
+    idle = table(partition=str, records=int, durable=True)
+
+    positions <= moved
+    positions(name, old, state) <- (
+        moved(name, version, _) & positions(name, old, state) & (old < version)
+    )
+    idle <= declare_idle
+
+    # An entry is the name of an input, a row, and why the row was set aside.
+    put_aside = input(entry=Any)
+    entries = scratch(entry=Any)
+    ranked = scratch(rank=int, entry=Any)
+    aside = table(number=Key(int), entry=Any, durable=True)
+
+    entries <= put_aside
+    ranked(index(entry), entry) <= entries(entry)
+    Counting.added(count()) <= entries(_)
+    aside(number + rank + 1, entry) <= (
+        ranked(rank, entry) & Counting.before(number) & Counting.added(more) & (rank >= more - KEPT)
+    )
+    aside(old) <- (
+        Counting.added(more) & Counting.before(number) & aside(old, _)
+        & (old <= number + more - KEPT)
+    )
+
+
+class Outbox(Counting):
+    """Numbers the `new` results of an output, and keeps each until it is acknowledged.
+
+    A result also gets the identity that the node has drawn at its start.  A node that starts from
+    an older copy of its disk uses some numbers again, but with another identity.
+    """
+
+    new = scratch(row=Any)
+    started = input(identity=str)
+    acknowledge = input(number=int)
+
+    life = table(identity=str)
+    ranked = scratch(rank=int, row=Any)
+    waiting = table(number=Key(int), identity=str, row=Any, durable=True)
+    newest = scratch(number=int)
+    acknowledged = table(one=Key(int), number=int, identity=str, durable=True)
+
+    life <= started
+    ranked(index((row,)), row) <= new(row)
+    Counting.added(count()) <= new(_)
+    waiting(number + rank + 1, identity, row) <= (
+        ranked(rank, row) & Counting.before(number) & life(identity)
+    )
+
+    newest(max_(number)) <= acknowledge(number)
+    acknowledged(0, last, identity) <+- newest(last) & waiting(last, identity, _)
+    waiting(number) <- newest(last) & waiting(number, _, _) & (number <= last)

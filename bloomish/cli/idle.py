@@ -1,0 +1,44 @@
+"""`bloomish idle`: the cure for a partition that holds a watermark back."""
+
+from __future__ import annotations
+
+import asyncio
+
+import click
+
+from bloomish.cli.options import CLUSTER_FILE
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.client.copies import request
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.cluster.statuses import answering, as_operator
+
+
+@click.command()
+@click.argument("partition")
+@CLUSTER_FILE
+def idle(partition: str, cluster_file: str) -> int:
+    """Let a watermark go on without a partition that gets no records.
+
+    \b
+    Examples:
+        bloomish idle click:clicks/2 --cluster cluster.toml
+
+    `bloomish status` names each partition, file or input that holds a watermark back. The partition
+    is idle until its next record. Its rows are late if the watermark has passed them by then.
+    """
+    asyncio.run(_declare(ClusterFile.read(cluster_file), partition))
+    return 0
+
+
+async def _declare(file: ClusterFile, partition: str) -> None:
+    statuses = await answering(file)
+    known = [(node, x["name"]) for node, one in statuses.items() for x in one.get("sources", ())]
+    if not (nodes := [node for node, name in known if name == partition]):
+        names = ", ".join(sorted({name for _, name in known})) or "none"
+        raise BloomishError(
+            f"no node that is up has the partition {partition!r}\n  help: these are known: {names}"
+        )
+    for name in nodes:
+        async with as_operator(name, cluster=file.path) as node:
+            await request(node, "declare_idle", partition)
+        click.echo(f"{name}: {partition} is idle until its next record")

@@ -1,0 +1,54 @@
+"""`bloomish rejected`: the rows that the nodes of a running cluster have not taken."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+
+import click
+
+from bloomish.cli.options import CLUSTER_FILE, FORMAT
+from bloomish.ir.text import row_text
+from bloomish.ir.visible import visible
+from bloomish.runtime.client.client import NodeUnavailable
+from bloomish.runtime.input.row_text import row_json
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.cluster.statuses import as_operator
+
+
+@click.command()
+@CLUSTER_FILE
+@FORMAT
+def rejected(cluster_file: str, form: str) -> int:
+    """Print the latest rows that were late, implausible, unreadable or rejected.
+
+    \b
+    Examples:
+        bloomish rejected --cluster cluster.toml
+
+    Each row comes with its reason, and with its position if it is from a source. A node keeps the
+    latest 1,000 late, implausible and unreadable rows on disk. It keeps the rows that have made a
+    tick fail until it stops.
+
+    Exit status: 0 if all nodes have answered, 1 if not.
+    """
+    return asyncio.run(_print(ClusterFile.read(cluster_file), form == "json"))
+
+
+async def _print(file: ClusterFile, as_json: bool) -> int:
+    status = 0
+    for name in file.nodes:
+        try:
+            async with as_operator(name, cluster=file.path, wait=False) as node:
+                rows = await node.rejected_rows()
+        except NodeUnavailable as fault:
+            click.echo(f"bloomish: {fault}", err=True)
+            rows, status = [], 1
+        for one in rows:
+            if as_json:
+                line = {"node": name, "collection": one.collection, "row": row_json(one.row)}
+                click.echo(json.dumps(line | {"reason": one.reason}))
+            else:
+                reason = " ".join(one.reason.split())
+                click.echo(visible(f"{name}  {row_text(one.collection, one.row)}  {reason}"))
+    return status

@@ -1,0 +1,60 @@
+"""`bloomish sink`: stores the results of a running cluster, each once."""
+
+from __future__ import annotations
+
+import asyncio
+
+import click
+
+from bloomish.cli.options import CLUSTER_FILE
+from bloomish.cli.source import say
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.pipes.places import sink_at
+from bloomish.runtime.operate.pipes.writing import OtherHistory, run_sink
+
+
+@click.command()
+@click.argument("pair", metavar="[WHO:]OUTPUT=PLACE")
+@CLUSTER_FILE
+@click.option("--table", default="", help="The table in a database; by default the output's name.")
+@click.option(
+    "--from",
+    "since",
+    default="",
+    metavar="COLUMN=VALUE",
+    help="Go on with a restored or a new cluster, and skip its results with a smaller value in "
+    "this column.",
+)
+@click.option(
+    "--until-quiet", is_flag=True, help="Stop when the cluster is at rest, and has no result left."
+)
+def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool) -> int:
+    """Store the results of a running cluster in a file, table or topic, exactly once.
+
+    \b
+    Examples:
+        bloomish sink per_minute=results.jsonl --cluster cluster.toml
+        bloomish sink per_minute=postgresql://app@127.0.0.1/shop --cluster cluster.toml
+
+    The program declares OUTPUT with `sink=True`. PLACE is a file that ends in .jsonl or .sqlite,
+    postgresql://USER@HOST/DATABASE, kafka://HOST:PORT/TOPIC, or FILE.py:NAME for a sink of your
+    own. The sink stores its cursors in the same transaction as the results. So after a kill, run
+    the same command again. The command waits for nodes that are down.
+
+    Exit status: 0 if it has stored all results, 1 if its cursors do not fit the cluster.
+    """
+    output, _, place = pair.partition("=")
+    if not (output and place) or "/" in output:
+        raise BloomishError(
+            "a sink is [WHO:]OUTPUT=PLACE\n  help: write it like per_minute=results.jsonl"
+        )
+    file, target = ClusterFile.read(cluster_file), sink_at(place, table)
+    try:
+        counts = asyncio.run(run_sink(file, output, target, since, until_quiet, say))
+    except OtherHistory as refusal:
+        say(f"bloomish: {refusal}")
+        return 1
+    skipped = f", {counts['skipped']:,} skipped" if counts["skipped"] else ""
+    click.echo(f"{counted(counts['stored'], 'result')} stored{skipped}")
+    return 0

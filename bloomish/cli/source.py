@@ -1,0 +1,120 @@
+"""`bloomish source`: feeds a running cluster, and goes on where it has stopped."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from datetime import tzinfo
+
+import click
+
+from bloomish.cli.options import CLUSTER_FILE, Number, Seconds
+from bloomish.cli.times import TIME_UNIT, TIME_ZONE
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.visible import visible
+from bloomish.runtime.input.times import Times
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.pipes.admission import Reading
+from bloomish.runtime.operate.pipes.places import source_at
+from bloomish.runtime.operate.pipes.reading import Feeding, Stop, run_sources
+
+NOT_INSERTED = ("late", "implausible", "unreadable", "rejected")
+
+
+def say(text: str) -> None:
+    """Print a line for people.  It may have the text of a record."""
+    click.echo(visible(text), err=True)
+
+
+@click.command()
+@click.argument("pairs", metavar="[NODE:]INPUT=PLACE...", nargs=-1, required=True)
+@CLUSTER_FILE
+@click.option(
+    "--lateness",
+    type=Seconds(),
+    metavar="NUMBER",
+    help="How far a row may be behind an earlier row of its partition: in the unit of the time "
+    "column, or in seconds for dates. An input with a watermark needs this, or --end.",
+)
+@click.option(
+    "--max-jump",
+    type=Seconds(),
+    metavar="NUMBER",
+    help="Hold a row that is further ahead than this, until the next rows show whether its time is "
+    "right. By default 3,600, or 100 times the lateness if that is more; `inf` holds no row.",
+)
+@click.option(
+    "--id",
+    "id_column",
+    default="",
+    metavar="COLUMN",
+    help="Fill this int column with a number for each record, so that equal records all count.",
+)
+@click.option("--until-quiet", is_flag=True, help="Stop when there is nothing more to read.")
+@click.option(
+    "--end", is_flag=True, help="Like --until-quiet, but then end the input: all windows close."
+)
+@click.option(
+    "--name",
+    help="The name under which the node stores the position; by default that of the file or topic.",
+)
+@click.option(
+    "--max-waiting",
+    type=Number(1),
+    default=Stop.max_waiting,
+    show_default=True,
+    help="Wait while a node keeps more results than this for a sink.",
+)
+@TIME_ZONE
+@TIME_UNIT
+def source(
+    pairs: Sequence[str],
+    cluster_file: str,
+    lateness: float | None,
+    max_jump: float | None,
+    id_column: str,
+    until_quiet: bool,
+    end: bool,
+    name: str | None,
+    max_waiting: int,
+    time_zone: tzinfo | None,
+    time_unit: str | None,
+) -> int:
+    """Feed a running cluster from a growing file or a Kafka topic, exactly once.
+
+    \b
+    Examples:
+        bloomish source click=clicks.jsonl --lateness 30 --cluster cluster.toml
+        bloomish source click=kafka://127.0.0.1:9092/clicks --lateness 30 --cluster cluster.toml
+
+    PLACE is a file of JSON lines or CSV, kafka://HOST:PORT/TOPIC, or FILE.py:NAME for a source of
+    your own. The node stores the position in the same commit as the rows. So after a kill, run the
+    same command again. The command waits for nodes that are down.
+
+    Exit status: 0 if all records have become rows, 1 if some were late, implausible, unreadable or
+    rejected.
+    """
+    if name and len(pairs) > 1:
+        raise click.UsageError("--name is for a single source.")
+    if lateness == float("inf"):
+        raise click.UsageError("--lateness must be finite. With --end, you can leave it out.")
+    feedings = [_feeding(pair, end) for pair in pairs]
+    feedings[0].source.name = name or feedings[0].source.name
+    reading = Reading(lateness, max_jump, Times(time_zone, time_unit), id_column)
+    stop, file = Stop(until_quiet or end, end, max_waiting), ClusterFile.read(cluster_file)
+    counts = asyncio.run(run_sources(file, feedings, reading, stop, say))
+    others = [f"{counts[kind]:,} {kind}" for kind in NOT_INSERTED if counts[kind]]
+    click.echo(", ".join([f"{counted(counts['inserted'], 'row')} inserted", *others]))
+    if others:
+        say(f"  help: `bloomish rejected --cluster {cluster_file}` prints the latest of these rows")
+    return 1 if others else 0
+
+
+def _feeding(pair: str, is_whole: bool) -> Feeding:
+    left, _, place = pair.partition("=")
+    who, _, input = left.rpartition(":")
+    if not (input and place) or "/" in left:
+        raise BloomishError(
+            "a source is [NODE:]INPUT=PLACE\n  help: write it like click=clicks.jsonl"
+        )
+    return Feeding(who, input, source_at(place, is_whole))

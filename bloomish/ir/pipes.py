@@ -1,0 +1,61 @@
+"""The names of the collections that a node adds for sources and sinks, and the way to a sink."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.ir.waits import flat
+from bloomish.ir.walk import atoms_of
+
+PIPES = "stream_pipes"
+"""The path of all these collections.  `analysis/coordination/templates/pipes.py` has the rules."""
+MOVED, POSITIONS = f"{PIPES}.moved", f"{PIPES}.positions"
+DECLARE_IDLE, IDLE = f"{PIPES}.declare_idle", f"{PIPES}.idle"
+PUT_ASIDE, ASIDE = f"{PIPES}.put_aside", f"{PIPES}.aside"
+
+
+def outbox(output: str) -> str:
+    """Return the path of the collections that keep the results of an output for its sink."""
+    return f"{PIPES}.sink_{flat(output)}"
+
+
+def is_bookkeeping(table: str) -> bool:
+    """Return whether a table only counts the results of a sink, and may go with its output."""
+    return table.startswith(outbox("")) and not table.endswith(".waiting")
+
+
+def with_durable_ways(programs: Mapping[str, ir.Program]) -> Mapping[str, ir.Program]:
+    """Make each table and channel durable on which a sink depends, so that a kill loses no result.
+
+    `programs` has the program of each role.  A protocol's own collections stay as they are.
+    """
+    places = {
+        (role, one.name): ("", one.wire or one.name) if one.kind == "channel" else (role, one.name)
+        for role, program in programs.items()
+        for one in program.collections
+    }
+    needed = {(role, c.name) for role, one in programs.items() for c in one.collections if c.sink}
+    if not needed:
+        return programs
+    edges = {
+        (places[role, rule.head], places[role, atom.collection])
+        for role, program in programs.items()
+        for rule in program.rules
+        for atom in atoms_of(rule)
+    }
+    while more := {read for head, read in edges if head in needed} - needed:
+        needed |= more
+    for (role, name), place in places.items():
+        if any(not x.scope or name.startswith(f"{x.scope}.") for x in programs[role].guards):
+            needed.discard(place)
+
+    def kept(role: str, one: ir.Collection) -> ir.Collection:
+        is_needed = one.kind in ("table", "channel") and places[role, one.name] in needed
+        return replace(one, durable=True) if is_needed else one
+
+    return {
+        role: replace(program, collections=tuple(kept(role, one) for one in program.collections))
+        for role, program in programs.items()
+    }

@@ -1,0 +1,12 @@
+"""The Python interface of sources and sinks, for `bloomish source` and `bloomish sink`."""
+
+from bloomish.runtime.operate.pipes.interface import (
+    Chunk,
+    Cursor,
+    Results,
+    Sink,
+    Source,
+    Unreachable,
+)
+
+__all__ = ["Chunk", "Cursor", "Results", "Sink", "Source", "Unreachable"]

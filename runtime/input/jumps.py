@@ -1,0 +1,90 @@
+"""Tells a real gap in a stream's times from a row whose time is wrong.
+
+One time in milliseconds among times in seconds would move the watermark, and make all later rows
+late.  So a row that jumps ahead by more than a bound is *held*, and the next rows decide:
+
+- If `FOLLOWERS` more rows in a row jump, too, the gap is real, and the rows pass.
+- If `WITNESSES` rows stay behind it, the row is *implausible*.
+
+The first row has nothing to be compared with, so it is held until the second one.  Only the order
+of the rows matters, never their batches or their timing.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Iterator
+from datetime import date, timedelta
+from decimal import Decimal
+from typing import Any, NamedTuple
+
+FOLLOWERS, WITNESSES = 2, 100
+IMPLAUSIBLE = f"the next {WITNESSES} rows have stayed far behind its time"
+LONGEST = 10**11
+"""A span of more seconds than this is cut to it, so that it fits a `timedelta`."""
+
+
+def span_like(time: Any, length: float) -> Any:
+    """Return a length as a difference of such times.  For dates, the length is in seconds."""
+    if isinstance(time, date | timedelta):
+        seconds = min(length, LONGEST)
+        is_day = type(time) is date
+        return timedelta(days=math.ceil(seconds / 86_400)) if is_day else timedelta(seconds=seconds)
+    if isinstance(time, Decimal):
+        return Decimal(str(length))
+    return math.ceil(length) if isinstance(time, int) and math.isfinite(length) else length
+
+
+class Held(NamedTuple):
+    """A row that has jumped ahead."""
+
+    time: Any
+    item: Any
+    behind: int = 0
+    """How many later rows have stayed behind it."""
+
+
+class Jumps:
+    """Holds the rows that are more than `bound` ahead of the time that others have `reached`."""
+
+    def __init__(self, bound: float, reached: Any = None, held: Iterable[Any] = ()) -> None:
+        self._bound, self.reached = bound, reached
+        self.held = [Held(*one) for one in held]
+
+    def take(self, time: Any, item: Any) -> Iterator[tuple[Held, bool]]:
+        """Take the next row.  Yield each row that is decided now, and whether it is plausible."""
+        if self._is_near(time):
+            yield self._passing(Held(time, item))
+            waiting, self.held = self.held, []
+            for one in waiting:
+                if one.time <= self.reached:
+                    yield one, True
+                elif one.behind + 1 >= WITNESSES:
+                    yield one, False
+                else:
+                    self.held.append(one._replace(behind=one.behind + 1))
+            return
+        self.held.append(Held(time, item))
+        in_a_row = [one.time for one in self.held if not one.behind]
+        if len(in_a_row) > (1 if self.reached is None else FOLLOWERS):
+            yield from self.go_on_from(min(in_a_row))
+
+    def go_on_from(self, time: Any) -> Iterator[tuple[Held, bool]]:
+        """Take a time for real, and yield the rows that are near it."""
+        waiting, self.held, self.reached = self.held, [], time
+        for one in waiting:
+            if self._is_near(one.time):
+                yield self._passing(one)
+            else:
+                self.held.append(one)
+
+    def _is_near(self, time: Any) -> bool:
+        if self.reached is None:
+            return math.isinf(self._bound)
+        if time <= self.reached or math.isinf(self._bound):
+            return True
+        return bool(time - self.reached <= span_like(time, self._bound))
+
+    def _passing(self, one: Held) -> tuple[Held, bool]:
+        self.reached = one.time if self.reached is None else max(self.reached, one.time)
+        return one, True

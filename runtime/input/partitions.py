@@ -1,0 +1,38 @@
+"""How far a source has read each of its partitions.  The source's node stores this."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+OUTDATED = "the node has another position for this source"
+"""How the refusal begins after which a source must ask for its position again."""
+
+
+class Partition(NamedTuple):
+    """The state of one file, or of one partition of a topic.  Stores have it as a tuple."""
+
+    name: str
+    position: str = "null"
+    """Where the source goes on, as JSON."""
+    records: int = 0
+    """How many records it has read."""
+    newest: Any = None
+    """The greatest time of the rows that have passed."""
+    mark: Any = None
+    """A later row with a smaller time is late."""
+    held: tuple[Any, ...] = ()
+    """The rows whose times jump ahead: see `jumps.py`."""
+    has_ended: bool = False
+    late: int = 0
+    implausible: int = 0
+    unreadable: int = 0
+
+
+def source_name(input: str, name: str) -> str:
+    """Return the name under which a node knows a source of one of its inputs."""
+    return f"{input}:{name}"
+
+
+def partition_name(source: str, partition: str) -> str:
+    """Return the name of a partition in `status` and in messages."""
+    return f"{source}/{partition}" if partition else source

@@ -1,0 +1,162 @@
+"""Reads the records of a stream as rows: JSON texts, Python values, or the lines of a CSV file.
+
+Each record is one row, and is read without regard to the others.  So a source can go on anywhere,
+and a bad record spoils no other one.  Records are read column by column, which is fast.  If that
+fails, they are read one by one, which finds the reason.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from itertools import repeat
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.lattices.values import Values, are_simple
+from bloomish.runtime.evaluate.evaluator import MIB, Row
+from bloomish.runtime.input.cells import JSON, Numbers, cell_parser, may_be_empty, parse_json
+from bloomish.runtime.input.layout import find_layout
+from bloomish.runtime.input.records import not_json
+from bloomish.runtime.input.row_text import RowReader
+from bloomish.runtime.input.times import Times
+
+LONGEST = 4 * MIB
+"""A longer record is unreadable, so that a batch always fits a message."""
+FEW = 32
+"""A batch with a bad record is halved until it has at most this many records."""
+_SIMPLE: dict[ir.Type, type] = {ir.Plain("int"): int, ir.Plain("str"): str}
+_PADDING = " \t\r\u00a0"
+
+
+class Unreadable(NamedTuple):
+    """Why a record is no row."""
+
+    reason: str
+
+
+class RecordReader:
+    """Reads records as the rows of one input.  With a `header`, they are lines of CSV."""
+
+    def __init__(
+        self, source: str, input: str, columns: Sequence[ir.Column], times: Times, header: str = ""
+    ) -> None:
+        self._reader = reader = RowReader(source, input, columns, Values(), times=times)
+        self._columns, self._header = columns, header
+        if header:
+            try:
+                layout = find_layout([(1, header)], "", reader.names, lambda cells, dialect: False)
+                self._dialect = replace(layout.dialect, quotes_mark_text=not header.startswith('"'))
+                cells = next(self._dialect.records([(1, header)])).value or []
+                self._order, self._width = reader.names.order(cells)[0], len(cells)
+            except ValueError as fault:
+                raise BloomishError(
+                    f"{source}: in the header, {str(fault).splitlines()[0]}\n"
+                    f"  help: the first line must name the columns {', '.join(reader.names.names)}"
+                ) from None
+            # A guess from earlier rows would depend on where the source has gone on.
+            numbers = Numbers(self._dialect.separator)
+            numbers.known = ".", "0.5"
+            self._parsers = [cell_parser(one, numbers, times) for one in columns]
+
+    def rows(self, records: Sequence[Any]) -> tuple[list[Any], bool]:
+        """Return for each record its row, or `Unreadable`, or None if it is a blank line.
+
+        Also return whether all of them are rows.
+        """
+        with suppress(ValueError, LookupError, TypeError, RecursionError):
+            by_column = self._csv_columns if self._header else self._json_columns
+            if len(rows := [*zip(*by_column(_texts(records)), strict=True)]) == len(records):
+                return rows, True
+        if len(records) > FEW:
+            halves = records[: len(records) // 2], records[len(records) // 2 :]
+            (first, is_whole), (second, is_too) = map(self.rows, halves)
+            return first + second, is_whole and is_too
+        found = [*map(self._row, records)]
+        return found, all(type(row) is tuple for row in found)
+
+    # -- column by column
+
+    def _json_columns(self, records: Sequence[Any]) -> list[Sequence[Any]]:
+        if {*map(type, records)} == {str}:
+            texts = [*map(str.strip, records)]
+            records, ends = zip(*map(JSON.scan_once, texts, repeat(0)), strict=True)  # type: ignore[attr-defined]
+            if [*ends] != [*map(len, texts)]:
+                raise ValueError("a text is more than one value")
+        kinds, reader = {*map(type, records)}, self._reader
+        if kinds == {dict}:
+            given: list[Any] = [[*map(itemgetter(name), records)] for name in reader.names.names]
+        elif kinds <= {list, tuple}:
+            given = [*zip(*records, strict=True)]
+        else:
+            raise ValueError("the records have different forms")
+        return [
+            values
+            if type(values[0]) is _SIMPLE.get(column.type) and are_simple(values)
+            else [*map(conform, map(parse, values))]
+            for column, values, parse, conform in zip(
+                self._columns, given, reader.from_json, reader.conform, strict=True
+            )
+        ]
+
+    def _csv_columns(self, lines: Sequence[str]) -> list[Sequence[Any]]:
+        separator, width = self._dialect.separator, self._width
+        text = separator.join(lines)
+        if '"' in text or {*map(str.count, lines, repeat(separator))} != {width - 1}:
+            raise ValueError("some cells are quoted or missing")
+        if not all(lines):
+            raise ValueError("a line is blank")
+        cells = text.split(separator)
+        return [self._csv_column(at, cells[place::width]) for at, place in enumerate(self._order)]
+
+    def _csv_column(self, at: int, cells: Sequence[str]) -> Sequence[Any]:
+        column, conform = self._columns[at], self._reader.conform[at]
+        simple = _SIMPLE.get(column.type)
+        stripped = partial(map, str.strip, cells, repeat(_PADDING))
+        if simple and not may_be_empty(column):
+            with suppress(ValueError):
+                values = [*map(int, cells)] if simple is int else [*stripped()]
+                return values if are_simple(values) else [*map(conform, values)]
+        return [*map(conform, map(self._parsers[at], stripped()))]
+
+    # -- one by one
+
+    def _row(self, record: Any) -> Row | Unreadable | None:
+        try:
+            if record is None:
+                raise ValueError("it has no value")
+            (record,) = _texts([record])
+            if not isinstance(record, str):
+                return self._reader.row_of_json(0, record)
+            if not record.strip():
+                return None
+            return self._csv_row(record) if self._header else self._json_row(record)
+        except UnicodeDecodeError:
+            return Unreadable("it is not UTF-8")
+        except ValueError as fault:
+            return Unreadable(" ".join(str(fault).split()))
+
+    def _json_row(self, text: str) -> Row:
+        try:
+            value = parse_json(text)
+        except ValueError as fault:
+            raise ValueError(not_json(fault)) from None
+        return self._reader.row_of_json(0, value)
+
+    def _csv_row(self, line: str) -> Row:
+        _, cells, fault = next(self._dialect.records([(1, line)]), (1, [""] * self._width, ""))
+        if fault or len(cells) != self._width:
+            raise ValueError(fault or f"{counted(len(cells), 'cell')} for {self._width} columns")
+        return self._reader.row([cells[place] for place in self._order], self._parsers)
+
+
+def _texts(records: Sequence[Any]) -> Sequence[Any]:
+    """Return records with their bytes decoded.  Raise ValueError."""
+    kinds = {*map(type, records)}
+    if kinds <= {str, bytes} and max(map(len, records), default=0) > LONGEST:
+        raise ValueError(f"it is longer than {LONGEST:,} bytes")
+    return [*map(bytes.decode, records)] if kinds == {bytes} else records

@@ -1,0 +1,113 @@
+"""Adds the rules for sources and sinks to the program of a real node.
+
+They come after the coordination, because they change no result.  So no plan, proof or printed
+program has them.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.checks.ephemeral import is_ephemeral
+from bloomish.ir.embedding import embedded, free_names, merged
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.pipes import PIPES, POSITIONS, outbox
+from bloomish.ir.waits import LATE, ORDER, flat, inserted_paths, is_inserted
+from bloomish.ir.walk import atoms_of
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.targets.load import load
+from bloomish.targets.roles import Roles
+
+TEMPLATES = "bloomish.analysis.coordination.templates.pipes"
+BEHIND = "late: a client has inserted it behind the watermark, or after the end of the input"
+
+
+def with_pipes(program: ir.Program, declared: Roles) -> ir.Program:
+    """Return a program with the tables for sources and sinks, if it is part of a pipeline."""
+    sinks = [one for one in program.collections if one.sink]
+    if log_prefixes(program) or program.service:
+        if sinks:
+            raise BloomishError(
+                f"the replicas of a log cannot number the results of {sinks[0].name} for a sink\n"
+                "  help: send the results to a role without a log, and declare the sink there"
+            )
+        return program
+    if any(one.name == POSITIONS for one in program.collections):
+        return program  # it is the program of a store
+    feeds_a_sink = any(c.sink for role in declared.roles for c in role.program.collections) and any(
+        one.durable or one.sink for one in program.collections
+    )
+    if feeds_a_sink or LATE in inserted_paths(program):
+        program = _with_sources(program)
+    for output in sinks:
+        program = _with_outbox(program, output, declared.spec.coordinate)
+    return program
+
+
+def _with_module(
+    program: ir.Program, path: str, name: str, row: tuple[ir.Column, ...] = ()
+) -> ir.Program:
+    """Embed a template.  If there is a `row`, these columns replace the column of that name."""
+    (template,) = load(f"{TEMPLATES}:{name}").programs
+    columns = (("row", free_names(row, template.program)),) if row else ()
+    module = ir.Module(path, f"{TEMPLATES}:{name}", (), columns)
+    return merged(program, embedded(template.program, module))
+
+
+def _with_rules(program: ir.Program, path: str, *rules: ir.Rule) -> ir.Program:
+    named = (replace(rule, name=f"{path}.added_rule_{n}") for n, rule in enumerate(rules, 1))
+    return replace(program, rules=(*program.rules, *named))
+
+
+def _cells(collection: ir.Collection) -> tuple[ir.Var, ...]:
+    return tuple(ir.Var(f"cell_{n}") for n in range(len(collection.columns)))
+
+
+def _with_sources(program: ir.Program) -> ir.Program:
+    """Keep the positions of sources, and set aside each row that the node refuses as late."""
+    names, rules = {one.name for one in program.collections}, []
+    for input in (one for one in program.collections if one.kind == "input"):
+        if (refused := f"{LATE}.{flat(input.name)}") in names:
+            row = _cells(input)
+            entry = ir.TupleExpr((ir.Const(input.name), ir.TupleExpr(row), ir.Const(BEHIND)))
+            rules.append(ir.Rule("", f"{PIPES}.entries", (entry,), "<=", (ir.Atom(refused, row),)))
+    return _with_rules(_with_module(program, PIPES, "Sources"), PIPES, *rules)
+
+
+def _with_outbox(program: ir.Program, output: ir.Collection, is_coordinated: bool) -> ir.Program:
+    """Give each row of an output to an outbox, once.
+
+    An event is there for one tick.  So is the result of a wait or a queue, once the table that
+    would keep it is emptied after each tick.  Any other row is compared with all earlier ones.
+    """
+    path, row = outbox(output.name), _cells(output)
+    shown, new = ir.Atom(output.name, row), ir.Atom(f"{path}.new", row)
+    lasting = [x for x in program.rules if x.head == output.name and not is_ephemeral(program, x)]
+    keeping = [_keeping_table(program, rule) for rule in lasting]
+    program = _with_module(program, path, "Outbox", output.columns)
+    if all(keeping):
+        emptying = (ir.Rule("", table, row, "<-", (new, ir.Atom(table, row))) for table in keeping)
+        return _with_rules(
+            program, path, ir.Rule("", new.collection, row, "<=", (shown,)), *emptying
+        )
+    if not is_coordinated:
+        raise BloomishError(
+            f"{output.name} is a view, so its sink might get rows that are taken back later\n"
+            "  help: add `--coordinate`, or `coordinate = true` in the cluster file"
+        )
+    columns = tuple(ir.Column(one.name, one.type) for one in output.columns)
+    seen = ir.Collection(f"{path}.seen", "table", columns, durable=True)
+    return _with_rules(
+        replace(program, collections=(*program.collections, seen)),
+        path,
+        ir.Rule("", new.collection, row, "<=", (shown, ir.Atom(seen.name, row, negated=True))),
+        ir.Rule("", seen.name, row, "<+", (new,)),
+    )
+
+
+def _keeping_table(program: ir.Program, rule: ir.Rule) -> str:
+    """Return the inserted table whose rows a rule shows, or ""."""
+    (name, *others) = [atom.collection for atom in atoms_of(rule)] or [""]
+    keeps = name.endswith(".kept") or name.startswith(f"{ORDER}.shown_")
+    return name if keeps and not others and is_inserted(program, name) else ""

@@ -1,0 +1,261 @@
+"""Takes the rows of sources together with their positions, and derives the watermarks.
+
+A source says which version of its position it has read from.  The node takes the rows only if that
+is the version that it has.  So a retry, or a second reader, adds nothing twice.
+
+Each partition has a *mark*.  A watermark is the least mark of all partitions that feed its inputs.
+A partition without a mark holds it back, and so does an input without a source, until an operator
+declares them idle.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.pipes import DECLARE_IDLE, IDLE, MOVED, POSITIONS, PUT_ASIDE
+from bloomish.ir.waits import PREFIX, flat
+from bloomish.ir.walk import atoms_of
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused
+from bloomish.runtime.input.end_of_input import EndInput, beyond, end_inputs
+from bloomish.runtime.input.partitions import OUTDATED, Partition, partition_name
+from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.node.clients.client_session import ClientSession
+from bloomish.runtime.node.clients.reading import RequestError
+from bloomish.runtime.node.clients.replies import reply
+from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.status.frontiers import time_text
+
+Positions = dict[str, tuple[int, Sequence[Any]]]
+"""For each source: the version of its position, and its partitions as tuples."""
+
+
+class _Feeder(NamedTuple):
+    """A partition, or a stand-in for a source or an input that has none yet."""
+
+    name: str
+    input: str
+    state: Partition
+    is_idle: bool
+
+    @property
+    def is_active(self) -> bool:
+        return not (self.is_idle or self.state.has_ended)
+
+
+class Sources:
+    """Answers the sources of one node."""
+
+    def __init__(self, program: ir.Program, evaluator: Evaluator, clients: ClientRequests) -> None:
+        self._evaluator, self._clients = evaluator, clients
+        self._names = {one.name for one in program.collections}
+        self._ends = [(end, _covered(program, end)) for end in end_inputs(program)]
+        self._heard: dict[str, tuple[float, str, Mapping[str, int]]] = {}
+        """For each source: when it has reported its lag, the unit, and the lag by partition."""
+
+    @property
+    def verbs(self) -> dict[str, Callable[..., None]]:
+        """The function that answers each request."""
+        return {
+            "position": self._position,
+            "insert_at": self._insert_at,
+            "lag": self._lag,
+            "declare_idle": self._declare_idle,
+        }
+
+    def _require_tables(self) -> None:
+        if POSITIONS not in self._names:
+            raise RequestError(
+                "this node cannot store the position of a source\n  help: a source needs a node "
+                "without a log. Its program must wait for a watermark and run with `--coordinate`, "
+                "or lead to an output with `sink=True`"
+            )
+
+    # -- the state, with the changes that wait for the next tick
+
+    def _rows(self, table: str, input: str) -> list[Any]:
+        arrived = (row for name, row in self._evaluator.arrivals() if name == input)
+        return [*self._evaluator.contents(table), *arrived]
+
+    def _positions(self) -> Positions:
+        rows = sorted(self._rows(POSITIONS, MOVED), key=lambda row: row[:2])
+        return {source: (version, state) for source, version, state in rows}
+
+    def _feeders(self, positions: Positions, idle: Sequence[Row]) -> list[_Feeder]:
+        """Return all partitions.  One is idle until it gets a record after that was declared."""
+        states = [
+            (partition_name(source, state.name), source.partition(":")[0], state)
+            for source, (_, rows) in positions.items()
+            for state in [Partition(*row) for row in rows] or [Partition("")]
+        ]
+        fed = {input for _, input, _ in states}
+        awaited = {name for _, inputs in self._ends if inputs & fed for name in inputs}
+        states += [(input, input, Partition("")) for input in sorted(awaited - fed)]
+        return [_Feeder(n, input, one, (n, one.records) in idle) for n, input, one in states]
+
+    def _passed(self, end: EndInput) -> Any:
+        """Return the time of a watermark, or None."""
+        table = f"{PREFIX}input_{flat(end.collection.name)}.passed"
+        rows = self._evaluator.contents(table) if table in self._names else []
+        return rows[0][1] if rows else None
+
+    def _floor(self, input: str) -> Any:
+        """Return the time below which the node refuses the rows of an input, or None."""
+        times = (self._passed(end) for end, inputs in self._ends if input in inputs)
+        return next((one for one in times if one is not None), None)
+
+    def _marks(self, feeders: Sequence[_Feeder], input: str) -> Iterator[tuple[str, list[Row]]]:
+        """Yield the watermark of an input if it rises, or the row that ends the input."""
+        for end, inputs in (pair for pair in self._ends if input in pair[1]):
+            own = [one for one in feeders if one.input in inputs]
+            part: Row | None = () if _has_ended(own) else None
+            if end.watermark is not None:
+                mark, passed = _watermark(own, end.watermark.type), self._passed(end)
+                part = (mark,) if mark is not None and (passed is None or mark > passed) else None
+            if part is not None and (row := end.row(part)):
+                yield end.collection.name, [row]
+
+    # -- requests
+
+    def _position(self, client: ClientConnection, request: int, source: str) -> None:
+        """Reply with the version of a source's position, its partitions, and the watermark."""
+        self._require_tables()
+        version, state = self._positions().get(source, (0, ()))
+        reply(client, request, [version, state, self._floor(source.partition(":")[0])])
+
+    def _insert_at(
+        self,
+        session: ClientSession,
+        request: int,
+        source: str,
+        versions: tuple[int, int],
+        state: Sequence[Row],
+        rows: Sequence[Row],
+        earliest: Any,
+        aside: Sequence[Row],
+    ) -> None:
+        """Put rows and the position behind them into one tick.  `earliest` is their least time."""
+        self._require_tables()
+        input, (old, new), positions = source.partition(":")[0], versions, self._positions()
+        if positions.get(source, (0,))[0] != old or new <= old:
+            raise RequestError(f"{OUTDATED}, because another reader has moved it")
+        if earliest is not None and (floor := self._floor(input)) is not None and earliest < floor:
+            raise RequestError(f"{OUTDATED}: the watermark has passed it while it was idle")
+        feeders = self._feeders(positions | {source: (new, state)}, self._rows(IDLE, DECLARE_IDLE))
+        entries = [(entry,) for entry in aside]
+        own = (MOVED, [(source, new, state)]), (PUT_ASIDE, entries), (input, rows)
+        self._put([*own, *self._marks(feeders, input)])
+        self._clients.expect_insert(session, request, input, rows)
+
+    def _put(self, inserts: Sequence[tuple[str, Sequence[Row]]]) -> None:
+        """Put all these rows into the next tick, or none."""
+        before = self._evaluator.arrivals()
+        try:
+            for collection, rows in (one for one in inserts if one[1]):
+                self._clients.put(collection, rows)
+        except (RequestError, RowRefused):
+            self._evaluator.set_arrivals(before)
+            raise
+
+    def _lag(
+        self, client: ClientConnection, request: int, source: str, unit: str, lags: dict[str, int]
+    ) -> None:
+        """Note how much a source has yet to read."""
+        if source in self._positions():
+            self._heard[source] = time.monotonic(), str(unit), {k: int(lags[k]) for k in lags}
+        reply(client, request, None)
+
+    def _declare_idle(self, session: ClientSession, request: int, name: str) -> None:
+        """Let the watermark go on without a partition.  Reply as for an insert."""
+        self._require_tables()
+        positions, idle = self._positions(), self._rows(IDLE, DECLARE_IDLE)
+        found = next((one for one in self._feeders(positions, idle) if one.name == name), None)
+        if found is None:
+            raise RequestError(f"this node has no source or partition {name!r}")
+        row = name, found.state.records
+        marks = self._marks(self._feeders(positions, [*idle, row]), found.input)
+        self._put([(DECLARE_IDLE, [row]), *marks])
+        self._clients.expect_insert(session, request, DECLARE_IDLE, [row])
+
+    def status(self) -> list[dict[str, Any]]:
+        """Return how far each partition has come, and whether it holds a watermark back."""
+        if POSITIONS not in self._names:
+            return []
+        feeders = self._feeders(self._positions(), self._rows(IDLE, DECLARE_IDLE))
+        holding = {
+            one.name
+            for end, inputs in self._ends
+            for one in _holders([x for x in feeders if x.input in inputs])
+            if end.watermark is not None
+        }
+        return [self._described(one) | {"holds_back": one.name in holding} for one in feeders]
+
+    def _described(self, one: _Feeder) -> dict[str, Any]:
+        state = one.state
+        source = one.name.removesuffix(f"/{state.name}") if state.name else one.name
+        heard, unit, lags = self._heard.get(source, (None, "", {}))
+        return {
+            "name": one.name,
+            "input": one.input,
+            "records": state.records,
+            "time": None if state.newest is None else time_text(state.newest),
+            "lag": lags.get(state.name),
+            "lag_unit": unit,
+            "silent_seconds": None if heard is None else time.monotonic() - heard,
+            "state": "ended" if state.has_ended else "idle" if one.is_idle else "open",
+            "held": len(state.held),
+            "late": state.late,
+            "implausible": state.implausible,
+            "unreadable": state.unreadable,
+        }
+
+
+def _covered(program: ir.Program, end: EndInput) -> set[str]:
+    """Return the inputs of which a row of `end` says that they have no more rows, or no earlier."""
+    read = {atom.collection for rule in program.rules for atom in atoms_of(rule)}
+    if end.watermark is not None:
+        return read.intersection(end.watermark.covered)
+    ends = {one.collection.name for one in end_inputs(program)}
+    inputs = {one.name for one in program.collections if one.kind == "input"} - ends
+    return set() if end.key else {name for name in inputs & read if not name.startswith(PREFIX)}
+
+
+def _has_ended(feeders: Sequence[_Feeder]) -> bool:
+    """Return whether a source has ended, and all others have ended or were declared idle.
+
+    Only a source or an input that has never had a record can be left behind in that way.
+    """
+    are_over = (one.state.has_ended or (one.is_idle and not one.state.records) for one in feeders)
+    return any(one.state.has_ended for one in feeders) and all(are_over)
+
+
+def _holders(feeders: Sequence[_Feeder]) -> list[_Feeder]:
+    """Return the partitions without a mark, or else those with the least one."""
+    active = [one for one in feeders if one.is_active]
+    if silent := [one for one in active if one.state.mark is None]:
+        return silent
+    least = min((one.state.mark for one in active), default=None)
+    return [one for one in active if one.state.mark == least]
+
+
+def _watermark(feeders: Sequence[_Feeder], type_: ir.Type) -> Any:
+    """Return the time below which these partitions have no more rows, or None."""
+    if holders := _holders(feeders):
+        return holders[0].state.mark
+    if not _has_ended(feeders):
+        return max((one.state.mark for one in feeders if one.state.mark is not None), default=None)
+    times = [one.state.newest for one in feeders if one.state.newest is not None]
+    return beyond(max(times) if times else _present(type_))
+
+
+def _present(type_: ir.Type) -> Any:
+    """Return a time that no stream has passed yet, whatever the unit of its numbers."""
+    now, number = datetime.now(UTC), time.time_ns()
+    times = {"datetime": now, "date": now.date(), "timedelta": timedelta(seconds=time.time())}
+    return (times | {"int": number, "float": float(number), "Decimal": Decimal(number)})[
+        type_.name if isinstance(type_, ir.Plain) else "int"
+    ]

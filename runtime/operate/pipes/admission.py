@@ -1,0 +1,189 @@
+"""Decides which records of a partition become rows, and which are set aside.
+
+That depends only on the earlier records of the same partition, and all that is known of these is in
+its `Partition`.  So neither batches, nor timing, nor a restart change a decision.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import accumulate, count
+from operator import itemgetter, sub
+from typing import Any
+from zlib import crc32
+
+from bloomish import ir
+from bloomish.ir.text import value_text
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.input.jumps import IMPLAUSIBLE, Held, Jumps, span_like
+from bloomish.runtime.input.partitions import Partition, partition_name
+from bloomish.runtime.input.stream_records import RecordReader, Unreadable
+from bloomish.runtime.input.times import Times
+from bloomish.runtime.operate.pipes.interface import Chunk
+
+SHOWN = 1_000
+"""How many characters of an unreadable record are kept."""
+
+
+@dataclass(frozen=True)
+class Reading:
+    """How a source reads its records.  `lateness` and `max_jump` are as for `span_like`."""
+
+    lateness: float | None = None
+    max_jump: float | None = None
+    times: Times = Times()
+    id_column: str = ""
+    """The int column that gets a number for each record."""
+
+    @property
+    def jump(self) -> float:
+        """The bound on jumps in time."""
+        return max(3_600, 100 * (self.lateness or 0)) if self.max_jump is None else self.max_jump
+
+
+@dataclass
+class Batch:
+    """What one commit of a node gets from a source."""
+
+    rows: list[Row] = field(default_factory=list)
+    aside: list[tuple[str, Row, str]] = field(default_factory=list)
+    """The input, the row and the reason."""
+    counts: Counter[str] = field(default_factory=Counter)
+    """How many records were late, implausible and unreadable."""
+
+
+class Admission:
+    """Admits the records of one source.  `time` is the column that a watermark covers, if any."""
+
+    def __init__(
+        self, source: str, place_name: str, input: ir.Collection, time: int | None, reading: Reading
+    ) -> None:
+        self._source, self._place_name, self._input = source, place_name, input
+        self._time, self._reading = time, reading
+        self._readers: dict[str, RecordReader] = {}
+        self.floor: Any = None
+        """The node's watermark.  It is ahead of a partition's mark only after that was idle."""
+
+    def admit(self, state: Partition, chunk: Chunk, batch: Batch) -> Partition:
+        """Add the records of a chunk to a batch.  Return the state of their partition."""
+        before = batch.counts.copy()
+        rows, are_rows = self._rows(state, chunk)
+        places = chunk.places or range(state.records + 1, state.records + len(rows) + 1)
+        if are_rows and (plain := self._if_all_pass(state, rows)):
+            state = plain
+            batch.rows += rows
+        else:
+            jumps = Jumps(self._reading.jump, state.newest, state.held)
+            for record, row, place in zip(chunk.records, rows, places, strict=True):
+                if isinstance(row, Unreadable):
+                    self._set_aside(batch, state, (_text(record),), place, "unreadable", row.reason)
+                elif row is not None and self._time is None:
+                    batch.rows.append(row)
+                elif row is not None:
+                    decided = jumps.take(row[self._time], (row, str(place)))
+                    state = self._with_decided(state, decided, batch)
+            state = state._replace(held=tuple(map(tuple, jumps.held)))
+        state = state._replace(position=json.dumps(chunk.position), has_ended=False)
+        return _counted(state._replace(records=state.records + len(rows)), batch.counts - before)
+
+    def release(self, state: Partition, time: Any, batch: Batch) -> Partition:
+        """Let the held rows pass that are near a time, because something else vouches for it."""
+        before, jumps = batch.counts.copy(), Jumps(self._reading.jump, state.newest, state.held)
+        state = self._with_decided(state, jumps.go_on_from(time), batch)
+        return _counted(state._replace(held=tuple(map(tuple, jumps.held))), batch.counts - before)
+
+    def end(self, state: Partition, batch: Batch) -> Partition:
+        """End a partition.  Its held rows pass, because too few rows have spoken against them."""
+        while state.held:
+            state = self.release(state, min(time for time, _, _ in state.held), batch)
+        return state._replace(has_ended=True)
+
+    def _rows(self, state: Partition, chunk: Chunk) -> tuple[list[Any], bool]:
+        if not chunk.records:
+            return [], True
+        columns, own = self._input.columns, self._reading.id_column
+        if chunk.header not in self._readers:
+            given = [one for one in columns if one.name != own]
+            self._readers[chunk.header] = RecordReader(
+                self._source, self._input.name, given, self._reading.times, chunk.header
+            )
+        rows, are_rows = self._readers[chunk.header].rows(chunk.records)
+        if own:  # 23 bits tell the partitions apart, and 40 bits count the records of each
+            at = [one.name for one in columns].index(own)
+            name = partition_name(self._source, state.name).encode()
+            numbers = count(((crc32(name) >> 9) << 40) + state.records + 1)
+            rows = [
+                (*row[:at], number, *row[at:]) if type(row) is tuple else row
+                for row, number in zip(rows, numbers, strict=False)
+            ]
+        return rows, are_rows
+
+    def _if_all_pass(self, state: Partition, rows: Sequence[Row]) -> Partition | None:
+        """Return the state after some rows, if none is late or jumps.  This is the usual case."""
+        if self._time is None or not rows:
+            return state
+        if state.newest is None or state.held:
+            return None
+        times: list[Any] = [*map(itemgetter(self._time), rows)]
+        newest = [*accumulate(times, max, initial=state.newest)]
+        behind, lateness = [*map(sub, newest, times)], self._reading.lateness
+        if lateness is not None and max(behind) > span_like(state.newest, lateness):
+            return None
+        if -min(behind) > span_like(state.newest, self._reading.jump):
+            return None
+        if self.floor is not None and min(times) < self.floor:
+            return None
+        return self._at(state, newest[-1])
+
+    def _with_decided(
+        self, state: Partition, decided: Iterable[tuple[Held, bool]], batch: Batch
+    ) -> Partition:
+        for (time, (row, place), _), is_plausible in decided:
+            if not is_plausible:
+                self._set_aside(batch, state, row, place, "implausible", IMPLAUSIBLE)
+            elif state.mark is not None and time < state.mark:
+                why = f"an earlier row has the time {value_text(state.newest)}"
+                self._set_aside(batch, state, row, place, "late", why)
+            else:
+                if self.floor is not None and time < self.floor:
+                    why = f"the watermark had gone on to {value_text(self.floor)} without it"
+                    self._set_aside(batch, state, row, place, "late", why)
+                else:
+                    batch.rows.append(row)
+                if state.newest is None or time > state.newest:
+                    state = self._at(state, time)
+        return state
+
+    def _at(self, state: Partition, newest: Any) -> Partition:
+        """Return a state with its greatest time, and with the mark that follows from it."""
+        if (lateness := self._reading.lateness) is not None:
+            with suppress(OverflowError):  # a date before the year 1
+                mark = newest - span_like(newest, lateness)
+                state = state._replace(mark=mark if state.mark is None else max(mark, state.mark))
+        return state._replace(newest=newest)
+
+    def _set_aside(
+        self, batch: Batch, state: Partition, row: Row, place: object, kind: str, why: str
+    ) -> None:
+        where = f"{partition_name(self._source, state.name)}, {self._place_name} {place}"
+        batch.aside.append((self._input.name, row, _text(f"{kind}: {where}: {why}")))
+        batch.counts[kind] += 1
+
+
+def _counted(state: Partition, more: Counter[str]) -> Partition:
+    return state._replace(
+        late=state.late + more["late"],
+        implausible=state.implausible + more["implausible"],
+        unreadable=state.unreadable + more["unreadable"],
+    )
+
+
+def _text(record: object) -> str:
+    """Return the beginning of a record as a text that a node can store."""
+    if isinstance(record, bytes):
+        return record[:SHOWN].decode(errors="backslashreplace")
+    return str(record)[:SHOWN].encode(errors="backslashreplace").decode()

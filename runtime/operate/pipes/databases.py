@@ -1,0 +1,243 @@
+"""Sinks for a table of SQLite or PostgreSQL.
+
+The cursors are rows of the table `bloomish_cursors`.  Each transaction deletes them, checks that
+they are the ones that this sink has written, and writes the new ones.  So of two sinks with the
+same cursors, only one stores the next results.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import sqlite3
+from abc import abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.input.json_values import json_value, shape
+from bloomish.runtime.operate.pipes.interface import Cursor, Results, Sink, Unreachable
+
+CURSORS = (
+    "CREATE TABLE IF NOT EXISTS bloomish_cursors (target text, node text, identity text NOT NULL, "
+    "number bigint NOT NULL, since text NOT NULL, PRIMARY KEY (target, node))"
+)
+JSON = "json"
+"""Stands for each type that has no counterpart in SQL."""
+log = logging.getLogger("bloomish.sink")
+
+
+def _quoted(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+def _kind(type_: ir.Type) -> str:
+    """Return the name of a plain type, whether or not it is optional, or else JSON."""
+    form, parts = shape(type_)
+    if form == "optional":
+        return _kind(parts[0])
+    return type_.name if form == "plain" and isinstance(type_, ir.Plain) else JSON
+
+
+class _TableSink(Sink):
+    """What both databases have in common.  A table that is missing is created."""
+
+    TYPES: Mapping[str, str]
+    """The SQL type for the name of each type of the language, and for JSON."""
+    MARK: str
+    """The placeholder for a parameter."""
+
+    def __init__(self, place: str, table: str) -> None:
+        self._place, self._table = place, table
+        self._database: Any = None
+
+    @abstractmethod
+    def _connect(self) -> Any:
+        """Return a connection that begins no transaction by itself."""
+
+    @abstractmethod
+    def _begin(self) -> None:
+        """Begin a transaction."""
+
+    @abstractmethod
+    def _explained(self, fault: Exception) -> Exception:
+        """Return an error of the driver as `Unreachable` or as another `BloomishError`."""
+
+    @abstractmethod
+    def _converter(self, kind: str) -> Callable[[Any], Any] | None:
+        """Return the function that prepares a plain value for the driver, if it needs one."""
+
+    @abstractmethod
+    def _insert(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
+        """Add rows to `TABLE (COLUMNS)`."""
+
+    @contextmanager
+    def _transaction(self) -> Iterator[Any]:
+        try:
+            self._database = self._database or self._connect()
+            self._begin()
+            yield self._database
+            self._database.execute("COMMIT")
+        except Exception as fault:
+            self.close()  # this rolls the transaction back
+            raise self._explained(fault) from None
+
+    def open(self, output: str, columns: Sequence[ir.Column]) -> Sequence[Cursor]:
+        self._columns, self._target = columns, self._table or output
+        self._name = ".".join(map(_quoted, self._table.split(".") if self._table else [output]))
+        types = (self.TYPES.get(_kind(one.type), self.TYPES[JSON]) for one in columns)
+        listed = ", ".join(f"{_quoted(c.name)} {t}" for c, t in zip(columns, types, strict=True))
+        with self._transaction() as database:
+            self._create("bloomish_cursors", CURSORS)
+            self._create(self._name, f"CREATE TABLE IF NOT EXISTS {self._name} ({listed})")
+            select = "SELECT node, identity, number, since FROM bloomish_cursors WHERE target = "
+            found = database.execute(select + self.MARK, [self._target]).fetchall()
+        self._cursors = {Cursor(*row) for row in found}
+        return sorted(self._cursors)
+
+    def _create(self, table: str, statement: str) -> None:
+        self._database.execute(statement)
+
+    def write(self, results: Results, cursors: Sequence[Cursor]) -> None:
+        mark, names = self.MARK, ", ".join(_quoted(one.name) for one in self._columns)
+        with self._transaction() as database:
+            delete = f"DELETE FROM bloomish_cursors WHERE target = {mark} RETURNING "
+            found = database.execute(delete + "node, identity, number, since", [self._target])
+            if {*found.fetchall()} != self._cursors:
+                raise Unreachable(f"another sink has written to the table {self._target}")
+            insert = f"INSERT INTO bloomish_cursors VALUES ({', '.join([mark] * 5)})"
+            database.cursor().executemany(insert, [(self._target, *one) for one in cursors])
+            if results.rows:
+                self._insert(f"{self._name} ({names})", self._prepared(results.rows))
+        self._cursors = {*cursors}
+
+    def _prepared(self, rows: Sequence[Sequence[Any]]) -> Iterable[Sequence[Any]]:
+        columns: list[Any] = [*zip(*rows, strict=True)]
+        for place, column in enumerate(self._columns):
+            kind = _kind(column.type)
+            if kind == JSON or kind not in self.TYPES:
+                values = (json_value(one, column.type) for one in columns[place])
+                columns[place] = [None if one is None else json.dumps(one) for one in values]
+            elif convert := self._converter(kind):
+                columns[place] = [None if one is None else convert(one) for one in columns[place]]
+        return zip(*columns, strict=True)
+
+    def close(self) -> None:
+        if self._database is not None:
+            self._database.close()
+            self._database = None
+
+    def _refused(self, fault: Exception) -> BloomishError:
+        return BloomishError(
+            f"the table {self._target} does not take the results: {fault}\n"
+            "  help: change the table, and start the sink again. The nodes keep the results"
+        )
+
+
+class SqliteSink(_TableSink):
+    """Writes to a table in a file of SQLite.  Dates, times and Decimals are texts, as in JSON."""
+
+    AS_TEXT = ("Decimal", "date", "datetime", "timedelta", "UUID")
+    TYPES = {"int": "INTEGER", "bool": "INTEGER", "float": "REAL", "bytes": "BLOB"}
+    TYPES |= dict.fromkeys(("str", "Address", JSON, *AS_TEXT), "TEXT")
+    MARK = "?"
+
+    def _connect(self) -> Any:
+        database = sqlite3.connect(self._place, timeout=30, isolation_level=None)
+        database.execute("PRAGMA synchronous = EXTRA")
+        return database
+
+    def _begin(self) -> None:
+        self._database.execute("BEGIN IMMEDIATE")
+
+    def _explained(self, fault: Exception) -> Exception:
+        if not isinstance(fault, sqlite3.Error):
+            return fault
+        code = getattr(fault, "sqlite_errorcode", 0) & 0xFF
+        if code in (sqlite3.SQLITE_BUSY, sqlite3.SQLITE_FULL):
+            return Unreachable(f"{self._place}: {fault}")
+        if code in (sqlite3.SQLITE_CANTOPEN, sqlite3.SQLITE_NOTADB):
+            return BloomishError(f"{self._place}: {fault}\n  help: check the path")
+        return self._refused(fault)
+
+    def _converter(self, kind: str) -> Callable[[Any], Any] | None:
+        return json_value if kind in self.AS_TEXT else None
+
+    def _insert(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
+        marks = ", ".join("?" * len(self._columns))
+        self._database.executemany(f"INSERT INTO {target} VALUES ({marks})", rows)
+
+
+class PostgresqlSink(_TableSink):
+    """Writes to a table of PostgreSQL, with COPY."""
+
+    TYPES = {
+        "int": "bigint",
+        "bool": "boolean",
+        "float": "double precision",
+        "str": "text",
+        "Address": "text",
+        "bytes": "bytea",
+        "Decimal": "numeric",
+        "date": "date",
+        "datetime": "timestamptz",
+        "timedelta": "interval",
+        "UUID": "uuid",
+        JSON: "json",
+    }
+    MARK = "%s"
+
+    def __init__(self, place: str, table: str) -> None:
+        super().__init__(place, table)
+        try:
+            import psycopg
+        except ImportError:
+            raise BloomishError(
+                "a sink for PostgreSQL needs the package psycopg\n"
+                "  help: in the folder of bloomish, run `pip install '.[postgresql]'`"
+            ) from None
+        self._driver = psycopg
+
+    def _connect(self) -> Any:
+        database = self._driver.connect(self._place, autocommit=True)
+        # A commit that the server has confirmed must not be lost: the nodes drop its results.
+        database.execute(
+            "SELECT set_config('synchronous_commit', 'local', false) "
+            "WHERE current_setting('synchronous_commit') = 'off'"
+        )
+        return database
+
+    def _begin(self) -> None:
+        self._database.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+
+    def _create(self, table: str, statement: str) -> None:
+        """Create a table only if it is missing, so that a user without that right can write."""
+        self._database.execute("SELECT pg_advisory_xact_lock(hashtext('bloomish_cursors'))")
+        if self._database.execute("SELECT to_regclass(%s)", [table]).fetchone() == (None,):
+            self._database.execute(statement)
+
+    def _explained(self, fault: Exception) -> Exception:
+        text = " ".join(str(fault).split())
+        if isinstance(fault, self._driver.OperationalError):
+            return Unreachable(f"PostgreSQL: {text}")
+        if isinstance(fault, self._driver.Error) and fault.sqlstate is None:
+            return BloomishError(f"PostgreSQL: {text}\n  help: check the URL and the table")
+        return self._refused(fault) if isinstance(fault, self._driver.Error) else fault
+
+    def _converter(self, kind: str) -> Callable[[Any], Any] | None:
+        return _without_nul if kind == "str" else None
+
+    def _insert(self, target: str, rows: Iterable[Sequence[Any]]) -> None:
+        with self._database.cursor().copy(f"COPY {target} FROM STDIN") as copy:
+            for row in rows:
+                copy.write_row(row)
+
+
+def _without_nul(text: str) -> str:
+    """Replace the one character that PostgreSQL cannot store.  It would stop the sink for good."""
+    if "\0" in text:
+        log.warning("a text has the character U+0000; PostgreSQL gets U+FFFD in its place")
+        return text.replace("\0", "\ufffd")
+    return text

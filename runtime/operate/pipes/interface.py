@@ -1,0 +1,87 @@
+"""What a source and a sink must do.  Their methods may block: one thread calls all of them."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+
+
+class Unreachable(BloomishError):
+    """The system behind a source or a sink fails for now.  It is closed, and opened again."""
+
+
+class Chunk(NamedTuple):
+    """The next records of one partition."""
+
+    records: Sequence[Any]
+    """Each is a row: a JSON text as `str` or `bytes`, a dict of the columns, or a tuple."""
+    position: Any
+    """Where the partition goes on after them: any value that JSON can hold."""
+    lag: int = 0
+    """How much is left to read after them.  0 says that the partition has nothing more for now."""
+    partition: str = ""
+    places: Sequence[object] = ()
+    """Where each record is, for messages.  By default, the records are counted from 1."""
+    header: str = ""
+    """If this is given, the records are lines of CSV with this header."""
+
+
+class Source(ABC):
+    """Reads records from a system that can repeat them, from any position that it has named."""
+
+    name = "source"
+    """The node stores the positions under this name."""
+    place_name, lag_unit = "record", "records"
+
+    @abstractmethod
+    def open(self, positions: Mapping[str, Any]) -> None:
+        """Go on at the position of each partition.  One without a position begins at its start."""
+
+    @abstractmethod
+    def read(self) -> Sequence[Chunk]:
+        """Return the next records, at most a few megabytes.  Wait at most a second for them.
+
+        The first call after `open` returns a chunk for each partition, even if it is empty.
+        """
+
+    def close(self) -> None:  # noqa: B027
+        """Release what `open` has taken."""
+
+
+class Cursor(NamedTuple):
+    """The last result of one node that a sink has stored."""
+
+    node: str
+    identity: str
+    """Tells this result from one that a restored or another cluster has given the same number."""
+    number: int
+    since: str = ""
+    """The `--from` with which the sink has begun to follow this cluster."""
+
+
+class Results(NamedTuple):
+    """Some results of one node, with their numbers."""
+
+    node: str = ""
+    identity: str = ""
+    numbers: Sequence[int] = ()
+    rows: Sequence[tuple[Any, ...]] = ()
+
+
+class Sink(ABC):
+    """Stores results in a system that can store its cursors in the same transaction."""
+
+    @abstractmethod
+    def open(self, output: str, columns: Sequence[ir.Column]) -> Sequence[Cursor]:
+        """Return the cursors of the last `write`, or none.  Each column has a `name`."""
+
+    @abstractmethod
+    def write(self, results: Results, cursors: Sequence[Cursor]) -> None:
+        """Add the results, and replace all cursors by these: both for good, or neither."""
+
+    def close(self) -> None:  # noqa: B027
+        """Release what `open` has taken."""

@@ -1,0 +1,110 @@
+"""The connections of a source or a sink to the nodes of a cluster.  They outlive any node."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any, TypeVar
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, connect
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import role_name
+
+T = TypeVar("T")
+Say = Callable[[str], None]
+RETRY, PATIENCE = 0.5, 3.0
+"""Seconds between two attempts, and for which a request waits for a connection that is lost."""
+
+
+class Notes:
+    """Tells the user why something waits, without repeating itself."""
+
+    def __init__(self, say: Say) -> None:
+        self.say, self._said = say, dict[str, str]()
+
+    def waits(self, subject: str, why: object) -> None:
+        """Say the first line of a reason, unless the subject has waited since the last one."""
+        if subject not in self._said:
+            self._said[subject] = text = f"waiting: {str(why).splitlines()[0]}"
+            self.say(text)
+
+    def goes_on(self, subject: str) -> None:
+        """Note that a subject no longer waits."""
+        self._said.pop(subject, None)
+
+
+class Thread:
+    """Calls the blocking methods of one source or sink."""
+
+    def __init__(self) -> None:
+        self._pool = ThreadPoolExecutor(1)
+
+    def __call__(self, function: Callable[..., T], *arguments: object) -> Awaitable[T]:
+        return asyncio.get_running_loop().run_in_executor(self._pool, function, *arguments)
+
+    def end(self, close: Callable[[], object]) -> None:
+        """Wait for the last call, and then call `close`."""
+        try:
+            self._pool.submit(close).result()
+        finally:
+            self._pool.shutdown()
+
+
+class Nodes:
+    """Connects to a node when it is first needed, and again if it has been replaced."""
+
+    def __init__(self, file: ClusterFile, notes: Notes) -> None:
+        self.names, self._file, self._notes = [*file.nodes], file, notes
+        self._open: dict[str, RemoteNode] = {}
+        self._opening = asyncio.Lock()
+
+    async def get(self, name: str) -> RemoteNode:
+        """Return the connection to a node, or raise NodeUnavailable."""
+        async with self._opening:
+            if name not in self._open or self._open[name].closed:
+                path = self._file.path
+                self._open[name] = await connect(name, cluster=path, timeout=PATIENCE, wait=False)
+        return self._open[name]
+
+    async def ask(self, name: str, verb: str, *arguments: object) -> Any:
+        """Return a node's reply to a request, or raise RequestFailed."""
+        return await (await self.get(name))._session.request(verb, *arguments)
+
+    async def patiently(self, attempt: Callable[[], Awaitable[T]]) -> T:
+        """Repeat something until its nodes are up."""
+        while True:
+            try:
+                found = await attempt()
+            except NodeUnavailable as fault:
+                self._notes.waits("nodes", fault)
+                await asyncio.sleep(RETRY)
+            else:
+                self._notes.goes_on("nodes")
+                return found
+
+    async def having(self, who: str, what: str, has: Callable[[RemoteNode], bool]) -> list[str]:
+        """Return the nodes of the one role that `has` something.  `who` names a node or a role."""
+        names = [name for name in self.names if who in ("", name, role_name(name))]
+        if not names:
+            raise BloomishError(
+                f"{who} is not a node or a role of this cluster\n"
+                f"  help: choose one of: {', '.join(self.names)}"
+            )
+
+        async def roles() -> list[str]:
+            firsts = {role_name(name): name for name in reversed(names)}
+            return sorted([role for role, name in firsts.items() if has(await self.get(name))])
+
+        found = await self.patiently(roles)
+        if len(found) > 1:
+            raise BloomishError(
+                f"several roles have {what}\n  help: put `{found[0]}:` or `{found[1]}:` before it"
+            )
+        return [name for name in names if role_name(name) in found]
+
+    async def close(self) -> None:
+        """Close all connections."""
+        for node in self._open.values():
+            await node.close()

@@ -1,0 +1,287 @@
+"""Runs sources: reads their records, and inserts the rows together with their position.
+
+A source keeps nothing that its node does not have.  So after any doubt, such as a lost answer or a
+second reader, it asks the node for its position, and goes on from there.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import time
+from collections import Counter
+from collections.abc import Sequence
+from dataclasses import dataclass
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.checks.watermarks import watermarks
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.ir.json import from_json
+from bloomish.ir.text import row_text
+from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed
+from bloomish.runtime.input.jumps import FOLLOWERS
+from bloomish.runtime.input.partitions import OUTDATED, Partition, partition_name, source_name
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.pipes.admission import Admission, Batch, Reading
+from bloomish.runtime.operate.pipes.interface import Chunk, Source, Unreachable
+from bloomish.runtime.operate.pipes.nodes import RETRY, Nodes, Notes, Say, Thread
+
+KEPT = 1_000
+"""A node keeps only so many of the rows that were set aside, so a batch brings no more."""
+MESSAGES = 64
+"""A source waits while a node has more messages than this for a peer that has not taken them."""
+LOOK, ROWS_PER_LOOK, NAP = 0.5, 50_000, 0.1
+"""A source looks at the backlogs after LOOK seconds, or so many rows.  If it has found no record,
+it sleeps for NAP seconds."""
+
+
+class Feeding(NamedTuple):
+    """A source, and the input that gets its rows.  `who` is a node, a role, or ""."""
+
+    who: str
+    input: str
+    source: Source
+
+
+@dataclass(frozen=True)
+class Stop:
+    """When a source stops, and when it waits."""
+
+    when_read: bool = False
+    """Whether it stops once all partitions have nothing more."""
+    ends_input: bool = False
+    """Whether it then says that no more rows will come."""
+    max_waiting: int = 100_000
+    """It waits while a node keeps more results than this for a sink."""
+
+
+async def run_sources(
+    file: ClusterFile, feedings: Sequence[Feeding], reading: Reading, stop: Stop, say: Say
+) -> Counter[str]:
+    """Run some sources.  Return how many rows they have inserted, and how many they have not."""
+    notes, counts = Notes(say), Counter[str]()
+    nodes = Nodes(file, notes)
+    readers = [_Reader(one, nodes, notes, stop, counts) for one in feedings]
+    tasks: list[asyncio.Task[None]] = []
+    try:
+        for reader in readers:
+            await reader.prepare(reading)
+        if len({(one.node, one.name) for one in readers}) < len(readers):
+            raise BloomishError(
+                "two sources of one input have the same name\n  help: rename one of the files"
+            )
+        for reader in readers:  # no source may move the watermark before the node knows them all
+            await nodes.patiently(reader.introduce)
+        tasks += (asyncio.create_task(reader.run()) for reader in readers)
+        await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+        await nodes.close()
+        for reader in readers:
+            reader.close()
+    return counts
+
+
+class _Reader:
+    """Runs one source."""
+
+    def __init__(
+        self, feeding: Feeding, nodes: Nodes, notes: Notes, stop: Stop, counts: Counter[str]
+    ) -> None:
+        self._feeding, self._source, self._in_thread = feeding, feeding.source, Thread()
+        self._nodes, self._notes, self._stop, self._counts = nodes, notes, stop, counts
+        self.name = source_name(feeding.input, feeding.source.name)
+        self._version, self._partitions = 0, dict[str, Partition]()
+        self._lags: dict[str, int] = {}
+        self._looked, self._rows_since = -LOOK, 0
+        self._is_open = False
+
+    async def prepare(self, reading: Reading) -> None:
+        """Find the node, and raise BloomishError if the options do not fit its input."""
+        who, name, _ = self._feeding
+
+        def has_input(node: RemoteNode) -> bool:
+            return name in node.collections and node.collections[name].kind == "input"
+
+        async def program_text() -> str:
+            return await (await self._nodes.get(self.node)).program_text()
+
+        found = await self._nodes.having(who, f"the input {name}", has_input)
+        if not found:
+            raise BloomishError(
+                f"{who or 'the cluster'} has no input {name!r}\n"
+                "  help: name an input of the program, as in `click=clicks.jsonl`"
+            )
+        if len(found) > 1:
+            raise BloomishError(
+                f"several nodes have the input {name}, and a source feeds one\n  help: write "
+                f"`{found[0]}:{name}=...`. Each of these nodes needs a source of its own"
+            )
+        (self.node,) = found
+        program = from_json(await self._nodes.patiently(program_text))
+        input = next(one for one in program.collections if one.name == name)
+        self._time = next((x.covered[name] for x in watermarks(program) if name in x.covered), None)
+        _check(reading, input, self._time is not None, self._stop)
+        self._admission = Admission(self.name, self._source.place_name, input, self._time, reading)
+
+    async def introduce(self) -> None:
+        """Open the source, and let the node know that it exists."""
+        await self._open()
+        if not self._version:
+            try:
+                await self._commit({}, Batch())
+            except RequestFailed as fault:
+                if not str(fault).startswith(OUTDATED):
+                    raise
+                await self._open()
+
+    async def _open(self) -> None:
+        """Go on from the position that the node has."""
+        self._version, stored, floor = await self._nodes.ask(self.node, "position", self.name)
+        self._partitions = {row[0]: Partition(*row) for row in stored}
+        self._lags, self._admission.floor = {}, floor
+        if self._is_open:
+            self._is_open = False
+            await self._in_thread(self._source.close)
+        positions = {name: json.loads(one.position) for name, one in self._partitions.items()}
+        await self._in_thread(self._source.open, positions)
+        self._is_open = True
+
+    def close(self) -> None:
+        self._in_thread.end(self._source.close if self._is_open else tuple)
+
+    async def run(self) -> None:
+        is_in_doubt = False
+        while True:
+            try:
+                if is_in_doubt:
+                    await self._open()
+                while await self._step():
+                    self._notes.goes_on(self.name)
+                return
+            except (RequestFailed, Unreachable) as fault:
+                may_pass = isinstance(fault, NodeUnavailable | Unreachable)
+                if not (may_pass or str(fault).startswith(OUTDATED)):
+                    raise
+                self._notes.waits(self.name, f"{self.name}: {fault}")
+                is_in_doubt = True
+                await asyncio.sleep(RETRY)
+
+    async def _step(self) -> bool:
+        """Move the next records to the node.  Return whether the source goes on."""
+        await self._wait_for_room()
+        chunks: Sequence[Chunk] = await self._in_thread(self._source.read)
+        batch, partitions, admission = Batch(), dict(self._partitions), self._admission
+        for chunk in chunks:
+            state = partitions.get(chunk.partition) or Partition(chunk.partition)
+            moved = admission.admit(state, chunk, batch)
+            is_same = not chunk.records and moved.position == state.position
+            partitions[chunk.partition] = state if is_same else moved
+            self._lags[chunk.partition] = chunk.lag
+        is_read = bool(self._lags) and not any(self._lags.values())
+        if is_read and self._stop.ends_input:
+            partitions = {name: admission.end(one, batch) for name, one in partitions.items()}
+        elif is_read:
+            partitions = self._with_first_rows(partitions, batch)
+        if partitions != self._partitions:
+            await self._commit(partitions, batch)
+        if is_read:
+            self._note_held_rows()
+        if is_read and self._stop.when_read:
+            await self._tell_lag()
+            return False
+        if not any(chunk.records for chunk in chunks):
+            await asyncio.sleep(NAP)
+        return True
+
+    def _with_first_rows(
+        self, partitions: dict[str, Partition], batch: Batch
+    ) -> dict[str, Partition]:
+        """Let the only row of a partition pass if the other partitions are near its time."""
+        times = [one.newest for one in partitions.values() if one.newest is not None]
+        return {
+            name: self._admission.release(one, max(times), batch)
+            if times and one.newest is None
+            else one
+            for name, one in partitions.items()
+        }
+
+    def _note_held_rows(self) -> None:
+        for one in self._partitions.values():
+            name = partition_name(self.name, one.name)
+            if one.held and one.newest is not None:
+                _, (row, place), _ = one.held[0]
+                what = f"{self._source.place_name} {place}: {row_text(self._feeding.input, row)}"
+                why = f"jumps ahead by more than --max-jump. It passes if {FOLLOWERS} more follow"
+                self._notes.waits(f"held {name}", f"{name}, {what} {why}")
+            else:
+                self._notes.goes_on(f"held {name}")
+
+    async def _commit(self, partitions: dict[str, Partition], batch: Batch) -> None:
+        """Let the node store a batch and the position behind it, or raise RequestFailed."""
+        versions = self._version, max(self._version + 1, time.time_ns())
+        earliest = None
+        if self._time is not None:
+            earliest = min(map(itemgetter(self._time), batch.rows), default=None)
+        state, aside = [*map(tuple, partitions.values())], batch.aside[-KEPT:]
+        rejected, reasons = await self._nodes.ask(
+            self.node, "insert_at", self.name, versions, state, batch.rows, earliest, aside
+        )
+        self._version, self._partitions = versions[1], partitions
+        self._rows_since += len(batch.rows)
+        news: dict[str, tuple[Any, str]] = {}
+        for _, row, reason in batch.aside:
+            news.setdefault(reason.partition(":")[0], (row, reason))
+        for row, reason in reasons[:1]:
+            news["rejected"] = row, f"rejected: {' '.join(reason.split())}"
+        for row, reason in (one for kind, one in news.items() if not self._counts[kind]):
+            self._notes.say(f"{reason}\n  {row_text(self._feeding.input, row)}")
+        self._counts.update(batch.counts, inserted=len(batch.rows) - rejected, rejected=rejected)
+
+    async def _tell_lag(self) -> None:
+        await self._nodes.ask(self.node, "lag", self.name, self._source.lag_unit, self._lags)
+
+    async def _wait_for_room(self) -> None:
+        """Wait while a sink or a node is behind, so that no backlog fills a node's memory."""
+        most = min(ROWS_PER_LOOK, self._stop.max_waiting)
+        if time.monotonic() - self._looked < LOOK and self._rows_since < most:
+            return
+        while True:
+            await self._tell_lag()
+            if not (why := await self._backlog()):
+                break
+            self._notes.waits("backlog", why)
+            await asyncio.sleep(NAP)
+        self._notes.goes_on("backlog")
+        self._looked, self._rows_since = time.monotonic(), 0
+
+    async def _backlog(self) -> str:
+        """Return why the cluster should get no rows now, or ""."""
+        for name in self._nodes.names:
+            try:
+                results, messages = await self._nodes.ask(name, "backlog")
+            except NodeUnavailable:
+                continue  # its senders have a backlog if that matters
+            for output in (one for one in results if results[one] > self._stop.max_waiting):
+                return f"{name} keeps {counted(results[output], 'result')} for the sink of {output}"
+            for peer in (one for one in messages if messages[one] > MESSAGES):
+                return f"{peer} has not yet taken the rows of {name}"
+        return ""
+
+
+def _check(reading: Reading, input: ir.Collection, has_watermark: bool, stop: Stop) -> None:
+    if has_watermark and reading.lateness is None and not stop.ends_input:
+        raise BloomishError(
+            f"{input.name} has a watermark, so the source must know how late a row may be\n"
+            "  help: add `--lateness NUMBER`; 0 if the rows come in the order of their times"
+        )
+    numbers = [one.name for one in input.columns if one.type == ir.Plain("int")]
+    if reading.id_column and reading.id_column not in numbers:
+        raise BloomishError(
+            f"--id: {input.name} has no int column {reading.id_column!r}\n"
+            f"  help: give the input a column such as `{reading.id_column}=int`"
+        )

@@ -1,0 +1,211 @@
+"""Runs a sink: takes the numbered results of the nodes, and stores them with their cursors.
+
+The sink asks each node for what follows its cursor.  That request also acknowledges all results up
+to the cursor.  So a result leaves the node only after the sink has stored it, and a result that the
+sink has stored is never asked for again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import Counter
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Any
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.pipes import outbox
+from bloomish.runtime.client.client import NodeUnavailable, RemoteNode
+from bloomish.runtime.input.cells import Numbers, cell_parser
+from bloomish.runtime.input.times import Times
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.cluster.rest import Rest
+from bloomish.runtime.operate.pipes.interface import Cursor, Results, Sink, Unreachable
+from bloomish.runtime.operate.pipes.nodes import RETRY, Nodes, Notes, Say, Thread
+
+NAP, QUIET = 0.1, 0.5
+"""Seconds of sleep after a round without results, and without news for a cluster at rest."""
+
+
+class OtherHistory(BloomishError):
+    """The cursors of a sink do not fit the results of the nodes."""
+
+
+async def run_sink(
+    file: ClusterFile, output: str, sink: Sink, since: str, until_quiet: bool, say: Say
+) -> Counter[str]:
+    """Run the sink of `[WHO:]OUTPUT`.  Return how many results it has stored and skipped.
+
+    `since` is `COLUMN=VALUE`: the time from which to follow a cluster that the sink does not know.
+    """
+    notes = Notes(say)
+    nodes = Nodes(file, notes)
+    writer = _Writer(output.rpartition(":")[2], sink, nodes, notes)
+    try:
+        await writer.prepare(output.rpartition(":")[0], since)
+        await writer.run(until_quiet)
+    finally:
+        await nodes.close()
+        writer.close()
+    return writer.counts
+
+
+class _Writer:
+    def __init__(self, output: str, sink: Sink, nodes: Nodes, notes: Notes) -> None:
+        self._output, self._sink, self._nodes, self._notes = output, sink, nodes, notes
+        self._in_thread, self._is_open = Thread(), False
+        self._cursors: dict[str, Cursor] = {}
+        self.counts = Counter[str]()
+
+    async def prepare(self, who: str, since: str) -> None:
+        """Find the nodes, and compare them with the cursors.  Raise BloomishError."""
+        output, nodes = self._output, self._nodes
+
+        def has_sink(node: RemoteNode) -> bool:
+            return f"{outbox(output)}.waiting" in node.collections
+
+        self._names = await nodes.having(who, f"the output {output}", has_sink)
+        if not self._names:
+            raise BloomishError(
+                f"{who or 'the cluster'} has no output {output!r} for a sink\n"
+                f"  help: declare it as `{output} = output(..., sink=True)`"
+            )
+        first = await nodes.patiently(lambda: nodes.get(self._names[0]))
+        self._columns = first.collections[output].columns
+        _is_wanted(since, self._columns)
+        await self._open()
+        if why := await nodes.patiently(self._misfit):
+            if not since or any(one.since == since for one in self._cursors.values()):
+                raise self._refusal(why)
+        elif self._cursors:
+            if since and any(one.since != since for one in self._cursors.values()):
+                self._notes.say("NOTE: --from is ignored, because the sink knows this cluster")
+            return
+        await self._write(Results(), await nodes.patiently(lambda: self._first_cursors(since)))
+
+    async def _open(self) -> None:
+        if self._is_open:
+            self._is_open = False
+            await self._in_thread(self._sink.close)
+        cursors = await self._in_thread(self._sink.open, self._output, self._columns)
+        self._cursors, self._is_open = {one[0]: Cursor(*one) for one in cursors}, True
+
+    def close(self) -> None:
+        self._in_thread.end(self._sink.close if self._is_open else tuple)
+
+    async def _misfit(self) -> str:
+        """Return why the sink cannot go on with its cursors, or ""."""
+        if others := sorted(self._cursors.keys() - {*self._names}):
+            return f"it has results of {others[0]}, which it is not asked to follow now"
+        for name in self._names:
+            cursor = self._cursor(name)
+            if await self._fetch(cursor) is None:
+                return _other_history(cursor)
+        return ""
+
+    def _cursor(self, name: str) -> Cursor:
+        """Return a node's cursor.  A file may know only the nodes that have had a result."""
+        since = next((one.since for one in self._cursors.values()), "")
+        return self._cursors.get(name) or Cursor(name, "", 0, since)
+
+    def _refusal(self, why: str) -> OtherHistory:
+        return OtherHistory(
+            f"the sink of {self._output} does not fit this cluster: {why}\n"
+            "  help: run only one sink for an output. After a restore or a replay, name the first "
+            "time whose results the sink lacks, as in `--from minute=120`. That must not be the "
+            "`--from` with which the sink has begun before"
+        )
+
+    async def _first_cursors(self, since: str) -> dict[str, Cursor]:
+        found = {}
+        for name in self._names:
+            number, identity = await self._nodes.ask(name, "acknowledged", self._output)
+            found[name] = Cursor(name, identity, number, since)
+        return found
+
+    async def _fetch(self, cursor: Cursor) -> Any:
+        asked = self._output, cursor.number, cursor.identity
+        return await self._nodes.ask(cursor.node, "results", *asked)
+
+    async def _write(self, results: Results, cursors: dict[str, Cursor]) -> None:
+        await self._in_thread(self._sink.write, results, [*cursors.values()])
+        self._cursors = cursors
+
+    async def run(self, until_quiet: bool) -> None:
+        rest, is_in_doubt = Rest(QUIET), False
+        while True:
+            try:
+                if is_in_doubt:
+                    await self._open()
+                    is_in_doubt = False
+                moved = [await self._move(name) for name in self._names]
+            except Unreachable as fault:
+                self._notes.waits("sink", fault)
+                is_in_doubt = True
+                await asyncio.sleep(RETRY)
+                continue
+            self._notes.goes_on("sink")
+            if not any(moved):
+                if until_quiet and await self._is_done(rest):
+                    return
+                await asyncio.sleep(NAP)
+
+    async def _move(self, name: str) -> bool:
+        """Store the next results of a node.  Return whether it had some."""
+        cursor = self._cursor(name)
+        try:
+            found = await self._fetch(cursor)
+        except NodeUnavailable as fault:
+            self._notes.waits(name, fault)
+            return False
+        self._notes.goes_on(name)
+        if found is None:
+            raise self._refusal(_other_history(cursor))
+        identity, rows = found
+        if not rows:
+            return False
+        numbers: Sequence[int] = range(cursor.number + 1, cursor.number + len(rows) + 1)
+        moved = cursor._replace(identity=identity, number=numbers[-1])
+        if is_wanted := _is_wanted(cursor.since, self._columns):
+            numbers = [n for n, row in zip(numbers, rows, strict=True) if is_wanted(row)]
+            rows = [*filter(is_wanted, rows)]
+        await self._write(Results(name, identity, numbers, rows), self._cursors | {name: moved})
+        self.counts.update(stored=len(rows), skipped=moved.number - cursor.number - len(rows))
+        return True
+
+    async def _is_done(self, rest: Rest) -> bool:
+        """Return whether the cluster is at rest, and has no result left for this sink."""
+        with suppress(NodeUnavailable):
+            asked = time.monotonic()
+            statuses = {name: await self._nodes.ask(name, "status") for name in self._nodes.names}
+            own = (one for name in self._names for one in statuses[name]["sinks"])
+            is_empty = not any(one["lag"] for one in own if one["output"] == self._output)
+            return rest.is_reached(statuses, asked, time.monotonic()) and is_empty
+        return False
+
+
+def _other_history(cursor: Cursor) -> str:
+    if not cursor.number:
+        return f"it has no result of {cursor.node}, but another sink has taken some"
+    return (
+        f"{cursor.node} does not know its result number {cursor.number:,} with the identity "
+        f"{cursor.identity}. The node was restored or replaced, or another sink has gone further"
+    )
+
+
+def _is_wanted(since: str, columns: Sequence[ir.Column]) -> Callable[[Any], bool] | None:
+    """Return the test that `COLUMN=VALUE` stands for: whether a row has at least that value."""
+    if not since:
+        return None
+    name, _, text = since.partition("=")
+    names = [one.name for one in columns]
+    try:
+        if name not in names or not text:
+            raise ValueError(f"it is not COLUMN=VALUE\n  help: the columns are {', '.join(names)}")
+        place = names.index(name)
+        least = cell_parser(columns[place], Numbers(), Times())(text)
+    except ValueError as fault:
+        raise BloomishError(f"--from {since}: {fault}") from None
+    return lambda row: row[place] is not None and row[place] >= least

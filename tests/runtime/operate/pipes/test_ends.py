@@ -1,0 +1,104 @@
+"""The sources and sinks that need no server, on their own."""
+
+import json
+import sqlite3
+from contextlib import closing
+from datetime import UTC, datetime
+from decimal import Decimal
+
+import pytest
+
+from bloomish import BloomishError, ir
+from bloomish.pipes import Cursor, Results, Unreachable
+from bloomish.runtime.operate.pipes.databases import SqliteSink
+from bloomish.runtime.operate.pipes.files import FileSink, FileSource
+
+TYPES = {"n": "int", 'a "b"; --': "str", "price": "Decimal", "time": "datetime"}
+COLUMNS = [ir.Column(name, ir.Plain(type_)) for name, type_ in TYPES.items()]
+TIME = datetime(2030, 1, 31, tzinfo=UTC)
+
+
+def results(first, last):
+    numbers = range(first, last + 1)
+    rows = [(n, "it's\n\0é", Decimal("0.10"), TIME) for n in numbers]
+    return Results("node-0", "life", numbers, rows), [Cursor("node-0", "life", last)]
+
+
+def read_all(path, position, is_whole=False):
+    source, lines = FileSource(str(path), is_whole), []
+    source.open({"": position} if position else {})
+    while True:
+        (chunk,) = source.read()
+        lines += zip(chunk.places, chunk.records, strict=True)
+        if not chunk.lag:
+            return lines, json.loads(json.dumps(chunk.position)), chunk.header
+
+
+def test_a_file_is_read_up_to_its_last_line_break(tmp_path):
+    path = tmp_path / "rows.csv"
+    path.write_bytes(b"\xef\xbb\xbfa,b\r\n1,2\n3,")
+    lines, position, header = read_all(path, None)
+    assert (lines, header) == ([(2, "1,2")], "a,b")
+    with path.open("a") as file:
+        file.write("4\n5,6")
+    assert read_all(path, position)[::2] == ([(3, "3,4")], "a,b")
+    assert read_all(path, position, is_whole=True)[0] == [(3, "3,4"), (4, "5,6")]
+
+
+def test_a_line_may_be_longer_than_a_read(tmp_path):
+    (path := tmp_path / "rows.jsonl").write_text(f"{'1' * 300_000}\n{'2' * 9_000_000}\n3\n")
+    first, second, third = (line for _, line in read_all(path, None)[0])
+    assert (len(first), second[0], third) == (300_000, "2", "3") and len(second) > 4 << 20
+
+
+@pytest.mark.parametrize("other", ["", "[2]\n[3]\n"], ids=["cut", "replaced"])
+def test_a_file_that_has_lost_what_was_read_is_refused(other, tmp_path):
+    (path := tmp_path / "rows.jsonl").write_text("[1]\n")
+    _, position, _ = read_all(path, None)
+    path.write_text(other)
+    with pytest.raises(BloomishError, match="no longer begins with the 1 lines"):
+        read_all(path, position)
+
+
+@pytest.mark.parametrize("has_cursor_file", [True, False])
+def test_the_file_sink_goes_on_after_its_last_whole_line(has_cursor_file, tmp_path):
+    path, cursor_file = tmp_path / "out.jsonl", tmp_path / "out.jsonl.cursors"
+    with closing(FileSink(str(path))) as sink:
+        assert sink.open("out", COLUMNS) == []
+        sink.write(*results(1, 2))
+        older = cursor_file.read_text()
+        sink.write(*results(3, 5))
+        with pytest.raises(BloomishError, match="another sink writes"):
+            FileSink(str(path)).open("out", COLUMNS)
+    whole = path.read_bytes()
+    path.write_bytes(whole[:-5])
+    cursor_file.write_text(older) if has_cursor_file else cursor_file.unlink()
+    with closing(FileSink(str(path))) as sink:
+        assert sink.open("out", COLUMNS) == [Cursor("node-0", "life", 4)]
+        sink.write(*results(5, 5))
+    assert path.read_bytes() == whole
+    assert json.loads(whole.splitlines()[0])["price"] == "0.10"
+
+
+@pytest.mark.parametrize("text", ['{"n": 1}\n', "notes without a line break"])
+def test_the_file_sink_leaves_another_file_alone(text, tmp_path):
+    (path := tmp_path / "out.jsonl").write_text(text)
+    with pytest.raises(BloomishError, match="no sink has written"):
+        FileSink(str(path)).open("out", COLUMNS)
+    assert path.read_text() == text
+
+
+def test_results_and_cursors_share_a_transaction(tmp_path):
+    path = str(tmp_path / "out.sqlite")
+    with closing(SqliteSink(path, "")) as one, closing(SqliteSink(path, "")) as other:
+        assert one.open("out", COLUMNS) == other.open("out", COLUMNS) == []
+        one.write(*results(1, 2))
+        with pytest.raises(Unreachable, match="another sink has written"):
+            other.write(*results(1, 3))
+        with closing(sqlite3.connect(path)) as database:
+            database.execute("CREATE UNIQUE INDEX once ON out (n)")
+            with pytest.raises(BloomishError, match="does not take the results"):
+                one.write(*results(2, 4))
+            rows = database.execute("SELECT * FROM out").fetchall()
+        assert other.open("out", COLUMNS) == [Cursor("node-0", "life", 2)]
+    assert rows == [(n, "it's\n\0é", "0.10", "2030-01-31T00:00:00+00:00") for n in (1, 2)]
