@@ -38,7 +38,7 @@ help:
 	@echo "make test    test every part of the product: 4 minutes; IN=tests/programs narrows it"
 	@echo "make test-all    also the pages, the site, packaging and all releases: 14 minutes"
 	@echo "make test-slow   only what test-all adds"
-	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, and in network namespaces"
+	@echo "make test-hosted the tests on Ray, under gunicorn and Celery, with Kafka, and in network namespaces"
 	@echo "make test-kubernetes   the guide on a real Kubernetes; needs root, Debian 12 and micromamba"
 	@echo "make campaign MINUTES=30          the long runs, under 3 hours in all (estimated); the next run goes on"
 	@echo "make lowest  run a selection of tests with the lowest versions of all dependencies"
@@ -67,10 +67,16 @@ test-slow: .venv/for-test
 build/hosts: | $(BIN)/python
 	$(BIN)/python -m pip install --quiet --target $@.new ray gunicorn celery && mv $@.new $@
 
-test-hosted: .venv/for-test build/hosts
+# The jars of a Kafka broker. This needs Maven, and the broker needs Java 17.
+build/kafka: tests/runtime/operate/pipes/pom.xml
+	rm -rf $@ $@.new
+	mvn --quiet --batch-mode --file $< -DoutputDirectory=$(CURDIR)/$@.new \
+		org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies && mv $@.new $@
+
+test-hosted: .venv/for-test build/hosts build/kafka
 	PYTHONPATH=$(CURDIR)/build/hosts $(BIN)/python -m pytest --tier hosted \
 		tests/runtime/operate/cluster/test_ray.py tests/runtime/client/test_forks.py \
-		tests/operations/test_hosts.py
+		tests/operations/test_hosts.py tests/runtime/operate/pipes/test_kafka.py
 
 build/kubernetes/complete: pyproject.toml tests/kubernetes/cluster.sh | .venv/for-test
 	rm -rf $(@D)

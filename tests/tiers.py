@@ -4,7 +4,7 @@
 |---|---|---|
 | quick | no mark | `test`, `test-all` |
 | slow | the mark `slow` | `test-all`, `test-slow` |
-| hosted | the mark `hosted`: they need Ray, gunicorn or Celery | `test-hosted` |
+| hosted | the mark `hosted`: they need Ray, gunicorn, Celery or Kafka | `test-hosted` |
 | campaign | the mark `campaign` | `campaign` |
 
 Two marks put only some cases of a test into a tier.  `slow(quick=3)` leaves three cases in the

@@ -1,0 +1,134 @@
+"""A Kafka broker and a PostgreSQL on loopback, which a test can kill and start again."""
+
+import os
+import shutil
+import signal
+import socket
+import subprocess
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import psycopg
+from confluent_kafka import KafkaException, Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from benchmarks.postgres import programs
+from tests.pages import ROOT
+from tests.runtime.node.replicas import free_port
+from tests.runtime.operate.pipes.pipeline import PATIENCE, wait_until
+
+JARS = ROOT / "build" / "kafka"
+"""`make build/kafka` fetches the broker from Maven."""
+BROKER = """
+process.roles=broker,controller
+node.id=1
+controller.quorum.voters=1@127.0.0.1:{controller}
+listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}
+advertised.listeners=PLAINTEXT://127.0.0.1:{port}
+controller.listener.names=CONTROLLER
+log.dirs={folder}/log
+auto.create.topics.enable=false
+offsets.topic.replication.factor=1
+offsets.topic.num.partitions=1
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
+transaction.state.log.num.partitions=1
+broker.heartbeat.interval.ms=500
+broker.session.timeout.ms=6000
+"""
+
+
+class Server:
+    def __init__(self, command, last_signal, **options):
+        self._command, self._last_signal = command, last_signal
+        self._options = options | {"stdout": subprocess.DEVNULL, "stderr": subprocess.DEVNULL}
+        self.start()
+
+    def start(self):
+        self._process = subprocess.Popen(self._command, **self._options)
+        wait_until(lambda: self._process.poll() is not None or self._answers())
+        assert self._process.poll() is None
+
+    def close(self):
+        self._process.send_signal(self._last_signal)
+        self._process.wait()
+
+    def restart(self):
+        """End the server as a crash would, and start it again."""
+        self.close()
+        self.start()
+
+
+class Broker(Server):
+    def __init__(self, folder):
+        self._port, settings = free_port(), Path(folder, "broker.properties")
+        self.address = f"127.0.0.1:{self._port}"
+        self.settings = {"bootstrap.servers": self.address, "enable.metrics.push": False}
+        self.settings["log_level"] = 0
+        settings.write_text(BROKER.format(port=self._port, controller=free_port(), folder=folder))
+        quick = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
+        java = ["java", *quick, "-cp", f"{JARS}/*"]
+        formatting = ["kafka.tools.StorageTool", "format", "-t", "A" * 21 + "Q", "-c", settings]
+        subprocess.run([*java, *formatting], check=True, capture_output=True)
+        super().__init__([*java, "kafka.Kafka", settings], signal.SIGKILL)
+
+    def _answers(self):
+        with suppress(OSError, KafkaException), socket.create_connection(("127.0.0.1", self._port)):
+            self.admin = AdminClient(self.settings)
+            return bool(self.admin.list_topics(timeout=5).brokers)
+        return False
+
+    def topic(self, name, partitions=1):
+        """Create a topic, and return its URL."""
+        self.admin.create_topics([NewTopic(name, partitions, 1)])[name].result()
+        self.wait_for(name, partitions)
+        return f"kafka://{self.address}/{name}"
+
+    def wait_for(self, name, partitions):
+        def count():
+            topic = self.admin.list_topics(timeout=PATIENCE).topics.get(name)
+            return len(topic.partitions) if topic else 0
+
+        wait_until(lambda: count() == partitions)
+
+    def produce(self, topic, values, partitions=1, first=0):
+        """Append values to some partitions, in turn."""
+        producer = Producer(self.settings | {"enable.idempotence": True})
+        for number, value in enumerate(values):
+            producer.produce(topic, value, partition=first + number % partitions)
+        assert producer.flush(PATIENCE) == 0
+
+
+class Postgresql(Server):
+    def __init__(self, folder):
+        port, tools = free_port(), programs()
+        self.url = f"postgresql://postgres@127.0.0.1:{port}/postgres"
+        user = (
+            {"user": "nobody", "extra_groups": []} if os.geteuid() == 0 else {}
+        )  # it refuses root
+        if user:
+            shutil.chown(folder, "nobody")
+        first = "-D data -U postgres --no-sync --auth trust --encoding UTF8 --locale C".split()
+        subprocess.run(
+            [tools / "initdb", *first], check=True, capture_output=True, cwd=folder, **user
+        )
+        settings = f"--port={port}", "--listen_addresses=127.0.0.1", "--unix_socket_directories="
+        command = [tools / "postgres", "-D", "data", *settings, "--fsync=off"]
+        super().__init__(command, signal.SIGQUIT, cwd=folder, **user)
+
+    def _answers(self):
+        with suppress(psycopg.OperationalError):
+            return bool(self.rows("SELECT 1"))
+        return False
+
+    def rows(self, query):
+        with psycopg.connect(self.url) as database, suppress(psycopg.errors.UndefinedTable):
+            return database.execute(query).fetchall()
+        return []
+
+
+@contextmanager
+def running(kind):
+    with TemporaryDirectory() as folder, closing(kind(folder)) as server:
+        yield server

@@ -1,0 +1,201 @@
+"""Sources and sinks with a real broker and a real PostgreSQL.  `make test-hosted` runs these."""
+
+import json
+import re
+from contextlib import closing
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from uuid import UUID
+
+import pytest
+
+from bloomish import BloomishError, ir
+from bloomish.pipes import Cursor, Results, Unreachable
+from bloomish.runtime.operate.pipes.databases import PostgresqlSink
+from tests.runtime.operate.pipes.pipeline import (
+    GUIDE,
+    NODES,
+    PATIENCE,
+    Pipeline,
+    busiest,
+    clicks,
+    wait_until,
+)
+
+pytestmark = pytest.mark.hosted
+COLUMNS = [ir.Column("n", ir.Plain("int"), key=True), ir.Column("text", ir.Plain("str"))]
+
+
+# The drivers are imported late, because the other tiers collect this file, too.
+@pytest.fixture(scope="module")
+def broker():
+    from tests.runtime.operate.pipes.servers import JARS, Broker, running
+
+    if not JARS.exists():
+        pytest.skip("no broker: run `make build/kafka`")
+    with running(Broker) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def postgresql():
+    from tests.runtime.operate.pipes.servers import Postgresql, running
+
+    with running(Postgresql) as server:
+        yield server
+
+
+def read_all(url, positions, count):
+    """Read a topic until so many values have come, and it has no more.  Return these values."""
+    from bloomish.runtime.operate.pipes.kafka import KafkaSource
+
+    found = []
+
+    def is_read():
+        chunks = source.read()
+        found.extend(record and record.decode() for one in chunks for record in one.records)
+        positions.update(json.loads(json.dumps({one.partition: one.position for one in chunks})))
+        return len(found) >= count and not any(one.lag for one in chunks)
+
+    with closing(KafkaSource(url)) as source:
+        source.open(positions)
+        wait_until(is_read)
+    return found
+
+
+def test_only_committed_records_are_read_and_markers_are_passed(broker):
+    from confluent_kafka import Producer
+
+    url, positions = broker.topic("transactions", 2), {}
+    producer = Producer(broker.settings | {"transactional.id": "writer"})
+    producer.init_transactions(PATIENCE)
+    for value, end in (("a", "commit"), ("b", "abort"), (None, "commit"), ("d", "")):
+        producer.begin_transaction()
+        producer.produce("transactions", value, partition=0)
+        producer.flush(PATIENCE)
+        if end:
+            getattr(producer, f"{end}_transaction")(PATIENCE)
+    assert read_all(url, positions, 2) == ["a", None]
+    assert [positions[name][0] for name in "01"] == [6, 0]
+    producer.commit_transaction(PATIENCE)
+    assert read_all(url, positions, 1) == ["d"] and read_all(url, positions, 0) == []
+
+
+def test_lost_records_and_another_topic_are_refused(broker):
+    from confluent_kafka import TopicPartition
+
+    url, positions = broker.topic("retention"), {}
+    broker.produce("retention", "ab")
+    assert read_all(url, positions, 2) == ["a", "b"]
+    broker.produce("retention", "cde")
+    (deleting,) = broker.admin.delete_records([TopicPartition("retention", 0, 4)]).values()
+    deleting.result()
+    with pytest.raises(BloomishError, match="no longer has the offset 2"):
+        read_all(url, positions, 1)
+    assert read_all(f"{url}?auto.offset.reset=earliest", positions, 1) == ["e"]
+    broker.admin.delete_topics(["retention"])["retention"].result()
+    broker.wait_for("retention", 0)
+    with pytest.raises(Unreachable, match="has no topic retention"):
+        read_all(url, positions, 0)
+    broker.topic("retention")
+    with pytest.raises(BloomishError, match="was made anew"):
+        read_all(url, positions, 0)
+
+
+def test_a_new_sink_fences_the_old_one_and_aborts_its_results(broker):
+    from bloomish.runtime.operate.pipes.kafka import KafkaSink
+
+    def batch(number, text):
+        return Results("node-0", "life", [number], [(number, text)]), [
+            Cursor("node-0", "life", number)
+        ]
+
+    url = broker.topic("results")
+    with closing(KafkaSink(url)) as old, closing(KafkaSink(url)) as new:
+        assert old.open("out", COLUMNS) == []
+        old.write(*batch(1, "old"))
+        old._producer.begin_transaction()  # it stops in the middle of its next write
+        old._producer.produce("results", '{"n": 2, "text": "aborted"}')
+        old._producer.flush(PATIENCE)
+        assert new.open("out", COLUMNS) == [Cursor("node-0", "life", 1)]
+        new.write(*batch(2, "new"))
+        with pytest.raises(BloomishError, match="a newer sink"), old._topic.errors():
+            old._producer.commit_transaction(PATIENCE)
+    assert [json.loads(one)["text"] for one in read_all(url, {}, 2)] == ["old", "new"]
+
+
+def test_postgresql_gets_each_type_and_one_of_two_sinks(postgresql):
+    values = {
+        "int": -(1 << 63),
+        "float": float("inf"),
+        "bool": True,
+        "str": "tab\t'é'\\N\n",
+        "bytes": b"\0\xff",
+        "Decimal": Decimal("0.10"),
+        "date": date(2030, 1, 31),
+        "datetime": datetime(2030, 1, 31, 10, tzinfo=UTC),
+        "timedelta": timedelta(days=1, microseconds=1),
+        "UUID": UUID(int=7),
+    }
+    columns = [ir.Column(name, ir.Plain(name)) for name in values]
+    columns += [
+        ir.Column('a "b"', ir.TupleOf((ir.Plain("int"),))),
+        ir.Column("nul", ir.Plain("str")),
+    ]
+    batch = Results("node-0", "life", [1], [(*values.values(), (1,), "\0")]), [Cursor("n", "l", 1)]
+    sinks = [PostgresqlSink(postgresql.url, "public.All Types") for _ in range(2)]
+    with closing(sinks[0]) as one, closing(sinks[1]) as other:
+        assert one.open("out", columns) == other.open("out", columns) == []
+        one.write(*batch)
+        with pytest.raises(Unreachable, match="another sink has written"):
+            other.write(*batch)
+        assert other.open("out", columns) == batch[1]
+    assert postgresql.rows('SELECT * FROM "All Types"') == [(*values.values(), [1], "\ufffd")]
+
+
+def test_the_guide_gives_the_rows_of_a_batch_while_each_process_is_killed(
+    broker, postgresql, tmp_path
+):
+    from confluent_kafka.admin import NewPartitions
+
+    def shown(start):
+        """Return the words of a command of the guide, for the servers of this test."""
+        line = re.search(rf"bloomish ({start}.*) --cluster", GUIDE.read_text())[1]
+        line = line.replace("127.0.0.1:9092", broker.address)
+        return re.sub(r"postgresql://\S+", postgresql.url, line).split()
+
+    def table():
+        return sorted(postgresql.rows("SELECT * FROM busiest"))
+
+    def go_on():
+        """Produce the next records, and wait until the pipeline has stored more results."""
+        before = len(table())
+        broker.produce("clicks", next(parts), 2)
+        wait_until(lambda: len(table()) > before)
+
+    records, source, sink = clicks(12_000), shown("source click=kafka"), shown("sink busiest=post")
+    parts = (records[start : start + 600] for start in range(0, len(records), 600))
+    broker.topic("clicks", 2)
+    with Pipeline(tmp_path / "first") as first:
+        first.start("source", *source)
+        first.start("sink", *sink)
+        go_on()
+        broker.admin.create_partitions([NewPartitions("clicks", 3)])["clicks"].result()
+        wait_until(lambda: "idle click:clicks/2" in first.run("status", status=None))
+        first.run(*shown("idle"))
+        for victim in ("source", *NODES, "sink", postgresql, broker):
+            go_on()
+            broker.produce("clicks", next(parts), 2)
+            first.restart(victim) if isinstance(victim, str) else victim.restart()
+        go_on()
+        first.kill("source", "sink")
+        first.run(*sink, "--until-quiet")
+    lacking = table()[-1][0] + 1
+    assert table() == [row for row in busiest(records) if row[0] < lacking]
+
+    broker.produce("clicks", [record for part in parts for record in part], 2)
+    with Pipeline(tmp_path / "second", nodes=(*NODES, "counter-2")) as second:
+        assert "12,000 rows inserted" in second.run(*source, "--end")
+        assert "does not fit this cluster" in second.run(*sink, status=1)
+        second.run(*sink, "--from", f"minute={lacking}", "--until-quiet")
+    assert table() == busiest(records)
