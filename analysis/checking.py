@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
-from pathlib import Path
-from typing import Any
+from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.convergence.local_inputs import local_inputs
 from bloomish.analysis.coordination.log.behind import rules_behind
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
+from bloomish.analysis.loading import Checkable as Checkable
+from bloomish.analysis.loading import Loaded as Loaded
+from bloomish.analysis.loading import loaded as loaded
 from bloomish.analysis.result import Report
 from bloomish.analysis.verdicts.evidence import Evidence
 from bloomish.analysis.verdicts.verdict import Judge
@@ -22,12 +23,7 @@ from bloomish.checks.strata import strata
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.externals import Externals
 from bloomish.notation.cluster import CompiledCluster
-from bloomish.notation.program import compile as compile_program
 from bloomish.targets.externals import find_externals
-from bloomish.targets.load import Target, load
-
-Checkable = Any
-"""A Program class, a Cluster, an `ir.Program`, an `ir.Deployment`, a TARGET as text or loaded."""
 
 
 def check(
@@ -76,38 +72,6 @@ def judge_of(source: Loaded, replicas: int | Mapping[str, int] = 1, explain: boo
     return Judge(infer(system, explain), Evidence(system, _replica_counts(source.data, replicas)))
 
 
-@dataclass(frozen=True, slots=True)
-class Loaded:
-    """A program or deployment to analyse, and the warnings from reading it.
-
-    `programs` pairs each program with its Python functions. These are None if only data is known;
-    then the laws of the program's lattices cannot be tested.
-    """
-
-    data: ir.Program | ir.Deployment
-    programs: tuple[tuple[ir.Program, Externals | None], ...]
-    warnings: tuple[str, ...] = ()
-
-
-def loaded(target: Checkable) -> Loaded:
-    """Load a target of any kind: data, a class, a cluster, or its name."""
-    if isinstance(target, ir.Program):
-        return Loaded(target, ((target, None),))
-    if isinstance(target, ir.Deployment):
-        return Loaded(target, tuple((role.program, None) for role in target.roles))
-    if isinstance(target, (str, Path)):
-        target = load(str(target))
-    if isinstance(target, Target):
-        if target.cluster is not None:
-            return _roles(target.cluster, target.warnings)
-        programs = tuple((program.program, program.externals) for program in target.programs)
-        return Loaded(target.programs[0].program, programs, target.warnings)
-    if isinstance(target, type):
-        compiled = compile_program(target)
-        return Loaded(compiled.program, ((compiled.program, compiled.externals),))
-    return _roles(target.compile())
-
-
 def deployed_of(target: Checkable, nodes: int = 1) -> CompiledCluster:
     """Return a target as a deployment.
 
@@ -133,12 +97,6 @@ def deployed_of(target: Checkable, nodes: int = 1) -> CompiledCluster:
     )
     deployment = ir.Deployment(name, (ir.Role(name, program, nodes),))
     return CompiledCluster(deployment, {name: python[0]})
-
-
-def _roles(cluster: CompiledCluster, warnings: tuple[str, ...] = ()) -> Loaded:
-    roles = cluster.deployment.roles
-    pairs = tuple((role.program, cluster.externals[role.name]) for role in roles)
-    return Loaded(cluster.deployment, pairs, warnings)
 
 
 def _replica_counts(

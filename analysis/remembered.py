@@ -54,12 +54,12 @@ def file_for(plain: Target, spec: TargetSpec, log: LogKind, *more: str) -> Path:
 
 
 def _file_named(*question: str, suffix: str = ".json") -> Path:
-    text = "\n".join([_our_version(), *question])
+    text = "\n".join([our_version(), *question])
     return cache_folder() / f"{blake2b(text.encode(), digest_size=16).hexdigest()}{suffix}"
 
 
 @cache
-def _our_version() -> str:
+def our_version() -> str:
     """Return a text that changes with every change of bloomish."""
     files = []
     for name in ("analysis", "bloomish", "programs", "runtime"):

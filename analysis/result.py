@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Literal as OneOf
+from typing import get_args
 
 from bloomish import ir
 from bloomish.analysis.findings import Step
+from bloomish.analysis.services.explanation import Explained
 from bloomish.deprecated import former_name
 from bloomish.ir.text import collection_text, rule_text
 
@@ -23,6 +25,12 @@ COSTS: tuple[Cost, ...] = (
     "nothing", "persist", "rewrite", "delivery", "watermark", "seal", "consensus", "atomic commit",
 )  # fmt: skip
 """Costs of a fix, from the cheapest to the most expensive."""
+HarmKind = OneOf[
+    "broken invariant", "copies differ", "torn request", "interference", "repeated effect",
+    "endless tick", "failing tick", "lost message",
+]  # fmt: skip
+HARMS: tuple[HarmKind, ...] = get_args(HarmKind)
+"""The kinds of harm, in the order in which a report shows them."""
 
 
 def assumption_text(assumption: ir.Assume) -> str:
@@ -75,6 +83,8 @@ class Fix:
     names the assumption."""
     confirmed: bool = False
     """Whether the program has been checked with the edits, and the point of order was gone."""
+    leaves: tuple[str, ...] = ()
+    """The other points of order that still affect the same collections after this fix."""
 
     @property
     def is_coordination(self) -> bool:
@@ -155,6 +165,27 @@ class Counterexample:
 
     schedules: tuple[Schedule, ...]
     collection: str = ""
+    inputs: tuple[str, ...] = ()
+    """The rows that come from outside, as text."""
+    shares_an_id: bool = False
+    """Whether the runs differ only because two requests have one id."""
+
+
+@dataclass(frozen=True, slots=True)
+class Harm:
+    """One run that is wrong by itself, and not merely different from another run.
+
+    `subject` is the invariant, collection, input or rule that `kind` is about.  `points` has the id
+    of the point of order that is to blame, if there is one.  `fix` is set if this kind of harm has
+    a fix of its own.
+    """
+
+    kind: HarmKind
+    subject: str
+    span: ir.Span
+    counterexample: Counterexample
+    points: tuple[str, ...] = ()
+    fix: Fix | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,6 +287,8 @@ class Report:
     `notes` has rules that may lose a row without any effect on a verdict.
     `only_unproved` names the flagged collections that lack a proof although no race is known.
     `searched` names the flagged collections for which runs were tried; it is None without a search.
+    `harms` has the runs that are wrong by themselves, the worst first.
+    `services` has the reports on the services, whose operations also have verdicts.
     """
 
     name: str
@@ -272,6 +305,8 @@ class Report:
     notes: tuple[Point, ...] = ()
     only_unproved: frozenset[str] = frozenset()
     searched: frozenset[str] | None = None
+    harms: tuple[Harm, ...] = ()
+    services: tuple[Explained, ...] = field(default=(), compare=False)
 
     @property
     def needs_coordination(self) -> bool:
@@ -299,6 +334,27 @@ class Report:
     def status(self) -> int:
         """The exit status of `check`: 1 if coordination is needed, else 0."""
         return int(self.needs_coordination)
+
+    def __str__(self) -> str:
+        """Return the report as `bloomish check` prints it."""
+        from bloomish.analysis.report.text import render  # late: it imports this module
+
+        return render(self).rstrip("\n")
+
+    def why(self, cause: str = "all") -> str:
+        """Return one cause with all its runs, paths and fixes, as `bloomish check --why` does.
+
+        `cause` names a point of order, a line, a collection or an operation.
+        """
+        from bloomish.analysis.report.text import render_why
+
+        return render_why(self, cause).rstrip("\n")
+
+    def rivals(self, point: Point) -> tuple[Point, ...]:
+        """Return the other unguarded points of the collections that `point` affects."""
+        affected = (one for one in self.verdicts if point.id in (p.id for p in one.points))
+        others = {p.id: p for one in affected for p in one.points if not p.guards}
+        return tuple(one for id, one in others.items() if id != point.id)
 
     def with_points(self, points: Mapping[str, Point]) -> Report:
         """Return the report with `points` replacing the points that have the given ids."""

@@ -82,13 +82,14 @@ def modules(rules: int, seed: int = 0) -> ir.Program:
 
 def seconds(program: ir.Program) -> list[float]:
     """Return how long a check takes with an empty cache, and then again."""
+    from bloomish.cli.asked import Asked
     from bloomish.cli.check import report_on
 
     times = []
     with TemporaryDirectory() as cache, patch.dict(os.environ, XDG_CACHE_HOME=cache):
         for _ in range(2):
             start = perf_counter()
-            _, status = report_on(program, 1, explain=False, form="text", explore=True)
+            _, status = report_on(program, Asked())
             times.append(perf_counter() - start)
             assert not status, "the program needs no coordination"
     return times

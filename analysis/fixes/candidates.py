@@ -167,7 +167,12 @@ def _declaring(system: System, places: Mapping[Place, ir.Lattice]) -> Fix:
     if sets:
         names = " and ".join(_name(system, id) for id in sets)
         text += f"; this changes the program: {names} then keeps a single value"
-    return Fix("rewrite", text, edits=tuple(edits), changes=bool(sets))
+    final = [_name(system, id) for id, _ in places if system.nodes[id].collection.final]
+    if final:
+        text += (
+            f"; readers of {' and '.join(final)} then get each value on the way, and none is final"
+        )
+    return Fix("rewrite", text, edits=tuple(edits), changes=bool(sets or final))
 
 
 def _name(system: System, id: str) -> str:

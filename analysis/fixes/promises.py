@@ -16,6 +16,8 @@ from bloomish.analysis.result import Edit, Fix, assumption_text
 from bloomish.ir.text import type_text
 from bloomish.ir.walk import mentions, variables_of
 
+ONLY_A_PROMISE = "this only tells `check` so: if such rows do come, the race stays"
+
 
 def declare_key(system: System, unit: Unit) -> Iterator[Fix]:
     """Yield fixes for a rule that treats a part of a row as if it were the whole row.
@@ -160,7 +162,7 @@ def _with_key(system: System, id: str, count: int) -> Fix:
     return Fix(
         "rewrite",
         f"declare `{declared}` in {node.collection.name}, if no two different rows have the same "
-        f"{names}",
+        f"{names}; {ONLY_A_PROMISE}",
         edits=tuple(with_key(system, id, frozenset(range(count)))),
         promises=True,
     )
@@ -180,7 +182,7 @@ def _assuming(system: System, role: str, id: str, keys: frozenset[int]) -> Fix:
     return Fix(
         "rewrite",
         f"write `{assumption_text(assumption)}`, if no two different rows have the same "
-        f"{' and '.join(key)}, at any node",
+        f"{' and '.join(key)}, at any node; {ONLY_A_PROMISE}",
         edits=(Edit(node.role or role, assumption),),
         promises=True,
     )
@@ -198,7 +200,7 @@ def state_sign(system: System, unit: Unit) -> Iterator[Fix]:
                 yield Fix(
                     "rewrite",
                     f"add `& ({name} >= 0)` to the rule of {use.atom.collection}, if {name} is "
-                    "never negative: the sum then only grows",
+                    "never negative: the sum then only grows, but a negative row is lost",
                     edits=(
                         Edit(source.role, replace(source.rule, body=(*source.rule.body, test))),
                     ),

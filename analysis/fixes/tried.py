@@ -6,7 +6,7 @@ meaning whatever the data is, general advice to rewrite the rule is left out.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from dataclasses import replace
 from functools import cache, partial
 
@@ -26,25 +26,32 @@ from bloomish.ir.errors import ProgramError
 RULES = 1_000
 """The maximum number of rules that all trials of fixes together may judge.  Further points get only
 general advice."""
+Kind = tuple[str, str, str]
+"""What names a point of order in an edited program, too: its role, its rule and its kind."""
 
 
-def with_tried_fixes(report: Report, target: ir.Program | ir.Deployment) -> Report:
-    """Return the report with fixes that are proved to settle its points of order."""
+def with_tried_fixes(
+    report: Report, target: ir.Program | ir.Deployment, only: Container[str] | None = None
+) -> Report:
+    """Return the report with fixes that are proved to settle its points of order.
+
+    `only` has the ids of the points for which fixes are tried; by default these are all.
+    """
     system = System(target)
     if {role.program.notation for role in system.roles.values()} != {"python"}:
         return report
     tries = iter(range(RULES // max(1, len(system.units))))
     points: dict[str, Point] = {}
-    for point in report.unguarded:
-        found = _found(system, point, partial(settles, system, report, point), tries)
+    for point in (one for one in report.unguarded if only is None or one.id in only):
+        found = _found(system, point, partial(_tried, system, report, point), tries)
         certain = any(not fix.promises and not fix.changes for fix in found)
         general = (
-            replace(fix, confirmed=bool(fix.edits) and _delivers(system, point, fix, tries))
+            _delivering(system, report, point, fix, tries) if fix.edits else fix
             for fix in point.fixes
             if fix.edits or fix.cost != "rewrite" or not certain
         )
         points[point.id] = replace(point, fixes=(*found, *general))
-    for id, fix in _without_keys(system, report, tries):
+    for id, fix in _without_keys(system, report, points, tries):
         points[id] = replace(points[id], fixes=(*points[id].fixes, fix))
     return report.with_points(
         {
@@ -55,7 +62,7 @@ def with_tried_fixes(report: Report, target: ir.Program | ir.Deployment) -> Repo
 
 
 def _without_keys(
-    system: System, report: Report, tries: Iterator[int]
+    system: System, report: Report, asked: Container[str], tries: Iterator[int]
 ) -> Iterator[tuple[str, Fix]]:
     """Yield each key race that disappears if a `Key` is dropped, with that fix.
 
@@ -69,7 +76,7 @@ def _without_keys(
             races.setdefault(head, []).append(point)
 
     @cache
-    def left(heads: tuple[str, ...]) -> set[tuple[str, str, str]]:
+    def left(heads: tuple[str, ...]) -> set[Kind]:
         """Return the points of order that remain if the collections `heads` lose their keys.
 
         If dropping the keys adds a new point, return all the original points.
@@ -84,27 +91,39 @@ def _without_keys(
         return after if after <= _kinds(report) else _kinds(report)
 
     for head, points in races.items():
-        for point in points:
+        for point in (one for one in points if one.id in asked):
             choices = dict.fromkeys([(head,), tuple(races)])
             settled = (one for one in choices if _kind(point) not in left(one))
             if heads := next(settled, None):
-                yield point.id, replace(drop_keys(system, heads), confirmed=True)
+                yield point.id, _confirmed(drop_keys(system, heads), report, point, left(heads))
 
 
-def _delivers(system: System, point: Point, fix: Fix, tries: Iterator[int]) -> bool:
-    """Return whether, with the fix, a crash can lose no row of the rule.
+def _confirmed(fix: Fix, report: Report, point: Point, left: Container[Kind]) -> Fix:
+    """Return a fix that settles a point, with the other points that are `left` after it."""
+    leaves = (one.id for one in report.rivals(point) if _kind(one) in left)
+    return replace(fix, confirmed=True, leaves=tuple(leaves))
+
+
+def _delivering(
+    system: System, report: Report, point: Point, fix: Fix, tries: Iterator[int]
+) -> Fix:
+    """Confirm a fix if, with it, a crash can lose no row of the rule.
 
     This is checked separately, because the proofs do not model crashes.
     """
     after = _edited(system, fix) if next(tries, None) is not None else None
     if after is None:
-        return False
-    losing = (loss.unit for loss in Deliveries(after).losses.values() if loss.differs)
-    return (point.role, point.rule) not in {(unit.role, unit.rule.name) for unit in losing}
+        return fix
+    units = (loss.unit for loss in Deliveries(after).losses.values() if loss.differs)
+    losing = {(unit.role, unit.rule.name) for unit in units}
+    if (point.role, point.rule) in losing:
+        return fix
+    left = {one for one in _kinds(report) if one[2] != point.kind or one[:2] in losing}
+    return _confirmed(fix, report, point, left)
 
 
 def _found(
-    system: System, point: Point, works: Callable[[Fix], bool], tries: Iterator[int]
+    system: System, point: Point, works: Callable[[Fix], Fix | None], tries: Iterator[int]
 ) -> list[Fix]:
     """Return the fixes that settle a point.  If none does, return pairs that settle it together.
 
@@ -126,7 +145,9 @@ def _both(first: Fix, second: Fix) -> Fix:
     return Fix("rewrite", text, edits=(*first.edits, *second.edits), promises=True)
 
 
-def _settling(proposed: list[Fix], works: Callable[[Fix], bool], tries: Iterator[int]) -> list[Fix]:
+def _settling(
+    proposed: list[Fix], works: Callable[[Fix], Fix | None], tries: Iterator[int]
+) -> list[Fix]:
     found: list[Fix] = []
     edited: list[set[tuple[str, str]]] = []
     for fix in proposed:
@@ -135,8 +156,8 @@ def _settling(proposed: list[Fix], works: Callable[[Fix], bool], tries: Iterator
             continue
         if next(tries, None) is None:
             break
-        if works(fix):
-            found.append(replace(fix, confirmed=True))
+        if confirmed := works(fix):
+            found.append(confirmed)
             edited.append(parts)
     return found
 
@@ -155,22 +176,28 @@ def _edited(system: System, fix: Fix) -> Inference | None:
 
 def settles(system: System, report: Report, point: Point, fix: Fix) -> bool:
     """Return whether a fix removes the point, and adds no other point."""
+    return _tried(system, report, point, fix) is not None
+
+
+def _tried(system: System, report: Report, point: Point, fix: Fix) -> Fix | None:
+    """Return a fix as confirmed if it settles a point, and else None."""
     after, settled = _edited(system, fix), _kind(point)
     if after is None:
-        return False
+        return None
     evidence = Evidence(after.system, report.replicas)
     # Reject the fix early where possible, which saves most questions to the solver.
     for one in after.conclusions:
         if settled in {(one.unit.role, one.unit.rule.name, f.kind.value) for f in one.findings}:
             may_be_proved = one.unit.op == "<~" or (fix.promises and len(fix.edits) == 1)
             if not (may_be_proved and evidence.mode(one.unit.head)):
-                return False
-    return _kinds(Judge(after, evidence, labelled=False).report()) <= _kinds(report) - {settled}
+                return None
+    left = _kinds(Judge(after, evidence, labelled=False).report())
+    return _confirmed(fix, report, point, left) if left <= _kinds(report) - {settled} else None
 
 
-def _kinds(report: Report) -> set[tuple[str, str, str]]:
+def _kinds(report: Report) -> set[Kind]:
     return set(map(_kind, report.unguarded))
 
 
-def _kind(point: Point) -> tuple[str, str, str]:
+def _kind(point: Point) -> Kind:
     return point.role, point.rule, point.kind

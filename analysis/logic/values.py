@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Sequence
 from decimal import Decimal
 from fractions import Fraction
+from functools import cache
 from math import isfinite
 from typing import NamedTuple
 
@@ -86,12 +87,17 @@ def is_chain(type_: ir.Type) -> bool:
     return named and isinstance(type_, ir.Lattice) and all(map(is_ordered, type_.args))
 
 
+@cache
+def _plain_carrier(name: str) -> ir.Type:
+    return STR if name == ADDRESS.name else ir.Plain(name)
+
+
 def carrier(type_: ir.Type) -> ir.Type:
     """Return the type whose numbering the values of a column use."""
     if isinstance(type_, ir.Plain):
         if type_.of is not None:
             return ir.Plain(type_.name, carrier(type_.of))
-        return STR if type_ == ADDRESS else ir.Plain(type_.name)
+        return _plain_carrier(type_.name)
     if isinstance(type_, ir.TupleOf):
         return ir.TupleOf(tuple(map(_inside, type_.items)))
     if is_chain(type_):

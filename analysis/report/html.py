@@ -15,8 +15,8 @@ from typing import Any
 
 from bloomish.analysis.modes import label_of
 from bloomish.analysis.report.colours import MODE_COLOURS, MODE_MEANING, MODE_NAMES, RED
+from bloomish.analysis.report.fields import fix_text, gate, judged
 from bloomish.analysis.report.picture import Picture
-from bloomish.analysis.report.text import fix_text, gate, judged
 from bloomish.analysis.result import Flag, Hop, Verdict
 from bloomish.ir.errors import where
 

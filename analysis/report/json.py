@@ -29,6 +29,7 @@ def as_data(report: Report) -> dict[str, Any]:
         "verdicts": [_verdict(verdict) for verdict in report.verdicts],
         "points": [_point(point) for point in report.points],
         "notes": [_point(note) for note in report.notes],
+        "harms": [as_json(harm) for harm in report.harms],
         "invariants": [as_json(invariance) for invariance in report.invariants],
         "modes": report.modes,
         "derivations": [as_json(derivation) for derivation in report.derivations],

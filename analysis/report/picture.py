@@ -13,7 +13,7 @@ from bloomish.analysis.checking import analyse
 from bloomish.analysis.graph import MONITORS, System, Unit
 from bloomish.analysis.inference import Inference
 from bloomish.analysis.modes import NONDET, Mode
-from bloomish.analysis.report.text import judged
+from bloomish.analysis.report.fields import judged
 from bloomish.analysis.result import Report
 from bloomish.ir.text import collection_text, rule_text
 

@@ -15,9 +15,11 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.analysis.findings import PointKind
+from bloomish.analysis.report.causes import harm_title
+from bloomish.analysis.report.fields import fix_text, gate, judged, runs, way
+from bloomish.analysis.report.full import render_verdict
 from bloomish.analysis.report.sarif_log import log, uri
-from bloomish.analysis.report.text import fix_text, gate, judged, render_verdict, runs, way
-from bloomish.analysis.result import Point, Report, Verdict
+from bloomish.analysis.result import Harm, Point, Report, Verdict
 from bloomish.analysis.verdicts.blame import SHIPPED
 
 KINDS: dict[PointKind, str] = {
@@ -42,6 +44,12 @@ COUNTEREXAMPLE = {
 }
 """The SARIF rule for collections that differ between schedules, although no point of order explains
 that."""
+HARM = {
+    "id": "harmful-run",
+    "shortDescription": {"text": "A run breaks an invariant, or one of its ticks fails."},
+    "defaultConfiguration": {"level": "warning"},
+}
+"""The SARIF rule for a harm that belongs to no point of order."""
 
 
 def render(report: Report) -> str:
@@ -59,8 +67,9 @@ def as_data(report: Report) -> dict[str, Any]:
     ]
     refuted = (one for one in report.verdicts if one.counterexample and not one.flags)
     results += [_refuted(one, len(kinds)) for one in refuted]
+    results += [_harmful(one, len(kinds) + 1) for one in report.harms if not one.points]
     return log(
-        [*map(_rule, kinds), COUNTEREXAMPLE],
+        [*map(_rule, kinds), COUNTEREXAMPLE, HARM],
         results,
         {verdict.collection: judged(verdict) for verdict in report.verdicts},
     )
@@ -82,6 +91,8 @@ def _rule(kind: PointKind) -> dict[str, Any]:
 def _result(report: Report, point: Point, index: int) -> dict[str, Any]:
     reached = [verdict.collection for verdict in report.verdicts if point in verdict.points]
     lines = [f"{point.kind}: {point.reason}."]
+    for harm in (one for one in report.harms if point.id in one.points):
+        lines += (f"Harm: {harm_title(harm)}.", *runs(harm.counterexample))
     lines += runs(point.counterexample)
     if point.kind != PointKind.SENT_ONCE.value and point.reason == point.why:
         lines.append(f"Order matters {gate(point)}.")
@@ -129,6 +140,17 @@ def _refuted(verdict: Verdict, index: int) -> dict[str, Any]:
         "locations": [location(verdict.span, verdict.collection)],
         "partialFingerprints": {"bloomish/v1": f"{verdict.collection}/{COUNTEREXAMPLE['id']}"},
         "properties": {"role": verdict.role},
+    }
+
+
+def _harmful(harm: Harm, index: int) -> dict[str, Any]:
+    return {
+        "ruleId": HARM["id"],
+        "ruleIndex": index,
+        "level": "warning",
+        "message": {"text": "\n".join((f"{harm_title(harm)}.", *runs(harm.counterexample)))},
+        "locations": [location(harm.span, harm.subject)],
+        "partialFingerprints": {"bloomish/v1": f"{harm.subject}/{harm.kind}"},
     }
 
 

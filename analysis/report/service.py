@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
-import re
 import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, replace
+from itertools import chain
 from typing import Any
 
+from bloomish import ir
+from bloomish.analysis.report.fields import WIDTH, height, on_one_line, warning_lines, wrapped
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.report.picture import Box, Line, Picture
 from bloomish.analysis.report.sarif import location
@@ -18,9 +20,13 @@ from bloomish.analysis.services.footprints import Footprints
 from bloomish.ir.errors import counted, where
 from bloomish.ir.service import Written
 from bloomish.ir.text import collection_text, rule_text
-from bloomish.ir.walk import atoms_of
+from bloomish.ir.walk import atoms_of, mentions
 
-WIDTH = 100
+ROWS = 12
+"""With more operations than this, those with the same class and reason share a line."""
+CLASSES = ("free", "escrow", "ordered", "commit", "query")
+IS_ORDERED = "is ordered"
+"""The kind of the point that explains the class of an operation."""
 ORDERED = {
     "id": "ordered-operation",
     "shortDescription": {"text": "An operation of a service is answered only after the log."},
@@ -30,43 +36,96 @@ ORDERED = {
 
 
 def text(service: Explained) -> str:
-    """Return one line per operation, then the details of the ordered ones."""
-    return class_text(service) + detail_text(service)
-
-
-def class_text(service: Explained) -> str:
-    """Return the first part of the text, which needs no fixes."""
-    return "".join(f"{line}\n" for line in _class_lines(service))
-
-
-def detail_text(service: Explained) -> str:
-    """Return the rest of the text."""
-    return "".join(f"{line}\n" for line in _detail_lines(service))
-
-
-def _class_lines(service: Explained) -> Iterator[str]:
-    yield from (f"warning: {warning}" for warning in service.warnings)
-    wide = max((len(one.operation.name) for one in service.operations), default=0)
+    """Return the result, one line per operation, and then all details."""
+    lines = [_result(service), *(f"warning: {warning}" for warning in service.warnings)]
+    lines += _class_lines(service.operations)
     for one in service.operations:
+        lines += _block(one, one.span, [*_details(one)])
+    return "".join(f"{line}\n" for line in lines)
+
+
+def why_lines(service: Explained, name: str) -> Iterator[str]:
+    """Yield all details of the operations that a name or a line number selects."""
+    for one in selected(service, name):
+        yield from _class_lines([one])
+        yield from _block(one, one.span, [*_details(one)])
+        yield ""
+
+
+def selected(service: Explained, name: str) -> list[Explanation]:
+    """Return the operation with a name, or those that have their cause in a line."""
+    line = name.rpartition(":")[2]
+    return [
+        one
+        for one in service.operations
+        if name in (one.operation.name, f"{service.program.name}.{one.operation.name}")
+        or line in (str(one.span.line), str(_cause(one).line))
+    ]
+
+
+def short_lines(service: Explained, room: int) -> list[str]:
+    """Return the result, the classes, and as many counterexamples as fit into `room` lines."""
+    operations = service.operations
+    top = [_result(service)]
+    top += _class_lines(operations) if len(operations) <= ROWS else _folded(operations)
+    notes = [f"note  {one.operation.name}: {note}" for one in operations for note in one.notes]
+    bottom = [*warning_lines(service.warnings, 2), *notes[:2]]
+    if len(top) > (most := max(2, room - height(bottom) - 1)):
+        top[most:] = [f"and {len(top) - most} more lines: see --why all"]
+    blocks: dict[str, list[str]] = {}
+    shown_first = sorted(operations, key=lambda one: one.witness is None)
+    for labels in (("why",), ("why", "keeps", "rule")):
+        for one in (one for one in shown_first if one.other or labels[1:] and _is_stamped(one)):
+            details = [detail for detail in _details(one) if detail[0] in labels][:3]
+            larger = blocks | {one.operation.name: _block(one, _cause(one), details)}
+            if height([*top, *bottom, *chain(*larger.values())]) < room:
+                blocks = larger
+    body = [line for one in operations for line in blocks.get(one.operation.name, ())]
+    return [*top, *body, *[""] * bool(body), *bottom]
+
+
+def _is_stamped(one: Explanation) -> bool:
+    """Return whether an operation is ordered because a rule needs the time."""
+    return one.rule is not None and mentions(one.rule, ir.Now)
+
+
+def _cause(one: Explanation) -> ir.Span:
+    """Return the first rule that makes an operation ordered, or else its declaration."""
+    spans = (rule.span for rule in (one.rule, *one.rules) if rule is not None and rule.span.line)
+    return next(spans, one.span)
+
+
+def _result(service: Explained) -> str:
+    locked = f"; the classes are those of {service.lock_file}" if service.lock_file else ""
+    return f"{service.program.name}: {_summary([service])}{locked}"
+
+
+def _class_lines(operations: Sequence[Explanation]) -> Iterator[str]:
+    wide = max((len(one.operation.name) for one in operations), default=0)
+    for one in operations:
         yield f"{one.operation.name:<{wide}}  {one.word:<7}  {one.reason}"
 
 
-def _detail_lines(service: Explained) -> Iterator[str]:
-    for one in service.operations:
-        if details := [*_details(one)]:
-            yield ""
-            yield f"{one.operation.name}  {where(one.span)}".rstrip()
-        for label, detail in details:
-            yield textwrap.fill(
-                detail,
-                WIDTH,
-                initial_indent=f"    {label:<6}",
-                subsequent_indent=" " * 10,
-                break_on_hyphens=False,
-            )
-    yield ""
-    locked = f"; the classes are those of {service.lock_file}" if service.lock_file else ""
-    yield f"{service.program.name}: {_summary([service])}{locked}"
+def _folded(operations: Sequence[Explanation]) -> Iterator[str]:
+    """Yield a line for each class and reason, with the place of the cause."""
+    alike: dict[tuple[str, str], list[Explanation]] = {}
+    for one in sorted(operations, key=lambda one: CLASSES.index(one.word)):
+        alike.setdefault((one.word, one.reason), []).append(one)
+    for (word, reason), some in alike.items():
+        names = ", ".join(one.operation.name for one in some)
+        line = _cause(some[0]).line if word == "ordered" and (some[0].rule or some[0].rules) else 0
+        place = f" (line {line})" if line else ""
+        yield from textwrap.wrap(
+            f"{word:<7}  {names}: {reason}{place}", WIDTH, subsequent_indent=" " * 9
+        )
+
+
+def _block(one: Explanation, span: ir.Span, details: Sequence[tuple[str, str]]) -> list[str]:
+    """Return the details of an operation below its name, or no line without any."""
+    lines = ["", f"{one.operation.name}  {where(span)}".rstrip()] if details else []
+    for label, detail in details:
+        lines += wrapped(detail, f"    {label:<6}")
+    return lines
 
 
 def _details(one: Explanation) -> Iterator[tuple[str, str]]:
@@ -78,8 +137,7 @@ def _details(one: Explanation) -> Iterator[tuple[str, str]]:
     if one.invariants:
         yield "keeps", f"the invariant {', '.join(one.invariants)}"
     for rule in (one.rule,) if one.rule else one.rules:
-        stated = " ".join((rule.span.text or rule_text(rule)).split())
-        stated = re.sub(r"(?<=\() | (?=\)$)", "", stated)  # a rule of several lines
+        stated = on_one_line(rule.span.text or rule_text(rule))
         yield "rule", f"line {rule.span.line}: {stated}" if rule.span.line else stated
     yield from (("fix", fix) for fix in one.fixes)
     if one.advice:
@@ -157,7 +215,7 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
             id, role = _id(services, service, one.operation.name), service.program.name
             why = "; ".join([detail for label, detail in _details(one) if label != "fix"])
             fixes = tuple(Fix("rewrite", fix) for fix in one.fixes)
-            point = Point(id, "is ordered", role, "", "", one.span, why, "", (), "", (), fixes)
+            point = Point(id, IS_ORDERED, role, "", "", one.span, why, "", (), "", (), fixes)
             flags = (Flag(point, ()),) if why or fixes else ()
             verdict = Verdict(id, role, "input", one.word, "", one.span, one.reason, flags)
             verdicts.append(replace(verdict, evidence=_evidence(one)))
@@ -167,6 +225,20 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
         verdicts=(*report.verdicts, *verdicts),
         points=(*report.points, *points),
         warnings=(*report.warnings, *(text for one in services for text in one.warnings)),
+        services=tuple(services),
+    )
+
+
+def without_services(report: Report) -> Report:
+    """Return a report as it was before `with_verdicts`."""
+    roles = {one.program.name for one in report.services}
+    warnings = {text for one in report.services for text in one.warnings}
+    return replace(
+        report,
+        verdicts=tuple(v for v in report.verdicts if v.kind != "input" or v.role not in roles),
+        points=tuple(point for point in report.points if point.kind != IS_ORDERED),
+        warnings=tuple(text for text in report.warnings if text not in warnings),
+        services=(),
     )
 
 

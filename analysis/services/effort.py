@@ -49,6 +49,11 @@ class Budget:
 _CURRENT: ContextVar[Budget | None] = ContextVar("budget", default=None)
 
 
+def is_limited() -> bool:
+    """Return whether the solver works within a budget."""
+    return _CURRENT.get() is not None
+
+
 def solve(theory: Theory, goal: Term, rlimit: int, search: solver.Search = "plain") -> str:
     """Return the result of the solver.  Raise OutOfSteps inside a share that is used up."""
     budget = _CURRENT.get()

@@ -77,7 +77,7 @@ def proved_plan(service: Compiled, prover: Prover | None = None) -> Plan:
         # Imported late: most starts need no prover.
         from bloomish.analysis.services.prover import Prover
 
-        proving = prover or Prover(Written(service.program))
+        proving = prover or Prover(Written(service.program), remembers=True)
         return {name: decision(proving, name) for name in counted("classing", proving.calls)}
 
     known = remembered_data(f"plan {digest_of(service)} {solver_version()}", decisions)

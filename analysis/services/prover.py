@@ -17,7 +17,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from functools import cache, lru_cache, partial
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, NamedTuple
 from typing import Literal as OneOf
 
@@ -29,13 +29,14 @@ from bloomish.analysis.services.calls import Outcome
 from bloomish.analysis.services.effort import solve
 from bloomish.analysis.services.examples import ROWS, Example, Small
 from bloomish.analysis.services.footprints import Footprints, only_adds
+from bloomish.analysis.services.known import Known
 from bloomish.analysis.services.relevance import growing
 from bloomish.analysis.services.stale import stale_writes
 from bloomish.analysis.services.stamps import Stamps
 from bloomish.analysis.services.states import Machine, State
 from bloomish.analysis.services.totals import ZERO
 from bloomish.checks.types import RuleChecker
-from bloomish.ir.service import Written
+from bloomish.ir.service import REFUSE, Written, part
 from bloomish.ir.walk import atoms_of
 
 QUICK, SMALL, RLIMIT = 60_000, 200_000, 400_000
@@ -49,6 +50,8 @@ them: is the call stable however the table grows?"""
 RACES = 3
 """The number of operations that are checked for a simple race before a long search for a proof
 begins."""
+REPLAYS = 4
+"""The number of questions for which a counterexample is sought by running calls, at that moment."""
 
 Condition = OneOf["stable", "harmless", "commuting", "independent"]
 Claim = tuple[Term, Term]
@@ -88,16 +91,24 @@ class _Checker(RuleChecker):
 
 
 class Prover:
-    """Asks the questions about one service, each once.  The invariants `without` are left out."""
+    """Asks the questions about one service, each once.  The invariants `without` are left out.
 
-    def __init__(self, written: Written, without: frozenset[str] = frozenset()) -> None:
+    With `remembers`, the answers are also cached on disk.
+    """
+
+    def __init__(
+        self, written: Written, without: frozenset[str] = frozenset(), remembers: bool = False
+    ) -> None:
         self.written, self.without = written, without
+        self.is_refuted: Callable[[PairQuestion], bool] = lambda question: False
+        """Returns whether calls that were really run break the condition of a canonical question.
+        Then no proof exists, and the search for one can be left out."""
         self.footprints = Footprints(written, without)
         self.stamps = Stamps(self.footprints)
         self.calls = [name for name, one in written.operations.items() if one.kind != "query"]
         self._checker = _Checker(self.footprints.program)
         self._results: dict[PairQuestion, str] = {}
-        self._first_try, self._races = cache(self._tried), cache(self._has_race)
+        self._first_try, self._races = cache(self._recalled_try), cache(self._recalled_race)
         self._small = lru_cache(64)(self._translated_small)
         self._refuting: dict[PairQuestion, tuple[Prover, frozenset[str] | None]] = {}
         """Maps each refuted question to the prover that found the counterexample, and to the only
@@ -105,7 +116,15 @@ class Prover:
         self._writers = Counter(t for name in self.calls for t in self.footprints.of(name).changes)
         self._raises, self._tolerates = cache(self._never_lowers), cache(self._survives_growth)
         self.never_succeeds = cache(self._never_succeeds)
-        self._without = cache(partial(Prover, written))
+        self._without = cache(partial(Prover, written, remembers=remembers))
+        crowded = sorted(table for table, writers in self._writers.items() if writers >= MANY)
+        self._known = Known(self.footprints, crowded) if remembers else None
+
+    def recalled(self, what: str, question: PairQuestion, find_out: Callable[[], Any]) -> Any:
+        """Return a result that depends only on the rules which a question reads, as JSON data."""
+        if self._known is None:
+            return find_out()
+        return self._known.answer(f"{what} {question.condition}", question[1:], find_out)
 
     def with_late(self, marks: Mapping[str, bool]) -> Prover:
         """Return a prover for the same service, with the `late` marks changed as in `marks`.
@@ -159,45 +178,81 @@ class Prover:
         commuting = (one for one in questions if one.condition == "commuting")
         doubtful = (one for one in commuting if not self.footprints.commute(*one[1:]))
         races = (one for one in islice(doubtful, RACES) if self._races(one.canonical()))
+        likely = islice(self._likeliest_first(questions), REPLAYS)
+        shortcuts = chain((one for one in likely if self.is_refuted(one.canonical())), races)
         shortcut = None
         for question in questions:
-            # Look for a simple race before a long search for a proof, because a race would make
-            # that proof useless.
-            if not shortcut and self._first_try(question.canonical())[0] == "unknown":
-                if shortcut := next(races, None):
+            # Look for a counterexample before a long search for a proof, because one obstacle
+            # makes all proofs useless.
+            if not shortcut and self.is_hard(question):
+                if shortcut := next(shortcuts, None):
                     yield Obstacle(shortcut, "sat")
             if question != shortcut:
                 yield from self.unproved([question])
+
+    def is_hard(self, question: PairQuestion) -> bool:
+        """Return whether a quick try of the solver leaves a question open."""
+        return self._first_try(question.canonical())[0] == "unknown"
+
+    def _likeliest_first(self, questions: Iterable[PairQuestion]) -> Iterator[PairQuestion]:
+        """Yield the questions that need the solver, first those in which a call may be refused."""
+        needed = (one for one in questions if not self._is_easy(one.canonical()))
+        pairs = (one for one in needed if one.condition != "independent")
+        yield from sorted(pairs, key=lambda one: not self._may_refuse(one.canonical()))
+
+    def _may_refuse(self, question: PairQuestion) -> bool:
+        """Return whether one call changes a table that a `refuse` rule of the other call reads."""
+        footprints, (condition, f, g) = self.footprints, question
+        rules = footprints.rules.get(part(f, REFUSE), ()) if condition == "stable" else ()
+        read = footprints.tables(one.collection for rule in rules for one in atoms_of(rule))
+        return not read.difference(footprints.of(f).stale).isdisjoint(footprints.of(g).changes)
+
+    def _is_easy(self, question: PairQuestion) -> bool:
+        """Return whether the tables that two calls read and write prove a condition."""
+        footprints, (condition, f, g) = self.footprints, question
+        easy = {"stable": footprints.cannot_spoil, "commuting": footprints.commute}
+        return easy.get(condition, footprints.cannot_notice)(f, g)
 
     def unproved(self, questions: Iterable[PairQuestion]) -> Iterator[Obstacle]:
         """Yield the questions that have no proof."""
         for question in questions:
             canonical = question.canonical()
             if canonical not in self._results:
-                self._results[canonical] = self._ask(canonical)
+                self._results[canonical] = self._result(canonical)
             if self._results[canonical] != "unsat":
                 yield Obstacle(question, self._results[canonical])
 
-    def _tried(self, question: PairQuestion) -> tuple[str, bool]:
+    def _result(self, question: PairQuestion) -> str:
+        if self._first_try(question)[0] == "unsat":
+            return "unsat"
+        return str(self.recalled("result", question, partial(self._ask, question)))
+
+    def _recalled_try(self, question: PairQuestion) -> tuple[str, bool]:
         """Return the result of a quick try, and whether a "sat" may be due to an unknown total."""
-        footprints, (condition, f, g) = self.footprints, question
-        easy = {"stable": footprints.cannot_spoil, "commuting": footprints.commute}
-        if easy.get(condition, footprints.cannot_notice)(f, g):
+        if self._is_easy(question):
             return "unsat", False
+        tried = self.recalled("try", question, partial(self._tried, question))
+        result, has_totals, is_sparse = tried
+        if is_sparse:
+            self._refuting[question] = self, self._near(question)
+        return result, has_totals
+
+    def _tried(self, question: PairQuestion) -> tuple[str, bool, bool]:
+        """Make a quick try.  The last result says whether only tables that are near had rows."""
+        condition, f, g = question
         for name in filter(self.never_succeeds, (f, g)):
-            return f"the solver finds no call of {name} that succeeds", False
+            return f"the solver finds no call of {name} that succeeds", False, False
         if condition == "stable" and self._tolerates_all_like(f, g):
-            return "unsat", False
+            return "unsat", False, False
         try:
             machine, goal = self.negation(question)
         except Unsupported as why:
-            return f"a rule has no translation: {why}", False
+            return f"a rule has no translation: {why}", False, False
         result = solve(machine.theory, goal, QUICK)
         if result == "unknown" and (near := self._near(question)) is not None:
             if (sparse := self._refuted(question, near)) is not None:
-                self._refuting[question] = self, near
-                return "sat", sparse.has_totals
-        return result, machine.has_totals
+                return "sat", sparse.has_totals, True
+        return result, machine.has_totals, False
 
     def _refuted(self, question: PairQuestion, tables: frozenset[str] | None) -> Machine | None:
         """Search for a counterexample with few rows, and return its `Machine`, or None.
@@ -207,18 +262,21 @@ class Prover:
         small, goal = self._small(question, ROWS, tables)
         return small.machine if solve(small.machine.theory, goal, SMALL) == "sat" else None
 
-    def _has_race(self, question: PairQuestion) -> bool:
+    def _recalled_race(self, question: PairQuestion) -> bool:
         """Return whether two calls write one key differently, ignoring invariants with totals."""
-        footprints = self.footprints
-        if any(map(self.never_succeeds, question[1:])):
-            return False
-        relaxed = self._without(self.without.union(filter(self._sums, footprints.invariants)))
-        try:
-            if relaxed._refuted(question, near := relaxed._near(question)) is None:
+        relaxed = self._without(self.without.union(filter(self._sums, self.footprints.invariants)))
+
+        def has_race() -> bool:
+            if any(map(self.never_succeeds, question[1:])):
                 return False
-        except Unsupported:
+            try:
+                return relaxed._refuted(question, relaxed._near(question)) is not None
+            except Unsupported:
+                return False
+
+        if not self.recalled("race", question, has_race):
             return False
-        self._refuting[question] = relaxed, near
+        self._refuting[question] = relaxed, relaxed._near(question)
         return True
 
     def _sums(self, invariant: str) -> bool:
@@ -266,14 +324,14 @@ class Prover:
 
     def _never_succeeds(self, operation: str) -> bool:
         """Return whether no call can succeed.  Then every proof about its success is vacuous."""
-        return self._holds_of_a_success(operation, lambda machine, outcome: TRUE)
+        return self._holds_of_a_success(operation, "fails", lambda machine, outcome: TRUE)
 
     def _never_lowers(self, operation: str, counter: str) -> bool:
         def negation(machine: Machine, outcome: Outcome) -> Term:
             key = machine.key(counter)
             return exists(key, compare("<", outcome.writes[counter].amount(*key), ZERO))
 
-        return self._holds_of_a_success(operation, negation)
+        return self._holds_of_a_success(operation, f"raises {counter}", negation)
 
     def _survives_growth(self, operation: str, tables: tuple[str, ...]) -> bool:
         def negation(machine: Machine, outcome: Outcome) -> Term:
@@ -282,13 +340,19 @@ class Prover:
             legal = machine.legal(outcome.footprint.invariants, grown)  # it reads all their tables
             return and_(legal, not_(and_(later.succeeds(), outcome.same(later))))
 
-        return self._holds_of_a_success(operation, negation)
+        return self._holds_of_a_success(operation, f"survives {tables}", negation)
 
-    def _holds_of_a_success(self, name: str, negation: Callable[[Machine, Outcome], Term]) -> bool:
+    def _holds_of_a_success(
+        self, name: str, what: str, negation: Callable[[Machine, Outcome], Term]
+    ) -> bool:
         """Return whether a property is proved for every successful call in a legal state.
 
-        `negation` builds the formula that the property fails.
+        `what` names the property, and `negation` builds the formula that it fails.
         """
+        prove = partial(self._excludes, name, negation)
+        return bool(self._known.answer(what, [name], prove)) if self._known else prove()
+
+    def _excludes(self, name: str, negation: Callable[[Machine, Outcome], Term]) -> bool:
         machine, start = Machine(self.footprints, self._checker), State()
         outcome = Outcome(machine, machine.call(name), start)
         try:

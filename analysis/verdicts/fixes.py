@@ -152,7 +152,7 @@ def _overwrite(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
         # No rewrite helps. Whichever change comes first passes the test, so the changes need an
         # order.
         pass
-    elif any(map(_computes_from_old_row, writers)):
+    elif any(_computes_from_old_row(system, writer) for writer in writers):
         # A lattice is no fix here, because it would keep only one of two changes to the same row.
         yield Fix(
             "rewrite",
@@ -164,7 +164,8 @@ def _overwrite(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
         yield Fix(
             "rewrite",
             "let the latest write win: send the writer's time and address along, and merge "
-            f"`((time, address), {value})` with `<=` into a column of type `LWWRegister({type_})`",
+            f"`((time, address), {value})` with `<=` into a column of type `LWWRegister({type_})`; "
+            "of two concurrent writes, one is then lost",
         )
     yield Fix(
         "consensus",
@@ -172,28 +173,54 @@ def _overwrite(system: System, unit: Unit, finding: Finding) -> Iterator[Fix]:
     )
 
 
-def _computes_from_old_row(unit: Unit) -> bool:
-    """Return whether a rule computes a new row from the one that it replaces, as a counter does."""
-    computed = [arg for arg in unit.rule.args if not isinstance(arg, (ir.Var, ir.Const))]
-    used = frozenset[str]().union(*map(variables_of, computed))
-    return any(use.node == unit.head and variables_of(use.atom) & used for use in unit.positives)
+def _old_values(system: System, unit: Unit) -> Iterator[tuple[Unit, list[ir.Expr]]]:
+    """Yield each rule that passes values of the old row on to a write, with these values.
+
+    These are the write itself, and the rules of the views that it reads.
+    """
+
+    def is_view(id: str) -> bool:
+        return system.nodes[id].kind == "scratch"
+
+    keys = system.nodes[unit.head].keys
+    views = filter(is_view, system.upstream((use.node for use in unit.positives), is_view))
+    for rule in (unit, *(one for id in views for one in system.producers[id])):
+        for use in rule.positives:
+            if use.node == unit.head:
+                yield rule, [arg for place, arg in enumerate(use.atom.args) if place not in keys]
+            elif is_view(use.node) and unit.head in system.upstream([use.node], is_view):
+                yield rule, [arg for arg in use.atom.args if _occurrences(arg, rule) == 1]
+
+
+def _occurrences(arg: ir.Expr, unit: Unit) -> int:
+    """Count the positive atoms of a rule that have a variable.  Other arguments have none."""
+    return sum(isinstance(arg, ir.Var) and arg in use.atom.args for use in unit.positives)
+
+
+def _computes_from_old_row(system: System, unit: Unit) -> bool:
+    """Return whether a write computes its row from the one that it replaces, as a counter does."""
+    for rule, old in _old_values(system, unit):
+        computed = (arg for arg in rule.rule.args if not isinstance(arg, (ir.Var, ir.Const)))
+        used = frozenset[str]().union(*map(variables_of, computed))
+        if any(variables_of(arg) & used for arg in old):
+            return True
+    return False
 
 
 def _tests_old_row(system: System, unit: Unit) -> bool:
-    """Return whether a rule only replaces a row that passes a test, such as a free lock.
+    """Return whether a write only replaces a row that passes a test, such as a free lock.
 
-    The test may also be that the new row has a greater value: then the latest write wins.
+    It does not count if the test is that the new row has a greater value: then the latest write
+    wins.
     """
-    keys = system.nodes[unit.head].keys
-    for use in unit.positives:
-        if use.node != unit.head:
-            continue
-        old = [arg for place, arg in enumerate(use.atom.args) if place not in keys]
-        if any(isinstance(arg, ir.Const) for arg in old):
+    for rule, old in _old_values(system, unit):
+        if any(isinstance(arg, ir.Const) or _occurrences(arg, rule) > 1 for arg in old):
             return True
         names = frozenset[str]().union(*map(variables_of, old))
-        tests = [one.test for one in unit.conditions if variables_of(one) & names]
-        if not all(_is_greater(test, unit) for test in tests):
+        tests = [one.test for one in rule.conditions if variables_of(one) & names]
+        if tests and (
+            _computes_from_old_row(system, unit) or not all(_is_greater(t, rule) for t in tests)
+        ):
             return True
     return False
 
@@ -281,10 +308,15 @@ def _read_once(system: System, unit: Unit) -> Iterator[Fix]:
     if sent:
         yield Fix(
             "rewrite",
-            f"read the clock only once, where the rows of {sent} are sent, and send the time along",
+            f"read the clock only once, where the rows of {sent} are sent, and send the time "
+            "along; the order of the rows may still matter",
         )
     elif given:
-        yield Fix("rewrite", f"let the client say the time, in a new column of {given}")
+        yield Fix(
+            "rewrite",
+            f"let the client say the time, in a new column of {given}; the order of the rows may "
+            "still matter",
+        )
 
 
 def _causes(system: System, unit: Unit) -> list[str]:
@@ -321,7 +353,8 @@ def _irreversible(
     if is_final_view:
         yield Fix(
             "nothing",
-            f"leave out `final=True` if readers of {head} may see rows come and go",
+            f"leave out `final=True` if readers of {head} may see rows come and go; this only "
+            "turns the check off",
         )
     gate = finding.gate or (origin.gate if origin else ())
     reason = origin.what if origin else ""

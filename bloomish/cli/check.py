@@ -6,20 +6,22 @@ from pathlib import Path
 
 import click
 
-from bloomish.analysis import checking
-from bloomish.analysis.checking import Checkable
+from bloomish.analysis.fingerprints import fingerprint
+from bloomish.analysis.loading import Checkable, loaded
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.remembered import remembered_data
-from bloomish.analysis.report import json, sarif, text
+from bloomish.analysis.services.lock_file import lock_file
+from bloomish.cli.asked import Asked
 from bloomish.cli.options import TARGET, Number, coordinated
 from bloomish.cli.progress import showing_progress
 from bloomish.ir.errors import BloomishError, where
-from bloomish.runtime.simulation.explain.targets import parts_of
-from bloomish.runtime.simulation.explore.checking import check as checked
-from bloomish.targets.load import load
+from bloomish.ir.json import to_json
+from bloomish.ir.limits import tick_values
+from bloomish.ir.service import is_source
+from bloomish.targets.load import Target, load
 from bloomish.targets.spec import TargetSpec
 
-FORMATS = {"text": text.render, "json": json.render, "sarif": sarif.render}
+FORMATS = ("text", "json", "sarif")
 LARGE = 15
 """A report is cached only from this many rules on.  Reports on small programs would crowd out the
 others."""
@@ -33,6 +35,12 @@ others."""
     type=Number(1),
     default=1,
     help="Assume that N nodes run every role, and say how far they may disagree.",
+)
+@click.option(
+    "--why",
+    metavar="CAUSE",
+    help="Show a cause with all its runs, paths and fixes. Name a point such as P1, a line, a "
+    "collection or an operation; or `all`.",
 )
 @click.option("--explain", is_flag=True, help="Show how the mode of every rule was inferred.")
 @click.option(
@@ -92,6 +100,7 @@ def check(
     target: TargetSpec,
     more: tuple[str, ...],
     replicas: int,
+    why: str | None,
     explain: bool,
     form: str,
     dialect: str,
@@ -108,6 +117,7 @@ def check(
     \b
     Examples:
         bloomish check programs/quorum.py
+        bloomish check programs/kvs.py --why P1
         bloomish check programs/cart.py:disorderly --explain
         bloomish check views.sql --dialect postgres
         bloomish check models/
@@ -115,7 +125,9 @@ def check(
         bloomish check programs/cart.py:destructive --coordinate
         bloomish check hotel.py --against monday.backup
 
-    A collection that needs coordination has a race, which two runs show, or it lacks a proof.
+    A collection that needs coordination has a race, which runs show, or it lacks a proof. The
+    report fits one screen, and has the worst cause first. --why also tries fixes, which takes
+    longer.
 
     For a service, say which operations are free and which are ordered, with a counterexample for
     each ordered one.
@@ -130,6 +142,10 @@ def check(
     due, or leave rows that violate a new invariant. The report also says whether a rollback stays
     possible.
     """
+    if why is not None and (form != "text" or witness or page or against is not None or not why):
+        raise click.UsageError(
+            "--why needs a name. It cannot go with --format, --witness, --page or --against."
+        )
     if against is not None:
         if witness or page is not None or dialect or more:
             raise click.UsageError("--against cannot be combined with --witness, --page or SQL.")
@@ -142,7 +158,7 @@ def check(
         raise click.UsageError(
             "--coordinate cannot be combined with --witness, --page or --dialect."
         )
-    if (witness or page is not None) and not parts_of(target.text):
+    if (witness or page is not None) and not _has_a_service(load(target.text)):
         from bloomish.cli.witness import check_with_page, check_with_witness
 
         if page is not None and not witness and form == "text":
@@ -152,57 +168,52 @@ def check(
         from bloomish.analysis.sql.files import is_sql
 
         if is_sql(target.text):
-            return _check_sql((target.text, *more), explain, form, dialect)
+            return _check_sql((target.text, *more), explain or bool(why), form, dialect)
     if dialect or more:
         raise BloomishError("--dialect and several targets are for SQL")
-    loaded = load(target.text)
-    if not any(one.program.collections for one in loaded.programs):
+    program = load(target.text)
+    if not any(one.program.collections for one in program.programs):
         raise BloomishError(
             f"{target.text}: the program is empty, so nothing was checked\n"
             "  help: declare its tables and rules in the body of its class"
         )
-    parts = parts_of(loaded)
-    if parts is not None and page is not None:
+    if _has_a_service(program) and page is not None:
         raise BloomishError("--page draws schedules, and a service has none; use --format html")
-    if parts is not None and form in FORMATS:
-        from bloomish.cli.services import print_report
-
-        return print_report(parts, form, replicas, explain, explore, thorough)
-    if target.coordinate and parts is None:
-        return _print_report(_coordinated(loaded, target, replicas), 1, explain, form, explore)
-    return _print_report(loaded, replicas, explain, form, explore)
-
-
-def _print_report(
-    program: Checkable, replicas: int, explain: bool, form: str, explore: bool
-) -> int:
+    asked = Asked(target.text, form, replicas, explain, explore, thorough, why or "")
+    if target.coordinate and not _has_a_service(program):
+        program = _coordinated(program, target, replicas)
+        asked = asked._replace(replicas=1, coordination=tuple(target.options))
     with showing_progress():
-        printed, status = report_on(program, replicas, explain, form, explore)
+        printed, status = report_on(program, asked)
     click.echo(printed, nl=False)
     return status
 
 
-def report_on(
-    program: Checkable, replicas: int, explain: bool, form: str, explore: bool
-) -> tuple[str, int]:
-    """Return what `check` prints, and its exit status.  Both are remembered for large programs."""
+def _has_a_service(target: Target) -> bool:
+    return any(is_source(one.program) for one in target.programs)
+
+
+def report_on(program: Checkable, asked: Asked) -> tuple[str, int]:
+    """Return what `check` prints, and its exit status.
+
+    Both are cached, unless the program is small, or calls Python that is not self-contained.
+    """
 
     def find_out() -> tuple[str, int]:
-        if form in FORMATS:
-            report = checked(program, replicas, explain or form == "sarif", explore)
-            return FORMATS[form](report), report.status
-        from bloomish.cli.picture import picture
+        from bloomish.cli.reports import printed_report  # late: a cached report needs no analysis
 
-        drawing, report = picture(program, form, replicas, explore)
-        return drawing, report.status
+        return printed_report(program, asked)
 
-    source = checking.loaded(program)
+    source = loaded(program)
     programs = [one for one, _ in source.programs]
-    has_python = any(one.functions or one.lattices or one.service for one in programs)
-    if has_python or form not in FORMATS or sum(len(one.rules) for one in programs) < LARGE:
+    is_large = sum(len(one.rules) for one in programs) >= LARGE
+    if asked.form not in FORMATS or not is_large or not (python := fingerprint(source.programs)):
         return find_out()
-    options = (replicas, explain, form, explore, Path.cwd(), solver_version())
-    printed, status = remembered_data(repr((source.data, source.warnings, options)), find_out)
+    files = (lock_file(one) for one in programs if is_source(one))
+    locks = [file.read_bytes() for file in files if file and file.is_file()]
+    setting = (Path.cwd(), solver_version(), tick_values(), source.warnings, locks)
+    question = repr((asked, python, setting, to_json(source.data)))
+    printed, status = remembered_data(question, find_out)
     return printed, status
 
 

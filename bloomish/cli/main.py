@@ -183,7 +183,9 @@ def main(arguments: Sequence[str] | None = None) -> NoReturn:
 
     filter_streams()
     sys.setrecursionlimit(3_000)  # walking an expression takes several frames per level
-    gc.set_threshold(50_000)  # imports create many lasting objects, so a collection finds little
+    # Imports create many lasting objects, so a collection finds little.  So does an analysis.
+    is_check = [*(sys.argv[1:] if arguments is None else arguments)][:1] == ["check"]
+    gc.set_threshold(1_000_000 if is_check else 50_000)
     status = run(arguments)
     try:
         sys.stdout.flush()  # only a command that has failed leaves output in the buffer

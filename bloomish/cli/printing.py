@@ -20,7 +20,12 @@ from bloomish.runtime.operate.replacing import (
 
 def print_json(data: object) -> None:
     """Print the report that `--format json` asks for."""
-    click.echo(json.dumps(data, ensure_ascii=False, indent=2))
+    click.echo(json_text(data), nl=False)
+
+
+def json_text(data: object) -> str:
+    """Return the report that `--format json` asks for, ending with a newline."""
+    return json.dumps(data, ensure_ascii=False, indent=2) + "\n"
 
 
 def print_lines(lines: Iterable[str], prefix: str = "") -> None:

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from bloomish.analysis.report.commands import Commands
 from bloomish.analysis.report.text import render
 from bloomish.cli.printing import print_json, print_lines, write_page
 from bloomish.ir.text import row_text
@@ -26,7 +27,7 @@ def check_with_witness(
     if form == "json":
         print_json([_data(one) for one in found])
     else:
-        click.echo(render(report), nl=False)
+        click.echo(render(report, Commands(target, replicas)), nl=False)
         for one in found:
             _print(one)
     if page is not None:
@@ -38,7 +39,7 @@ def check_with_witness(
 def check_with_page(target: str, replicas: int, explain: bool, page: Path) -> int:
     """Print the report, and draw its races."""
     report, races = check_with_races(load(target), replicas, explain)
-    click.echo(render(report), nl=False)
+    click.echo(render(report, Commands(target, replicas)), nl=False)
     drawn = {race.title: race.witness for race in races}
     flagged = (one for one in report.verdicts if one.word == FLAGGED)
     unproved = {one.collection: one.proof for one in flagged if not one.counterexample}

@@ -1,6 +1,9 @@
 """How large input may be.  docs/reference/limits.md states these numbers."""
 
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
 
 from bloomish.ir.errors import BloomishError
 
@@ -27,9 +30,12 @@ TICK_VALUES = 32_000_000
 """The maximum number of values in all rows that one tick derives."""
 TICK_VARIABLE = "BLOOMISH_TICK_VALUES"
 """Environment variable that replaces TICK_VALUES."""
+_LOWER_LIMIT: ContextVar[int | None] = ContextVar("lower_limit", default=None)
 
 TOO_MANY_ROWS = "it derives too much in one tick"
 """The beginning of the message for a tick that exceeds a limit of size."""
+TOO_MANY_ROUNDS = "its rows derive further rows without end"
+"""The beginning of the message for a recursion that exceeds its limit."""
 TOO_LITTLE_MEMORY = (
     f"{TOO_MANY_ROWS}: this replica lacks the memory for the call\n"
     "  help: change or delete fewer rows in one call, or start the replicas with more memory"
@@ -44,7 +50,17 @@ def tick_values() -> int:
     text = os.environ.get(TICK_VARIABLE) or str(TICK_VALUES)
     if not (text.isdecimal() and len(text) < 16 and int(text) > 0):
         raise BloomishError(f"{TICK_VARIABLE}={text}: this is not a positive whole number")
-    return int(text)
+    return min(int(text), _LOWER_LIMIT.get() or int(text))
+
+
+@contextmanager
+def tick_limit(values: int | None) -> Iterator[None]:
+    """Lower the limit of a tick for the evaluators of a `with` block.  None restores it."""
+    before = _LOWER_LIMIT.set(values)
+    try:
+        yield
+    finally:
+        _LOWER_LIMIT.reset(before)
 
 
 def tick_matches() -> int:
@@ -64,8 +80,7 @@ def too_many_rows(limit: int, what: str = "values") -> str:
 def too_many_rounds() -> str:
     """Return the message for a rule that exceeds the limit of a recursion."""
     return (
-        f"its rows derive further rows without end, or for more than the limit of {ROUNDS:,} "
-        "rounds\n"
+        f"{TOO_MANY_ROUNDS}, or for more than the limit of {ROUNDS:,} rounds\n"
         "  help: bound the new value with a condition, or write `<+` or `<+-` instead of `<=`, so "
         "that the new row comes in the next tick"
     )

@@ -9,6 +9,8 @@ from benchmarks.analysis import modules
 from bloomish.analysis import check, remembered
 from bloomish.analysis.progress import shown_by
 from bloomish.cli import check as command
+from bloomish.cli import reports
+from bloomish.cli.asked import Asked
 
 
 def test_a_check_names_each_collection_that_it_judges():
@@ -22,12 +24,12 @@ def test_a_check_names_each_collection_that_it_judges():
 def test_a_report_is_remembered_until_the_program_or_an_option_changes(monkeypatch, tmp_path):
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     program = modules(20)
-    first = command.report_on(program, 1, False, "text", False)
-    monkeypatch.setattr(command, "checked", None)
-    assert command.report_on(program, 1, False, "text", False) == first
+    first = command.report_on(program, Asked(explore=False))
+    monkeypatch.setattr(reports, "printed_report", None)
+    assert command.report_on(program, Asked(explore=False)) == first
     for other, form in ((program, "json"), (replace(program, rules=program.rules[1:]), "text")):
         with pytest.raises(TypeError, match="not callable"):
-            command.report_on(other, 1, False, form, False)
+            command.report_on(other, Asked(form=form, explore=False))
 
 
 def test_the_cache_forgets_only_files_that_are_both_old_and_many(tmp_path, monkeypatch):

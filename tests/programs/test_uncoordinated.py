@@ -34,7 +34,7 @@ def test_the_verdicts(application: Application) -> None:
 def test_the_command_says_so(application: Application, capsys: pytest.CaptureFixture[str]) -> None:
     assert main.run(["check", application.target]) == 1
     flagged = sum(word == FLAGGED for word in application.words.values())
-    assert f"{flagged} need" in capsys.readouterr().out.splitlines()[-1]
+    assert f"{flagged} need" in capsys.readouterr().out.splitlines()[0]
 
 
 @every

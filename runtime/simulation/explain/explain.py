@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Container, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
-from dataclasses import replace
+from dataclasses import astuple, replace
 from functools import cache, cached_property, partial
 from itertools import chain, islice
 
 from bloomish import ir
+from bloomish.analysis.fingerprints import fingerprint
 from bloomish.analysis.progress import counted
 from bloomish.analysis.services.bounds import asked_for
 from bloomish.analysis.services.causes import cause_of
 from bloomish.analysis.services.effort import Budget, OutOfSteps
+from bloomish.analysis.services.examples import Example
 from bloomish.analysis.services.explanation import Explained, Explanation, Witness
 from bloomish.analysis.services.fixes import COST, Fixes
 from bloomish.analysis.services.partitioned import explained
@@ -25,10 +27,11 @@ from bloomish.checks.lattice_elements import Elements
 from bloomish.ir.service import REFUSE, Written, part
 from bloomish.ir.walk import mentions
 from bloomish.notation.elaborate import Compiled
-from bloomish.runtime.simulation.explain.costs import cost_notes
 from bloomish.runtime.simulation.explain.replay import Replay
-from bloomish.runtime.simulation.explain.search import confirmed
+from bloomish.runtime.simulation.explain.search import confirmed, repaired
+from bloomish.runtime.simulation.explain.tour import Tour
 from bloomish.runtime.simulation.services.machine import Machine
+from bloomish.runtime.simulation.world.nouns import Nouns
 
 QUESTIONS = 3
 """For each operation, counterexamples are sought for at most this many prover questions."""
@@ -55,12 +58,18 @@ class Explainer:
         self, service: Compiled, thorough: bool = False, warnings: tuple[str, ...] = ()
     ) -> None:
         self._service, self._thorough, self._warnings = service, thorough, warnings
-        self.prover = Prover(Written(service.program))
+        self.prover = Prover(Written(service.program), remembers=True)
         self._is_split = self.prover.written.service.partition is not None
         self.machine = Machine(service.program, service.externals)
         self.elements = Elements(self.machine.values)
         self.timed = frozenset(filter(self._reads_the_time, self.prover.calls))
-        self._witness = cache(self._sought)
+        self._nouns = Nouns([self.machine.program])
+        self._tour = Tour(self.machine, self._nouns)
+        self._witness, self._on_tour = cache(self._recalled), cache(self._found_on_tour)
+        self._python = fingerprint([(service.program, service.externals)])
+        """A digest of the functions that calls run, or None if their results may change."""
+        if self._python is not None:
+            self.prover.is_refuted = self._is_refuted
 
     @cached_property
     def plan(self) -> Plan:
@@ -83,17 +92,29 @@ class Explainer:
             decision(self.prover, name)
         budget = self._budget(EXAMPLE_STEPS)
         for done, name in enumerate(counted("explaining", names)):
-            found[name] = self._with_obstacle(found[name], partial(budget.share, len(names) - done))
+            share = partial(budget.share, len(names) - done)
+            found[name] = self._with_stamp(found[name]) or self._with_obstacle(found[name], share)
+        for name, one in found.items():
+            notes = (*one.notes, *unstable_keys(written, one.operation))
+            found[name] = replace(one, notes=notes)
         return Explained(written.program, tuple(found.values()), self.plan.file, self._warnings)
 
-    def whole(self) -> Explained:
-        """Return the whole report."""
+    def whole(self, only: Container[str] | None = None) -> Explained:
+        """Return the whole report.  With `only`, fixes are sought just for these operations."""
+        # Imported late: it loads the compiler and the log, which takes a second.
+        from bloomish.runtime.simulation.explain.costs import cost_notes
+
         written, found = (
             self.prover.written,
             {o.operation.name: o for o in self._classes.operations},
         )
+        budget = self._budget(EXAMPLE_STEPS)
+        names = [name for name in self._ordered() if only is None or name in only]
+        stamped = [name for name in names if self._with_stamp(found[name])]
+        for done, name in enumerate(counted("explaining", stamped)):
+            share = partial(budget.share, len(stamped) - done)
+            found[name] = self._with_obstacle(replace(found[name], rule=None), share)
         budget = self._budget(FIX_STEPS)
-        names = self._ordered()
         for done, name in enumerate(counted("seeking a fix for", names)):
             found[name] = self._with_fixes(found[name], partial(budget.share, len(names) - done))
         for name in counted(
@@ -102,8 +123,9 @@ class Explainer:
             if budget.steps > 0:  # the other searches have left some steps
                 found[name] = self._with_fixes(found[name], partial(budget.share, 1))
         for name, costs in cost_notes(self._service, self.plan).items():
-            notes = (*found[name].notes, *costs, *unstable_keys(written, written.operations[name]))
-            found[name] = replace(found[name], notes=notes)
+            keys = unstable_keys(written, written.operations[name])
+            notes = dict.fromkeys((*found[name].notes, *costs, *keys))
+            found[name] = replace(found[name], notes=tuple(notes))
         return replace(self._classes, operations=tuple(found.values()))
 
     def _ordered(self) -> list[str]:
@@ -157,6 +179,15 @@ class Explainer:
         except OutOfSteps:
             return replace(found, advice=UNFINISHED)
 
+    def _with_stamp(self, found: Explanation) -> Explanation | None:
+        """Add the rule that needs the time, if that alone has decided the class; else None."""
+        name = found.operation.name
+        if found.operation.ordered or stale_writes(self.prover.written, name):
+            return None
+        return next(
+            (replace(found, rule=rule) for rule, _, _ in self.prover.stamps.faults(name)), None
+        )
+
     def _with_obstacle(self, found: Explanation, share: Share) -> Explanation:
         """Add the reason why an operation cannot be free, even if it is declared as ordered."""
         name, prover = found.operation.name, self._prover_of(found.operation.name)
@@ -168,26 +199,53 @@ class Explainer:
             invariants = prover.footprints.of(name).invariants
             return replace(found, rules=tuple(refusals or rules), invariants=invariants)
         questions = []
-        with suppress(OutOfSteps), share():
-            for question, _ in islice(prover.obstacles(name), QUESTIONS):
-                questions.append(question)
-                if witness := self._witness(prover, question.canonical()):
-                    if witness.condition != question.canonical().condition:  # more than a race
-                        is_own = question.canonical().operation == name
-                        question = question._replace(condition="stable" if is_own else "harmless")
-                    breaks = BREAKS[question.condition].format(other=question.other)
-                    reason = found.reason if found.operation.ordered else breaks
-                    witness = replace(witness, condition=question.condition)
-                    found = replace(found, reason=reason, witness=witness)
-                    return _with_cause(found, prover, question)
+        obstacles = islice(prover.obstacles(name), QUESTIONS)
+        # The first obstacle has decided the class, and its example is cached.  So it is free.
+        is_decisive = not (found.operation.ordered or any(self.prover.stamps.faults(name)))
+        for limit in (nullcontext, share) if is_decisive else (share,):
+            with suppress(OutOfSteps), limit():
+                for question, _ in obstacles if limit is share else islice(obstacles, 1):
+                    questions.append(question)
+                    if witness := self._witness(prover, question.canonical()):
+                        return _with_witness(found, prover, question, witness)
         for rule, _, _ in self.prover.stamps.faults(name):
             return replace(found, rule=rule)
         return _with_cause(found, prover, questions[0]) if questions else found
 
+    def _is_refuted(self, question: PairQuestion) -> bool:
+        what = f"refuted {self._python}"
+        return bool(self.prover.recalled(what, question, lambda: bool(self._on_tour(question))))
+
+    def _found_on_tour(self, question: PairQuestion) -> Example | None:
+        story = Replay(self.machine, question.condition, self.timed).story
+        return next(filter(story, self._tour.examples(question.operation, question.other)), None)
+
+    def _recalled(self, prover: Prover, question: PairQuestion) -> Witness | None:
+        """Return the counterexample for a question, from the cache if the functions allow that."""
+        if self._python is None:
+            return self._sought(prover, question)
+
+        def sought() -> object:
+            return (found := self._sought(prover, question)) and astuple(found)
+
+        if (data := prover.recalled(f"witness {self._python}", question, sought)) is None:
+            return None
+        condition, state, (first, second), story, refusal = data
+        return Witness(condition, tuple(state), (first, second), story, refusal)
+
+    def _examples(self, prover: Prover, question: PairQuestion) -> Iterator[Example]:
+        """Yield the examples of the solver and of the tour, the cheaper ones first."""
+        if prover.is_hard(question):
+            yield from filter(None, [self._on_tour(question)])
+        solved = prover.examples(question, lambda type_: self.elements.small(type_)[-1])
+        yield from repaired(self.machine, islice(solved, 1))
+        yield from filter(None, [self._on_tour(question)])
+        yield from repaired(self.machine, solved)
+
     def _sought(self, prover: Prover, question: PairQuestion) -> Witness | None:
-        replay = Replay(self.machine, question.condition, self.timed)
-        examples = prover.examples(question, lambda type_: self.elements.small(type_)[-1])
-        found = confirmed(self.machine, question.operation, question.other, examples, replay.story)
+        replay, (_, f, g) = Replay(self.machine, question.condition, self.timed), question
+        examples = self._examples(prover, question)
+        found = confirmed(self.machine, self._nouns, f, g, examples, replay.story)
         if found is None:
             return None
         is_unstable = question.condition == "commuting" and replay.changes_the_outcome(found)
@@ -198,6 +256,18 @@ class Explainer:
             replay.story(found),
             replay.refusal(found),
         )
+
+
+def _with_witness(
+    found: Explanation, prover: Prover, question: PairQuestion, witness: Witness
+) -> Explanation:
+    if witness.condition != question.canonical().condition:  # more than a race
+        is_own = question.canonical().operation == found.operation.name
+        question = question._replace(condition="stable" if is_own else "harmless")
+    breaks = BREAKS[question.condition].format(other=question.other)
+    reason = found.reason if found.operation.ordered else breaks
+    witness = replace(witness, condition=question.condition)
+    return _with_cause(replace(found, reason=reason, witness=witness), prover, question)
 
 
 def _with_cause(one: Explanation, prover: Prover, question: PairQuestion) -> Explanation:

@@ -1,7 +1,8 @@
 """Finds a counterexample that the replay confirms, and makes it small.
 
-The solver's examples are tried first.  They may fail to replay, because the solver does not model
-every total or function.  Then invented calls are tried, and repeated until they reach a capacity.
+The examples of the solver and of the tour are tried first.  The solver's may fail to replay,
+because it does not model every total or function.  Then invented calls are tried, and repeated
+until they reach a capacity.
 """
 
 from __future__ import annotations
@@ -9,17 +10,19 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace
-from itertools import chain
+from itertools import chain, count
 from typing import Any
 
 from bloomish import ir
-from bloomish.analysis.services.examples import ROWS, Example, Invocation, Row, names
+from bloomish.analysis.services.examples import ROWS, Example, Invocation, Row
 from bloomish.ir.walk import walk
 from bloomish.lattices.structure import item_of
 from bloomish.lattices.values import Misfit
 from bloomish.runtime.evaluate.reference.relation import Conflict
+from bloomish.runtime.simulation.explain.tour import rows_of
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.machine import Call, Machine, State
+from bloomish.runtime.simulation.world.nouns import Nouns
 
 REPEATS = 200
 """Calls are repeated to reach a limit in the rules only if that limit is at most this large."""
@@ -32,12 +35,17 @@ Test = Callable[[Example], object]
 
 
 def confirmed(
-    machine: Machine, f: str, g: str, examples: Iterable[Example], test: Test
+    machine: Machine, nouns: Nouns, f: str, g: str, examples: Iterable[Example], test: Test
 ) -> Example | None:
     """Return a small example that passes `test`, or None.  It calls the operations `f` and `g`."""
-    solved = (one for found in examples for one in (found, _emptied(machine, found), _roomy(found)))
-    found = next(filter(test, chain(solved, _invented(machine, f, g))), None)
-    return found and _shrunk(found, test, _numbers(machine))
+    found = next(filter(test, chain(examples, _invented(machine, f, g))), None)
+    return found and _shrunk(found, test, _numbers(machine), _Naming(machine, nouns))
+
+
+def repaired(machine: Machine, examples: Iterable[Example]) -> Iterator[Example]:
+    """Yield the examples of the solver, each also with other values where it only guesses."""
+    for found in examples:
+        yield from (found, _emptied(machine, found), _roomy(found))
 
 
 def _emptied(machine: Machine, example: Example) -> Example:
@@ -77,7 +85,7 @@ def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
     Yield the last two calls as an example.
     """
     limit = max((n for n in _numbers(machine) if n <= REPEATS), default=0) + 3
-    start = _rows(state)
+    start = rows_of(state)
     for place, value in enumerate(call.args):
         rows, before, last = start, start, None
         for n in range(limit if type(value) in (str, int) else 0):
@@ -99,11 +107,7 @@ def _saturated(machine: Machine, state: State, call: Call) -> Iterator[Example]:
             if outcome.kind != "ok":
                 yield from [Example(before, this, last)] if last else ()
                 break
-            rows, before, last = _rows(outcome.state), rows, this
-
-
-def _rows(state: State) -> dict[str, tuple[Row, ...]]:
-    return {name: tuple(table.ordered()) for name, table in state.tables.items()}
+            rows, before, last = rows_of(outcome.state), rows, this
 
 
 def _invented(machine: Machine, f: str, g: str) -> Iterator[Example]:
@@ -111,7 +115,7 @@ def _invented(machine: Machine, f: str, g: str) -> Iterator[Example]:
     inventor, state = Inventor(machine, random.Random(0)), machine.first
     saturations = 2
     for step in range(STEPS):
-        rows = _rows(state)
+        rows = rows_of(state)
         taken = inventor.call(state, step)
         for _ in range(PAIRS):
             one, other = (_call_of(inventor, machine, name, state, step) for name in (f, g))
@@ -144,7 +148,7 @@ def _call_of(
     inventor: Inventor, machine: Machine, name: str, state: State, time: float
 ) -> Call | None:
     if machine.operations[name].kind != "timer":
-        known = _values(tuple(_rows(state).values()))
+        known = _values(tuple(rows_of(state).values()))
         try:
             args = [inventor.value(type_, known) for type_ in machine.schemas[name].types]
         except Misfit:
@@ -158,8 +162,11 @@ def _call_of(
 # ---------------------------------------------------------------- shrinking
 
 
-def _shrunk(example: Example, test: Test, numbers: list[int]) -> Example:
+def _shrunk(example: Example, test: Test, numbers: list[int], naming: _Naming) -> Example:
     """Return an example with fewer rows and plainer values that still passes the test."""
+    for name in (name for name, rows in example.state.items() if rows[1:]):
+        if test(smaller := replace(example, state={**example.state, name: ()})):
+            example = smaller
     for name in example.state:
         example = replace(
             example, state={**example.state, name: (*dict.fromkeys(example.state[name]),)}
@@ -170,25 +177,72 @@ def _shrunk(example: Example, test: Test, numbers: list[int]) -> Example:
             example = smaller if test(smaller) else example
     for _ in range(2):  # one number may have to shrink before another one can
         for value in _values(_flat(example))[:RENAMED]:
-            taken = _values(_flat(example))
-            tries = (_renamed(example, value, other) for other in _plainer(value, taken, numbers))
+            plainer = _plainer(value, _values(_flat(example)), numbers, naming.of(example, value))
+            tries = (_renamed(example, value, other) for other in plainer)
             example = next(filter(test, tries), example)
+    for place in range(len(naming.rows(example))):
+        example = naming.with_own_nouns(example, place, test)
     # Two calls are easier to tell apart if their arguments differ wherever the example allows that.
     for place, value in enumerate(example.g.args if example.f.args == example.g.args else ()):
         if isinstance(value, str):
-            other = next(name for name in names() if name not in _values(_flat(example)))
+            other = _free_text(naming.of(example, value), _values(_flat(example)))
             args = (*example.g.args[:place], other, *example.g.args[place + 1 :])
             if test(apart := replace(example, g=replace(example.g, args=args))):
                 return apart
     return example
 
 
-def _plainer(value: object, taken: list[Any], numbers: list[int]) -> list[Any]:
+class _Naming:
+    """Names the texts of an example after their columns."""
+
+    def __init__(self, machine: Machine, nouns: Nouns) -> None:
+        self._machine, self._nouns = machine, nouns
+
+    def rows(self, example: Example) -> list[tuple[str, Row]]:
+        """Return the two calls and the stored rows, each with its collection."""
+        calls = [(call.operation, call.args) for call in (example.g, example.f)]
+        return calls + [(name, row) for name, rows in example.state.items() for row in rows]
+
+    def of(self, example: Example, value: object) -> str:
+        """Return the noun of the first column that has a value."""
+        found = (
+            self._of_column(name, column)
+            for name, row in self.rows(example)
+            for column, cell in enumerate(row)
+            if value in _values(cell)
+        )
+        return next(found, "value")
+
+    def with_own_nouns(self, example: Example, place: int, test: Test) -> Example:
+        """Rename each text of one row that only by chance equals the text of another column."""
+        name, row = self.rows(example)[place]
+        for column, cell in enumerate(row):
+            noun = self._of_column(name, column)
+            if isinstance(cell, str) and not cell.startswith(f"{noun} "):
+                rows = self.rows(example)
+                cells = [*rows[place][1]]
+                cells[column] = _free_text(noun, _values(_flat(example)))
+                rows[place] = name, tuple(cells)
+                (_, g), (_, f), *stored = rows
+                state = {t: tuple(one for own, one in stored if own == t) for t in example.state}
+                renamed = Example(state, replace(example.f, args=f), replace(example.g, args=g))
+                example = renamed if test(renamed) else example
+        return example
+
+    def _of_column(self, name: str, column: int) -> str:
+        collection = self._machine.schemas[name].collection
+        return self._nouns.of(self._machine.program, collection, column)
+
+
+def _free_text(noun: str, taken: list[Any]) -> str:
+    return next(text for number in count(1) if (text := f"{noun} {number}") not in taken)
+
+
+def _plainer(value: object, taken: list[Any], numbers: list[int], noun: str) -> list[Any]:
     """Return the values that are easier to read than this one, the easiest first."""
     plain: list[Any]
     if isinstance(value, str):
-        free = (name for name in names() if name == value or name not in taken)
-        plain = [next(free)]
+        plain = [_free_text(noun, [one for one in taken if one != value])]
     elif type(value) in (int, float):
         plain = [*map(type(value), dict.fromkeys((1, 2, 3, 0, -1, *numbers[-8:])))]
     else:

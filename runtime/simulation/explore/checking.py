@@ -16,15 +16,28 @@ from bloomish.analysis.checking import Checkable, deployed_of, loaded
 from bloomish.analysis.checking import check as infer
 from bloomish.analysis.fixes.tried import with_tried_fixes
 from bloomish.analysis.report.service import with_verdicts
-from bloomish.analysis.result import Counterexample, Flag, Hop, Report, Schedule, Verdict, Word
+from bloomish.analysis.result import (
+    HARMS,
+    Counterexample,
+    Flag,
+    Harm,
+    Hop,
+    Report,
+    Schedule,
+    Verdict,
+    Word,
+)
 from bloomish.analysis.verdicts.verdict import ADVICE
 from bloomish.checks.endless import endless_warnings
 from bloomish.ir.externals import Externals
+from bloomish.ir.limits import tick_limit
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import mentions
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.explorer import explore as explored
+from bloomish.runtime.simulation.explore.failures import Failures
+from bloomish.runtime.simulation.explore.harms import HarmSearch
 from bloomish.runtime.simulation.explore.nodes import explored_nodes
 from bloomish.runtime.simulation.explore.outcomes import (
     Endings,
@@ -41,6 +54,7 @@ from bloomish.runtime.simulation.explore.promises import (
     keeps_assumptions,
 )
 from bloomish.runtime.simulation.explore.races import Race, RaceSearch, heads_of, receivers
+from bloomish.runtime.simulation.explore.scripts import calm
 from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
 from bloomish.runtime.simulation.explore.witness import (
     Witness,
@@ -70,6 +84,10 @@ FIRST_TICKS, RACE_TICKS, MOST_TICKS = 300, 70, 4_000
 """The budget of ticks for the race search: a base amount, an amount for each collection, and the
 maximum.
 """
+HARM_TICKS, TIMED_HARM_TICKS = 700, 600
+"""The budgets of ticks for the search for harms: for what needs no timer, and for the rest."""
+SEARCH_VALUES = 1_000_000
+"""The most values that a tick of a search may derive, so that an endless one is given up soon."""
 STATES_OF_INPUT = 150
 """The most states that are explored for one input."""
 RULES = 400
@@ -104,40 +122,60 @@ def check_with_races(
     target: Checkable, replicas: int | Mapping[str, int], explain: bool, explore: bool = True
 ) -> tuple[Report, list[Race]]:
     """Return the report on a target without services, and its races as data."""
-    source = loaded(target)
-    report = with_tried_fixes(infer(target, replicas, explain), source.data)
+    report, races = quick_check(target, replicas, explain, explore)
+    return with_tried_fixes(report, loaded(target).data), races
+
+
+def quick_check(
+    target: Checkable, replicas: int | Mapping[str, int], explain: bool, explore: bool = True
+) -> tuple[Report, list[Race]]:
+    """Return what `check_with_races` does, but without trying any fix."""
+    source, report = loaded(target), infer(target, replicas, explain)
     endless = [text for program, _ in source.programs for text in endless_warnings(program)]
     if endless:  # schedules would only run into the limit, again and again
         return replace(report, warnings=(*report.warnings, *dict.fromkeys(endless))), []
-    return _with_runs(report, target) if explore else (report, [])
+    if not explore:
+        return report, []
+    # An invariant that merging may break is in danger even if no verdict is flagged.
+    has_protocol = any(program.guards for program, _ in source.programs)
+    is_doubtful = not has_protocol and not all(one.confluent for one in report.invariants)
+    return _with_runs(report, target, seeks_harms=bool(report.status) or is_doubtful)
 
 
 def without_refuted(report: Report, target: Checkable) -> Report:
     """Return the report with witnesses, and without the verdicts that a few schedules refute."""
-    return _with_runs(report, target)[0]
+    return _with_runs(report, target, seeks_harms=bool(report.status))[0]
 
 
-def _with_runs(report: Report, target: Checkable) -> tuple[Report, list[Race]]:
+@tick_limit(SEARCH_VALUES)
+def _with_runs(report: Report, target: Checkable, seeks_harms: bool) -> tuple[Report, list[Race]]:
     promising = [verdict for verdict in report.verdicts if verdict.word in ONE_OUTCOME | AGREEMENT]
-    clusters = _clusters(target) if promising or report.status else []
-    report, races = _with_races(report, clusters)
-    planned = _plan(promising, clusters)
+    clusters, failures = _clusters(target) if promising or seeks_harms else [], Failures()
+    report, races = _with_races(report, clusters if seeks_harms else [], failures)
+    planned = _plan(promising, clusters, failures)
     found = planned.run(STATES // 2 if report.status else STATES)
     verdicts = tuple(_witnessed(one, found.get(one.collection)) for one in report.verdicts)
-    return replace(report, verdicts=verdicts, too_large=tuple(sorted(planned.too_large))), races
+    harms = sorted((*report.harms, *failures.harms), key=lambda one: HARMS.index(one.kind))
+    too_large = tuple(sorted(planned.too_large))
+    return replace(report, verdicts=verdicts, too_large=too_large, harms=tuple(harms)), races
 
 
+@tick_limit(SEARCH_VALUES)
 def with_races(report: Report, target: Checkable) -> Report:
     """Return the report with the races of its flagged verdicts.  No other verdict is tested."""
-    return _with_races(report, _clusters(target) if report.status else [])[0]
+    return _with_races(report, _clusters(target) if report.status else [], Failures())[0]
 
 
-def _with_races(report: Report, clusters: Sequence[SimulatedCluster]) -> tuple[Report, list[Race]]:
-    plan = _plan([one for one in report.verdicts if one.word == FLAGGED], clusters)
-    races = plan.races(min(MOST_TICKS, FIRST_TICKS + RACE_TICKS * len(report.modes)))
+def _with_races(
+    report: Report, clusters: Sequence[SimulatedCluster], failures: Failures
+) -> tuple[Report, list[Race]]:
+    flagged = [one for one in report.verdicts if one.word == FLAGGED]
+    harms, known = _harms(report, flagged, clusters[-1], failures) if clusters else ([], [])
+    plan = _plan(flagged, clusters, failures)
+    races = plan.races(known, min(MOST_TICKS, FIRST_TICKS + RACE_TICKS * len(report.modes)))
     of_verdict = {race.collection: race for race in reversed(races)}
-    shortest_last = sorted(races, key=lambda race: race.length)[::-1]
-    of_point = {id: race for race in shortest_last for id in race.points}
+    best_last = sorted(races, key=lambda race: (race.shares_an_id, race.length))[::-1]
+    of_point = {id: race for race in best_last for id in race.points}
     points = {
         point.id: replace(point, counterexample=_as_text(of_point[point.id]))
         for point in report.points
@@ -150,7 +188,49 @@ def _with_races(report: Report, clusters: Sequence[SimulatedCluster]) -> tuple[R
         for one in report.verdicts
     )
     searched = frozenset(name for one in plan.experiments for name in one.wanted)
-    return replace(report, verdicts=verdicts, searched=searched).with_points(points), races
+    report = replace(report, verdicts=verdicts, searched=searched, harms=tuple(harms))
+    return report.with_points(points), races
+
+
+def _harms(
+    report: Report, flagged: Sequence[Verdict], cluster: SimulatedCluster, failures: Failures
+) -> tuple[list[Harm], list[Race]]:
+    """Search the part of a cluster that its flagged verdicts and its invariants depend on.
+
+    What needs no timer is searched by itself, because runs without timers are much shorter.
+    """
+    dependencies = Dependencies(cluster)
+    timers = {(member.node, one.name) for member, one in cluster.collections("periodic")}
+    stated = [(member.node, one.name) for member, one in cluster.collections("invariant")]
+    for member in cluster.members:
+        copies = (line for line in member.program.intents if line.kind == "copies")
+        stated += ((member.node, name) for line in copies for name in line.collections)
+    needs = [(one, _needed(one, cluster, dependencies)) for one in flagged]
+    others = [dependencies.causes([one]) for one in stated]
+    harms: dict[object, Harm] = {}
+    races: list[Race] = []
+    for is_timed, ticks in ((False, HARM_TICKS), (True, TIMED_HARM_TICKS)):
+        own = [(one, some) for one, some in needs if bool(some & timers) == is_timed]
+        more = (some for some in others if bool(some & timers) == is_timed)
+        needed = frozenset[NodeCollection]().union(*(some for _, some in own), *more)
+        if needed and dependencies.rules(needed) <= RULES:
+            if can_keep_promises(part := only(cluster, needed)):
+                goals = [(one, _wanted(one, cluster)) for one, _ in own]
+                search = RaceSearch(cluster, part, goals, failures, calm)
+                found, shown = HarmSearch(search, report.unguarded).run(ticks)
+                races += shown
+                for harm in found:
+                    harms.setdefault((harm.kind, harm.points or harm.subject), harm)
+    return sorted(harms.values(), key=lambda one: HARMS.index(one.kind)), races
+
+
+def _needed(
+    verdict: Verdict, cluster: SimulatedCluster, dependencies: Dependencies
+) -> frozenset[NodeCollection]:
+    """Return the collections on which a verdict depends."""
+    # A key conflict elsewhere can reject a message that the collection needs.
+    blamed = (head for point in verdict.points for head in heads_of(point, cluster))
+    return dependencies.causes([*_wanted(verdict, cluster), *((n, c.name) for n, c in blamed)])
 
 
 def _with_causes(verdict: Verdict, race: Race, report: Report) -> Verdict:
@@ -185,6 +265,7 @@ class Experiment:
     cluster: SimulatedCluster
     wanted: dict[str, frozenset[NodeCollection]]
     verdicts: dict[str, Verdict]
+    failures: Failures
 
     def run(self, states: int, refuted: dict[str, Counterexample]) -> int:
         """Explore up to `states` states, and add the refuted verdicts to `refuted`.
@@ -202,6 +283,7 @@ class Experiment:
             limits = ExplorationLimits(states=min(STATES_OF_INPUT, states - taken), samples=SAMPLES)
             space = explored(cluster, inserts, limits, known=nodes)
             taken += len(space.states)
+            self.failures.look(space, inserts)
             ends = endings(space)
             found = [
                 outcome
@@ -229,7 +311,9 @@ class Experiment:
             return []
         longest = max(numbers_in(timed), default=0) or max(numbers_in(rules), default=0) or 10
         verdicts = [(self.verdicts[name], self.wanted[name]) for name in left]
-        search = RaceSearch(self.whole, self.cluster, verdicts, lambda n: n * longest / 10)
+        search = RaceSearch(
+            self.whole, self.cluster, verdicts, self.failures, lambda n: n * longest / 10
+        )
         return search.timeouts(ticks)
 
     def _refutation(
@@ -249,7 +333,7 @@ class Experiment:
             compared = compare_replicas(space, ends, [Replicated(collection, nodes)])
             for difference, outcome in compared.apart:
                 schedule = schedule_of(space, space.path(outcome.state))
-                return Counterexample((Schedule(_ticks(schedule), str(difference)),))
+                return Counterexample((Schedule(schedule.texts, str(difference)),))
         return None
 
     def _tells_replicas(self, wanted: frozenset[NodeCollection]) -> bool:
@@ -275,12 +359,12 @@ class Plan:
             states -= experiment.run(states // (len(self.experiments) - number), found)
         return found
 
-    def races(self, ticks: int) -> list[Race]:
+    def races(self, known: Sequence[Race], ticks: int) -> list[Race]:
         """Return the races of flagged verdicts: first those without faults, then those with."""
-        found: list[Race] = []
+        found = [*known]
         for number, experiment in enumerate(self.experiments):
             verdicts = [(experiment.verdicts[name], one) for name, one in experiment.wanted.items()]
-            search = RaceSearch(experiment.whole, experiment.cluster, verdicts)
+            search = RaceSearch(experiment.whole, experiment.cluster, verdicts, experiment.failures)
             share = ticks // (len(self.experiments) - number)
             found += search.races(found, share)
             found += experiment.timeouts(found, share // 3)
@@ -288,7 +372,9 @@ class Plan:
         return sorted(found, key=lambda race: race.has_faults)
 
 
-def _plan(verdicts: Sequence[Verdict], clusters: Sequence[SimulatedCluster]) -> Plan:
+def _plan(
+    verdicts: Sequence[Verdict], clusters: Sequence[SimulatedCluster], failures: Failures
+) -> Plan:
     """Plan the experiments, the smallest first.
 
     Verdicts that depend on the same inputs share one experiment.
@@ -301,10 +387,7 @@ def _plan(verdicts: Sequence[Verdict], clusters: Sequence[SimulatedCluster]) -> 
         groups: dict[frozenset[NodeCollection], dict[str, frozenset[NodeCollection]]] = {}
         needed: dict[frozenset[NodeCollection], frozenset[NodeCollection]] = {}
         for verdict in verdicts:
-            wanted = _wanted(verdict, cluster)
-            # A key conflict elsewhere can reject a message that the collection needs.
-            blamed = (head for point in verdict.points for head in heads_of(point, cluster))
-            reached = dependencies.causes([*wanted, *((node, c.name) for node, c in blamed)])
+            wanted, reached = _wanted(verdict, cluster), _needed(verdict, cluster, dependencies)
             key = reached & inputs
             groups.setdefault(key, {})[verdict.collection] = wanted
             needed[key] = needed.get(key, frozenset()) | reached
@@ -317,7 +400,11 @@ def _plan(verdicts: Sequence[Verdict], clusters: Sequence[SimulatedCluster]) -> 
             if can_keep_promises(part):
                 plan.experiments.append(
                     Experiment(
-                        cluster, part, groups[key], {one.collection: one for one in verdicts}
+                        cluster,
+                        part,
+                        groups[key],
+                        {one.collection: one for one in verdicts},
+                        failures,
                     )
                 )
     return plan
@@ -371,7 +458,8 @@ def _target(target: Checkable) -> Target | None:
 
 
 def _as_text(race: Race) -> Counterexample:
-    return replace(_two_schedules(race.witness), collection=race.collection)
+    found = _two_schedules(race.witness)
+    return replace(found, collection=race.collection, shares_an_id=race.shares_an_id)
 
 
 def _two_schedules(witness: Witness) -> Counterexample:
@@ -383,7 +471,8 @@ def _two_schedules(witness: Witness) -> Counterexample:
     )
     runs = ((witness.first, first, second), (witness.second, second, first))
     return Counterexample(
-        tuple(Schedule(_ticks(run), _end(run, difference.node, *rows)) for run, *rows in runs)
+        tuple(Schedule(run.texts, _end(run, difference.node, *rows)) for run, *rows in runs),
+        inputs=witness.first.inputs(witness.inserts),
     )
 
 
@@ -393,8 +482,3 @@ def _end(run: WitnessSchedule, node: str, own: str, others: str) -> str:
     if node not in run.stopped:
         ends.append(f"{node} has {own}" if own else f"{node} lacks {others}")
     return ", and ".join(ends)
-
-
-def _ticks(schedule: WitnessSchedule) -> tuple[str, ...]:
-    """Describe the arrivals of each tick.  A sent message is listed only when it arrives."""
-    return tuple(str(replace(tick, sent=())) for tick in schedule.ticks)

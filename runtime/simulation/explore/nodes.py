@@ -25,6 +25,7 @@ from bloomish.checks.ephemeral import (
     is_volatile,
     output_views,
 )
+from bloomish.ir.limits import TOO_MANY_ROUNDS, TOO_MANY_ROWS
 from bloomish.ir.order import order_key
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import atoms_of, mentions
@@ -47,6 +48,8 @@ from bloomish.runtime.simulation.world.simulated_cluster import (
 
 MOST_TICKS = 64
 """The most ticks that a node may take to settle after one message, with `step="action"`."""
+ENDLESS_TICK = 30
+"""A tick that runs into its limit counts as this many ticks, because it takes as long."""
 REJECTED = "rejected "
 """The prefix before a collection's name, for rows that were rejected because of a key conflict."""
 FAILING = "failing "
@@ -139,6 +142,8 @@ class NodeStep:
     batches: tuple[Batch, ...] = ()
     """The messages that the tick sends on FIFO channels. `sent` has the other messages."""
     conflicts: tuple[Conflict, ...] = ()
+    failures: tuple[TickFailed, ...] = ()
+    """Why the node has stopped, or has rejected rows for another reason than a key conflict."""
 
 
 @dataclass
@@ -161,6 +166,8 @@ class ExploredNode:
     states: list[LocalState] = field(default_factory=list)
     ticks: int = 0
     """How many ticks the evaluator has run."""
+    failed: set[str] = field(default_factory=set)
+    """The rules that have failed in any tick so far."""
 
     def __post_init__(self) -> None:
         program = self.member.program
@@ -186,6 +193,7 @@ class ExploredNode:
         self._numbers: dict[object, int] = {}
         self._steps: dict[tuple[int, tuple[int, ...]], NodeStep] = {}
         self._conflicts: list[Conflict] = []
+        self._failures: list[TickFailed] = []
         self._merged: set[str] = set()
         self._fresh = self.evaluator.snapshot()
         self._contents: dict[int, dict[str, tuple[Any, ...]]] = {}
@@ -252,6 +260,7 @@ class ExploredNode:
         observed: list[Ticked] = []
         batches: list[Batch] = []
         self._conflicts.clear()
+        self._failures.clear()
         for _ in range(MOST_TICKS if self.settles else 1):
             self.ticks += 1
             try:
@@ -259,8 +268,9 @@ class ExploredNode:
             except UnrecoverableTick as failure:
                 violated.append(ReachedViolation(self.name, "", None, str(failure)))
                 stopped = self._number_of_stopped(before, frozenset(outputs))
-                return NodeStep(
-                    stopped, tuple(sent), tuple(violated), tuple(observed), tuple(batches)
+                self._failures.append(failure.failure)
+                return self._with_mishaps(
+                    NodeStep(stopped, tuple(sent), tuple(violated), tuple(observed), tuple(batches))
                 )
             observed += observed_ticks(self.evaluator)
             outputs |= rejected
@@ -277,7 +287,12 @@ class ExploredNode:
         assert tick is not None
         state = self._number_of(tick, frozenset(outputs), disk)
         step = NodeStep(state, tuple(sent), tuple(violated), tuple(observed), tuple(batches))
-        return replace(step, conflicts=tuple(self._conflicts)) if self._conflicts else step
+        return self._with_mishaps(step) if self._conflicts or self._failures else step
+
+    def _with_mishaps(self, step: NodeStep) -> NodeStep:
+        self.failed.update(failure.rule for failure in self._failures)
+        self.ticks += ENDLESS_TICK * sum(map(is_endless, self._failures))
+        return replace(step, conflicts=tuple(self._conflicts), failures=tuple(self._failures))
 
     def tick(self, arrivals: list[Arrival], now: float) -> tuple[Tick, Outputs]:
         """Run one tick of the evaluator; return it with the rows that it had to reject."""
@@ -304,6 +319,7 @@ class ExploredNode:
                 if keys and all(there[place] == new[place] for place in keys):
                     self._conflicts.append(Conflict(first, rejected, row))
                     return REJECTED + rejected
+        self._failures.append(failure)
         return FAILING + rejected
 
     def _collect(
@@ -451,6 +467,11 @@ class ExploredNode:
             pairs = enumerate(zip(merged.get(key, row), row, strict=True))
             merged[key] = tuple(merges[n](a, b) if n in merges else a for n, (a, b) in pairs)
         return tuple(merged.values())
+
+
+def is_endless(failure: TickFailed) -> bool:
+    """Return whether a tick has failed because it would not end."""
+    return failure.message.startswith((TOO_MANY_ROWS, TOO_MANY_ROUNDS))
 
 
 def _final_views(program: ir.Program) -> frozenset[str]:

@@ -2,8 +2,8 @@
 
 The search makes up small inputs, and follows a few schedules of each.  Some inputs are random, and
 others are built to reach the rules behind a limit.  If two runs end differently, the search drops
-the rows that are not needed, and replays both runs.  Its work is bounded by a number of ticks and
-all its choices are seeded, so a program always gets the same report.
+the rows and steps that are not needed, and replays both runs.  Its work is bounded by a number of
+ticks and all its choices are seeded, so a program always gets the same report.
 """
 
 from __future__ import annotations
@@ -19,28 +19,36 @@ from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Point, Verdict
 from bloomish.analysis.rules.head import REJECTING
 from bloomish.ir.order import Key, order_key
-from bloomish.ir.walk import atoms_of
-from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.ir.walk import atoms_of, mentions
+from bloomish.runtime.simulation.explore.failures import Failures
+from bloomish.runtime.simulation.explore.fewest import fewest
 from bloomish.runtime.simulation.explore.nodes import Clock, ExploredNodes, explored_nodes
 from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome
 from bloomish.runtime.simulation.explore.promises import has_failed, honest, keeps_assumptions
-from bloomish.runtime.simulation.explore.replay import Replayed, replay
-from bloomish.runtime.simulation.explore.walks import NO_FAULTS, Faults, Style, Walker, part_of
+from bloomish.runtime.simulation.explore.replay import Replayed, replay, replays
+from bloomish.runtime.simulation.explore.walks import (
+    LONGEST_DELAY,
+    NO_FAULTS,
+    Faults,
+    Style,
+    Walker,
+    part_of,
+)
 from bloomish.runtime.simulation.explore.witness import (
     OutcomeDifference,
     Witness,
-    WitnessSchedule,
-    WitnessTick,
     witness_among,
 )
 from bloomish.runtime.simulation.random.shrink import shrink
-from bloomish.runtime.simulation.world.relevant import NodeCollection
+from bloomish.runtime.simulation.world.relevant import Dependencies, NodeCollection
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.variations import Variations
 from bloomish.runtime.simulation.world.workload import (
     Insert,
     end_of_input_inserts,
     meeting_inserts,
+    shares_an_id,
+    with_own_ids,
 )
 
 TIDY = (
@@ -62,8 +70,6 @@ CONTRARY = (Style("oldest"), Style("newest"), Style("any"), Style("oldest", 1.0)
 """The few schedule styles that are tried on the larger inputs that `Variations` builds."""
 SILENCE = 12
 """The ticks for which a node hears nothing, to let a timeout of ten ticks pass."""
-LONGEST_DELAY = 29
-"""The clock of `slowing` is at most 2**LONGEST_DELAY seconds ahead, which is 17 years."""
 SIZES = (2, 4, 6, 3, 8)
 """How many rows each random input has. The search cycles through these sizes."""
 INPUTS = 40
@@ -88,6 +94,8 @@ class Race:
     points: tuple[str, ...]
     has_faults: bool
     """Whether a message is lost, or a node crashes."""
+    shares_an_id: bool = False
+    """Whether the race needs two different requests with one id."""
 
     @property
     def title(self) -> str:
@@ -178,9 +186,10 @@ class RaceSearch:
         whole: SimulatedCluster,
         part: SimulatedCluster,
         verdicts: Sequence[tuple[Verdict, frozenset[NodeCollection]]],
+        failures: Failures,
         clock: Clock = slowing,
     ) -> None:
-        self.whole, self.part, self._clock = whole, part, clock
+        self.whole, self.part, self._clock, self._failures = whole, part, clock, failures
         self._of_verdicts = [
             Goal(verdict.collection, wanted, tuple(p for p in verdict.points if not p.guards))
             for verdict, wanted in verdicts
@@ -190,15 +199,15 @@ class RaceSearch:
         self._of_points = {
             id: self._goal_of(point) for id, point in points.items() if point.kind not in DELIVERY
         }
-        self._judged = {one for goal in self._of_verdicts for one in goal.wanted}
-        self._nodes = self._watching(part, "auto")
+        self.judged = {one for goal in self._of_verdicts for one in goal.wanted}
+        self.nodes = self._watching(part, "auto")
         self._without = cache(self._nodes_without)
         self._moves = 0
 
     @property
     def ticks(self) -> int:
         """The work done so far, in ticks.  Cached moves count as fractions of a tick."""
-        return sum(node.ticks for node in self._nodes[0]) + self._moves // MOVES_PER_TICK
+        return sum(node.ticks for node in self.nodes[0]) + self._moves // MOVES_PER_TICK
 
     def races(self, known: Sequence[Race], ticks: int) -> list[Race]:
         """Return races that are not `known` yet.
@@ -222,11 +231,35 @@ class RaceSearch:
         found = [*self._races(unordered, ticks * 2 // 3 if lossy else ticks, with_variations=True)]
         found += self._races(lossy, max(ticks // 3, ticks - self.ticks))
         found = self._with_points(found, min(ticks // 6, ticks - self.ticks))
-        racy, shown = {race.collection for race in found}, {id for r in found for id in r.points}
+        racy = {race.collection for race in (*known, *found)}
+        shown = {id for race in (*known, *found) for id in race.points}
         suspects = (p.id for g in self._of_verdicts if g.collection in racy for p in g.points)
         open_ = [id for id in dict.fromkeys(suspects) if id in self._of_points.keys() - shown]
         goals = [self._of_points[id] for id in open_]
         return [*found, *self._races(goals, min(ticks // 3, ticks - self.ticks))]
+
+    def shown_by(self, runs: Runs, points: Sequence[Point], known: Sequence[Race]) -> list[Race]:
+        """Return the races that some runs show of these points, unless they are `known`."""
+        found: list[Race] = []
+        done = {(race.collection, race.has_faults) for race in known}
+        is_lossy = any(point.kind in DELIVERY for point in points)
+        for goal in self._of_verdicts:
+            own = tuple(point for point in goal.points if point in points)
+            if own and (goal.collection, is_lossy) not in done and runs.witness(goal.wanted):
+                goal = replace(goal, points=own, needs_a_point=True)
+                found += filter(None, [self._replayed(goal, runs)])
+        shown = {id for race in (*known, *found) for id in race.points}
+        for goal in (
+            self._of_points[p.id] for p in points if p.id in self._of_points.keys() - shown
+        ):
+            if runs.witness(goal.wanted):
+                found += filter(None, [self._replayed(goal, runs)])
+        return found
+
+    def count(self, walker: Walker, inserts: Sequence[Insert]) -> None:
+        """Count the work of a walker, and keep the failures that it has met."""
+        self._moves += walker.space.steps
+        self._failures.look(walker.space, inserts)
 
     def _with_points(self, races: Sequence[Race], ticks: int) -> list[Race]:
         """Replace each race that shows no point of order by a race that shows one.
@@ -263,7 +296,7 @@ class RaceSearch:
         # A lost message can make nodes differ only if there are several nodes.  A sender that
         # repeats its message must also crash for the message to be lost.
         sent_once = list(heads(PointKind.SENT_ONCE)) if len(self.part.members) > 1 else []
-        repeating = {node.name for node in self._nodes[0] if node.has_standing_sends}
+        repeating = {node.name for node in self.nodes[0] if node.has_standing_sends}
         return Faults(
             frozenset(head.wire or head.name for _, head in sent_once),
             frozenset(node for node, _ in heads(PointKind.FORGOTTEN))
@@ -278,7 +311,10 @@ class RaceSearch:
 
         def drawn() -> Iterator[Trial]:
             for seed in range(INPUTS):
-                inserts = meeting_inserts(self.part, seed, SIZES[seed % len(SIZES)])
+                # A key race that is still open may need two requests with one id.
+                only_keys = all(one in self._key_races for goal in left for one in goal.points)
+                shares_ids = seed % 4 == 3 or (only_keys and not with_variations)
+                inserts = meeting_inserts(self.part, seed, SIZES[seed % len(SIZES)], shares_ids)
                 # Two different orders explain a race better than a duplicated message, so the first
                 # trials have no duplicates.
                 is_early = seed < len(SIZES) and limit - self.ticks > ticks * 2 // 3
@@ -328,7 +364,7 @@ class RaceSearch:
     def _meets(self, goal: Goal, runs: Runs) -> bool:
         """Return whether two of the `runs` differ in the way that `goal` requires."""
         differ = runs.witness(goal.wanted) is not None
-        return differ and not (goal.needs_a_point and self._replayed(goal, runs) is None)
+        return differ and not (goal.needs_a_point and self._drafted(goal, runs) is None)
 
     def _runs(self, trial: Trial, wanted: frozenset[NodeCollection] = frozenset()) -> Runs:
         """Run a trial, and return the runs that come to rest and satisfy the program's assumptions.
@@ -337,7 +373,7 @@ class RaceSearch:
         """
         inserts = honest(self.part, trial.inserts)
         inserts += end_of_input_inserts(self.part, inserts, 0)
-        walker = Walker(self.part, inserts, self._nodes, self._judged, trial.is_doubled)
+        walker = Walker(self.part, inserts, self.nodes, self.judged, trial.is_doubled)
         space, chance, ends = walker.space, random.Random(trial.seed), []
         for number, style in enumerate(filter(walker.is_of_use, trial.styles)):
             end = walker.walk(style, trial.faults if number else NO_FAULTS, chance)
@@ -349,7 +385,7 @@ class RaceSearch:
                 if wanted and not any(space.stopped(space.states[one.state]) for one in pair):
                     if part_of(end.content, wanted) != part_of(ends[0].content, wanted):
                         break
-        self._moves += space.steps
+        self.count(walker, inserts)
         ends.sort(key=lambda end: len(space.stopped(space.states[end.state])))
         return Runs(trial, walker, inserts, ends)
 
@@ -369,10 +405,15 @@ class RaceSearch:
             differ(replace(runs.trial, is_doubled=False))
         trial = found[-1].trial
         shrink(honest(self.part, trial.inserts), lambda some: differ(replace(trial, inserts=some)))
+        trial = found[-1].trial
+        if (apart := with_own_ids(self.part, trial.inserts)) != [*trial.inserts]:
+            tried = self._runs(replace(trial, inserts=apart), goal.wanted)
+            found += [tried] * self._meets(goal, tried)
         return found[-1]
 
     @cached_property
-    def _reference(self) -> ExploredNodes:
+    def reference(self) -> ExploredNodes:
+        """The nodes of the whole program, on the reference evaluator."""
         return self._watching(self.whole, "reference")
 
     def _watching(self, cluster: SimulatedCluster, evaluator: str) -> ExploredNodes:
@@ -384,28 +425,86 @@ class RaceSearch:
         return nodes, registry
 
     def _replayed(self, goal: Goal, runs: Runs) -> Race | None:
-        """Return the race of a goal, if its runs end the same way when they are replayed."""
+        """Return the race of a goal with its shortest runs, if these differ for good."""
+        if (race := self._drafted(goal, runs)) is None:
+            return None
+        (difference,) = race.witness.differences
+        if not runs.is_final(race.witness, (difference.node, difference.collection)):
+            return None
+        race = self._shortest(goal, race)
+        witness = race.witness
+        taken = {
+            (t.node, *one) for t in (*witness.first.ticks, *witness.second.ticks) for one in t.taken
+        }
+        needed = [one for one in runs.inserts if (one.node, one.collection, *one.rows) in taken]
+        return replace(race, shares_an_id=shares_an_id(self.part, needed))
+
+    def _shortest(self, goal: Goal, race: Race) -> Race:
+        """Return a race with only the steps that it needs, as a report shows them.
+
+        The shorter runs have the same difference, and still show one of the points of order.
+        """
+        (difference,), inserts = race.witness.differences, race.witness.inserts
+        cut = race.witness.at(difference.node, with_inputs=True)
+        schedules, is_alone = [cut.first, cut.second], len(goal.points) == 1
+        stops = [difference.node in one.stopped for one in schedules]
+
+        def shown(runs: Sequence[Replayed]) -> Iterator[Point]:
+            own = (one for one in goal.points if one.id in race.points)
+            return (one for one in own if self._shows(one, runs[0], runs[1], is_alone))
+
+        def differ(runs: Sequence[Replayed]) -> bool:
+            is_stopped = [difference.node in run.stopped for run in runs]
+            return is_stopped == stops and _differ(difference, *runs)
+
+        whole = replays(self.nodes, inserts, schedules)
+        has_point = whole is not None and any(shown(whole))
+        shortest = fewest(
+            self.nodes,
+            inserts,
+            schedules,
+            lambda runs: differ(runs) and (not has_point or any(shown(runs))),
+        )
+        for some in (shortest, schedules):
+            if (runs := replays(self.reference, inserts, some)) is None or not differ(runs):
+                continue
+            witness, points = Witness(inserts, some[0], some[1], (difference,)), race.points
+            if has_point and some is shortest:
+                points = tuple(one.id for one in shown(runs) if self._takes_part(one, witness))
+                if not points:
+                    continue
+            for run, part in zip(runs, replays(self.nodes, inserts, some) or runs, strict=True):
+                run.hurried &= part.hurried  # rules that do not matter here may keep a node busy
+            is_hurried = any(run.hurried for run in runs)
+            timed = self._timed((difference.node, difference.collection))
+            first, second = (r.brief(s, is_hurried, timed) for r, s in zip(runs, some, strict=True))
+            witness = replace(witness, first=first, second=second).at(difference.node, True)
+            return replace(race, witness=witness, points=points)
+        return replace(race, witness=cut)
+
+    def _timed(self, place: NodeCollection) -> set[str]:
+        """Return the nodes whose clocks a collection depends on."""
+        names = {name for _, name in Dependencies(self.part).causes([place])}
+        return {
+            member.node
+            for member in self.part.members
+            if any(rule.head in names and mentions(rule, ir.Now) for rule in member.program.rules)
+        }
+
+    def _drafted(self, goal: Goal, runs: Runs) -> Race | None:
+        """Return the race of a goal with its whole runs, if a replay ends the same way."""
         witness = runs.witness(goal.wanted)
         assert witness is not None
         differences = (d for d in witness.differences if (d.node, d.collection) in goal.wanted)
         difference = min(differences, key=partial(_length_at, witness))
-        if not runs.is_final(witness, (difference.node, difference.collection)):
-            return None
-        first = replay(self._reference, runs.inserts, witness.first)
-        second = replay(self._reference, runs.inserts, witness.second)
+        first = replay(self.reference, runs.inserts, witness.first)
+        second = replay(self.reference, runs.inserts, witness.second)
         if first is None or second is None:
             return None
         stops_twice = difference.node in {*witness.first.stopped} & {*witness.second.stopped}
         if stops_twice or not _differ(difference, first, second):
             return None
         whole = replace(witness, differences=(difference,))
-        is_hurried = bool(first.hurried or second.hurried)
-        briefly = (
-            _brief(witness.first, first, is_hurried),
-            _brief(witness.second, second, is_hurried),
-        )
-        witness = Witness(witness.inserts, *briefly, (difference,))
-        witness = witness.at(difference.node, with_inputs=True)
         is_alone = len(goal.points) == 1 and not goal.needs_a_point
         shown = tuple(
             one.id
@@ -417,7 +516,7 @@ class RaceSearch:
         # A conflict in another collection may have rejected a row that this one needs.
         conflicts = (one.id for one in self._key_races if self._conflicts(one, first, second))
         shown = shown or tuple(conflicts)
-        return Race(goal.collection, witness, shown, first.has_faults or second.has_faults)
+        return Race(goal.collection, whole, shown, first.has_faults or second.has_faults)
 
     def _shows(self, point: Point, first: Replayed, second: Replayed, is_alone: bool) -> bool:
         """Return whether two runs show the problem that a point of order warns of.
@@ -453,7 +552,7 @@ class RaceSearch:
                 if point.kind in REMOVING:
                     has_happened &= any(_removes(point, node, head, run) for run in (first, second))
                 if point.kind == PointKind.OVERWRITE.value:  # the old row may prevent a new row
-                    reads_it = head.name in _feeding(program, point.rule)
+                    reads_it = head.name in feeding(program, point.rule)
                     has_happened |= reads_it and _compete(head, one[0] | other[0])
                 # On a cycle, the difference may last only in a table that the rule reads.
                 cycle = _cycle(program, point.rule, head.name)
@@ -494,7 +593,7 @@ class RaceSearch:
         return any(
             (node, head.name, name) in first.conflicts | second.conflicts
             for node, head in heads_of(point, self.whole)
-            for name in _feeding(self.whole.member(node).program, point.rule)
+            for name in feeding(self.whole.member(node).program, point.rule)
         )
 
 
@@ -530,41 +629,21 @@ def _removes(point: Point, node: str, head: ir.Collection, run: Replayed) -> boo
     return _compete(head, ever) or any(one[:2] == (node, head.name) for one in run.conflicts)
 
 
-def _feeding(program: ir.Program, rule: str) -> set[str]:
+def feeding(program: ir.Program, rule: str, through_tables: bool = True) -> set[str]:
     """Return the collections whose rows can reach a rule without leaving the node."""
+    tables = set() if through_tables else {c.name for c in program.collections if c.kind == "table"}
     rules = [one for one in program.rules if one.name == rule]
     found: set[str] = set()
     for one in rules:
         new = {atom.collection for atom in atoms_of(one)} - found
         found |= new
+        new -= tables
         rules += (other for other in program.rules if other.head in new and other.op != "<~")
     return found
 
 
 def _cycle(program: ir.Program, rule: str, head: str) -> set[str]:
     """Return the collections that lie on a cycle from `head` back to the body of `rule`."""
-    feeding = _feeding(program, rule)
-    makers = (one for one in program.rules if one.head in feeding)
-    return {one.head for one in makers if head in _feeding(program, one.name)}
-
-
-def _brief(schedule: WitnessSchedule, run: Replayed, keeps_idle: bool) -> WitnessSchedule:
-    """Leave out the ticks that change nothing, and all but the first sending of each message.
-
-    Without `keeps_idle`, a tick that only continues the work of an earlier tick is merged into that
-    earlier tick.
-    """
-    ticks: list[WitnessTick] = []
-    known: set[tuple[str, str, Row]] = set()
-    for position, tick in enumerate(schedule.ticks):
-        sent = tuple(message for message in tick.sent if message not in known)
-        known.update(sent)
-        if tick.taken or tick.crash or keeps_idle:
-            is_repeated = any(row in one.again for one in ticks for row in tick.taken)
-            if position not in run.futile or is_repeated:
-                tick = replace(tick, sent=sent, is_hurried=position in run.hurried)
-                rejected, seconds = run.rejected.get(position, ()), run.seconds.get(position)
-                ticks.append(replace(tick, rejected=rejected, seconds=seconds))
-        elif own := [place for place, one in enumerate(ticks) if one.node == tick.node]:
-            ticks[own[-1]] = replace(ticks[own[-1]], sent=ticks[own[-1]].sent + sent)
-    return replace(schedule, ticks=tuple(ticks))
+    read = feeding(program, rule)
+    makers = (one for one in program.rules if one.head in read)
+    return {one.head for one in makers if head in feeding(program, one.name)}

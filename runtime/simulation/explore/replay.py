@@ -6,14 +6,21 @@ if both of its runs end the same way here.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from bloomish.ir.order import order_key
-from bloomish.runtime.simulation.explore.nodes import Conflict, ExploredNodes, NodeStep, timers_of
+from bloomish.runtime.evaluate.evaluator import Row, TickFailed
+from bloomish.runtime.simulation.explore.nodes import (
+    Conflict,
+    ExploredNodes,
+    NodeStep,
+    ReachedViolation,
+    timers_of,
+)
 from bloomish.runtime.simulation.explore.queues import messages_of
-from bloomish.runtime.simulation.explore.witness import WitnessSchedule
+from bloomish.runtime.simulation.explore.witness import WitnessSchedule, WitnessTick
 from bloomish.runtime.simulation.world.workload import Insert
 
 
@@ -40,6 +47,17 @@ class Replayed:
     crashed: set[str] = field(default_factory=set)
     hurried: set[int] = field(default_factory=set)
     """The positions of the ticks in which a node got rows while it was busy with earlier rows."""
+    violated: list[ReachedViolation] = field(default_factory=list)
+    failures: list[tuple[str, TickFailed]] = field(default_factory=list)
+    """Each failure of a rule, with its node."""
+    heard: set[int] = field(default_factory=set)
+    """The messages that have arrived, or that were lost."""
+
+    @property
+    def stopped(self) -> tuple[str, ...]:
+        """The nodes that cannot go on."""
+        nodes = self.known[0]
+        return tuple(one.name for one in nodes if one.states[self.states[one.name][-1]].stopped)
 
     @property
     def has_faults(self) -> bool:
@@ -50,11 +68,23 @@ class Replayed:
         self.states.setdefault(node, []).append(step.state)
         self.sent.setdefault(node, set()).update(step.sent, messages_of(step.batches))
         self.conflicts.update((node, one.keyed, one.collection) for one in step.conflicts)
+        self.violated += step.violated
+        self.failures += ((node, failure) for failure in step.failures)
+
+    def has_heard(self, name: str, collection: str, row: Row) -> bool:
+        """Return whether a row has arrived at a node, or was lost on its way there."""
+        nodes, registry = self.known
+        index = next(one.index for one in nodes if one.name == name)
+        return registry.number(index, collection, row) in self.heard
+
+    def rows(self, name: str, collection: str) -> Sequence[Row]:
+        """Return the rows with which a collection ends at a node."""
+        node = next(one for one in self.known[0] if one.name == name)
+        return node.contents(self.states[name][-1]).get(collection, ())
 
     def end(self, name: str, collection: str) -> frozenset[Any]:
         """Return the order keys of the rows with which a collection ends at a node."""
-        node = next(one for one in self.known[0] if one.name == name)
-        return frozenset(map(order_key, node.contents(self.states[name][-1]).get(collection, ())))
+        return frozenset(map(order_key, self.rows(name, collection)))
 
     def ever(self, name: str, collection: str) -> frozenset[Any]:
         """Return the order keys of all rows that a collection has held at a node."""
@@ -67,6 +97,31 @@ class Replayed:
         nodes, registry = self.known
         messages = ((number, registry.messages[number]) for number in self.sent[name])
         return {n for n, m in messages if nodes[0].wires[m.receiver].get(wire) == m.collection}
+
+    def brief(
+        self, schedule: WitnessSchedule, keeps_idle: bool, timed: Collection[str]
+    ) -> WitnessSchedule:
+        """Return the schedule of this run as a report shows it, with times at the nodes `timed`.
+
+        It lacks the ticks that change nothing, and all but the first sending of each message.
+        Without `keeps_idle`, a tick that only continues the work of an earlier tick is merged into
+        that earlier tick.
+        """
+        ticks: list[WitnessTick] = []
+        known: set[tuple[str, str, Row]] = set()
+        for position, tick in enumerate(schedule.ticks):
+            sent = tuple(message for message in tick.sent if message not in known)
+            known.update(sent)
+            if tick.taken or tick.crash or keeps_idle:
+                is_repeated = any(row in one.again for one in ticks for row in tick.taken)
+                if position not in self.futile or is_repeated:
+                    tick = replace(tick, sent=sent, is_hurried=position in self.hurried)
+                    seconds = self.seconds.get(position) if tick.node in timed else None
+                    rejected = self.rejected.get(position, ())
+                    ticks.append(replace(tick, rejected=rejected, seconds=seconds))
+            elif own := [place for place, one in enumerate(ticks) if one.node == tick.node]:
+                ticks[own[-1]] = replace(ticks[own[-1]], sent=ticks[own[-1]].sent + sent)
+        return replace(schedule, ticks=tuple(ticks), stopped=self.stopped)
 
 
 def replay(
@@ -91,6 +146,9 @@ def replay(
         given = inputs.union(*run.sent.values())
         if any(n not in given and (node.name, name) not in timers for n, name in taken.items()):
             return None
+        if node.states[state].stopped and not tick.lost:
+            return None
+        run.heard |= taken.keys()
         if tick.lost:
             run.lost.update(
                 wire for wire, name in node.wires[node.index].items() if name in taken.values()
@@ -111,3 +169,15 @@ def replay(
             heard |= taken.keys()
             run.add(node.name, step)
     return run
+
+
+def replays(
+    known: ExploredNodes, inserts: Sequence[Insert], schedules: Iterable[WitnessSchedule]
+) -> list[Replayed] | None:
+    """Run some schedules.  Return None if one of them cannot be run."""
+    runs = []
+    for schedule in schedules:
+        if (run := replay(known, inserts, schedule)) is None:
+            return None
+        runs.append(run)
+    return runs

@@ -14,7 +14,7 @@ from typing import Literal
 
 from bloomish.ir.order import order_key
 from bloomish.runtime.simulation.explore.explorer import Explorer, Parcels, taking
-from bloomish.runtime.simulation.explore.nodes import ExploredNodes, timers_of
+from bloomish.runtime.simulation.explore.nodes import ExploredNodes, ReachedViolation, timers_of
 from bloomish.runtime.simulation.explore.outcomes import Content, ExploredOutcome, content_of
 from bloomish.runtime.simulation.explore.queues import Batch, heads
 from bloomish.runtime.simulation.explore.space import ExplorationLimits, ExplorerMove
@@ -26,6 +26,8 @@ MOVES, ROUNDS = 150, 8
 """A run is given up if the network is not empty after MOVES moves, or if nodes still change after
 ROUNDS rounds.
 """
+LONGEST_DELAY = 29
+"""The clock of a search is at most 2**LONGEST_DELAY seconds ahead, which is 17 years."""
 PATIENCE = 30
 """How many rounds must change nothing, if rules read a clock, a tick number or a random number."""
 
@@ -95,6 +97,8 @@ class Walker(Explorer):
         self._doubled = self.client_rows - self.end_marks if is_doubled else frozenset()
         self._taken: set[int] = set()
         self._at = 0
+        self.violated: list[tuple[int, ReachedViolation]] = []
+        """Each row of an invariant, with the state in which it has appeared."""
 
     def is_of_use(self, style: Style) -> bool:
         """Return whether `style` can produce a schedule that the simpler styles cannot."""
@@ -129,11 +133,12 @@ class Walker(Explorer):
         space = self.space
         space.steps += 1
         after, _, violated = space.successor(space.states[self._at], move)
-        if any(one.row is None and "key conflict" not in one.text for one in violated):
-            raise Unusable
         space.states.append(after)
         space.came_from.append((self._at, move))
         self._at = len(space.states) - 1
+        self.violated += ((self._at, one) for one in violated if one.row is not None)
+        if any(one.row is None and "key conflict" not in one.text for one in violated):
+            raise Unusable
 
     def _deliver(self, style: Style, faults: Faults, chance: random.Random) -> None:
         """Go on until no message is on its way, and no node wants another tick."""

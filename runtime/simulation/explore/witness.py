@@ -98,6 +98,17 @@ class WitnessSchedule:
     stopped: tuple[str, ...] = ()
     """The nodes that cannot go on at the end."""
 
+    @property
+    def texts(self) -> tuple[str, ...]:
+        """The arrivals of each tick, as text.  A sent message is listed only when it arrives."""
+        return tuple(str(replace(tick, sent=())) for tick in self.ticks)
+
+    def inputs(self, inserts: Sequence[Insert]) -> tuple[str, ...]:
+        """Return those of the `inserts` that arrive in this schedule, as text."""
+        taken = [(tick.node, *one) for tick in self.ticks for one in tick.taken]
+        rows = ((one.node, one.collection, row) for one in inserts for row in one.rows)
+        return tuple(row_text(*row[1:]) for row in rows if row in taken)
+
     def before(self, ends: Collection[str], inserts: Sequence[Insert] = ()) -> WitnessSchedule:
         """Return the schedule with only the ticks and messages that can affect the nodes `ends`.
 

@@ -47,7 +47,7 @@ class Inventor:
 
     def remember(self, rows: Iterable[Row]) -> None:
         """Note values, such as those of an answer, for later calls."""
-        self._earlier.update(_plain_values(tuple(rows)))
+        self._earlier.update(plain_values(tuple(rows)))
 
     def call(self, state: State, time: float) -> Call | None:
         """Invent a call that is likely to succeed in `state`; None if none can be invented."""
@@ -133,7 +133,7 @@ class Inventor:
 
 def _known(state: State) -> set[object]:
     """Return the values in the tables, and a new number."""
-    known = set(_plain_values(tuple(map(tuple, state.tables.values()))))
+    known = set(plain_values(tuple(map(tuple, state.tables.values()))))
     return known | {max((one for one in known if type(one) is int), default=0) + 1}
 
 
@@ -165,18 +165,19 @@ def _constants(machine: Machine, name: str) -> Iterator[object]:
     for rule in machine.program.rules:
         if rule.name in machine.operations[name].rules or rule.name not in machine.owned:
             parts = (part for literal in rule.body for part in walk(literal))
-            for value in _plain_values(tuple(p.value for p in parts if isinstance(p, ir.Const))):
+            for value in plain_values(tuple(p.value for p in parts if isinstance(p, ir.Const))):
                 yield value
                 if type(value) is int and INT_MIN < value < INT_MAX:
                     yield from (value - 1, value + 1)
                 elif type(value) in BY_CLASS:
                     yield from (beside(value, -1), beside(value, 1))
-    yield from _plain_values(tuple(tuple(rows) for rows in machine.facts.values()))
+    yield from plain_values(tuple(tuple(rows) for rows in machine.facts.values()))
 
 
-def _plain_values(value: object) -> Iterator[object]:
+def plain_values(value: object) -> Iterator[object]:
+    """Yield the numbers, texts and other plain values inside nested tuples and sets."""
     if isinstance(value, (tuple, frozenset)):
         for part in value:
-            yield from _plain_values(part)
+            yield from plain_values(part)
     elif value is not None and not isinstance(value, bool):
         yield value

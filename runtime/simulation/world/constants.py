@@ -11,8 +11,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from bloomish import ir
+from bloomish.analysis.library import in_library
 from bloomish.ir.scalars import BY_CLASS, beside
-from bloomish.ir.walk import walk
+from bloomish.ir.walk import atoms_of, walk
 from bloomish.runtime.simulation.world.stated import stated
 
 Place = tuple[str, str, object]
@@ -82,6 +83,23 @@ def column_place(program: ir.Program, collection: ir.Collection, column: int) ->
     return program.name, collection.name, column
 
 
+def is_shipped(span: ir.Span, program: ir.Program) -> bool:
+    """Return whether a part of a program belongs to a protocol of bloomish that it embeds."""
+    return bool(span.protocols) and span.file != program.span.file and _is_ours(span.file)
+
+
+def packs(collections: dict[str, ir.Collection], rule: ir.Rule) -> bool:
+    """Return whether a rule packs whole rows into the commands of a protocol, or unpacks them."""
+    names = (rule.head, *(one.collection for one in atoms_of(rule)))
+    inserted = (collections[name].columns for name in names if collections[name].inserted_by)
+    return any(column.type == ir.Plain("Any") for columns in inserted for column in columns)
+
+
+def _is_ours(file: str) -> bool:
+    is_template = "/analysis/coordination/" in file
+    return is_template or (in_library(file) and "/programs/book/" not in file)
+
+
 @dataclass
 class _Reader:
     """Reads one program."""
@@ -92,9 +110,10 @@ class _Reader:
     def read(self) -> None:
         self.collections = {c.name: c for c in self.program.collections}
         for facts in self.program.facts:
+            head = self.collections[facts.collection]
             for row in facts.rows:
                 for column, value in enumerate(row):
-                    self.constants.add(self._column(facts.collection, column), [value])
+                    self._add(head, self._column(facts.collection, column), [value])
         properties = stated(self.program)
         for rule in self.program.rules:
             if rule.head in properties:
@@ -111,6 +130,23 @@ class _Reader:
                 elif isinstance(part, ir.Binary) and part.op in ("==", "!=", *BESIDE):
                     self._compare(rule, [part.left, part.right], part.op)
 
+    def _add(
+        self, part: ir.Rule | ir.Collection, place: Place, values: list[object], named: bool = False
+    ) -> None:
+        """Add constants, but no text of a protocol, because it means nothing to the user."""
+        if is_shipped(part.span, self.program) or self._is_inserted(part, place):
+            values = [one for one in values if not isinstance(one, (str, bytes))]
+        self.constants.add(place, values, named)
+
+    def _is_inserted(self, part: ir.Rule | ir.Collection, place: Place) -> bool:
+        """Return whether `coordinate` has put a constant into a rule, or into a collection."""
+        if isinstance(part, ir.Collection):
+            return bool(part.inserted_by)
+        is_test = place[1] == f"rule {part.name}"
+        if is_test and not any(self.collections[a.collection].inserted_by for a in atoms_of(part)):
+            return False  # the user's own test, in a rule that now sends to a protocol
+        return bool(self.collections[part.head].inserted_by) or packs(self.collections, part)
+
     def _column(self, collection: str, column: int) -> Place:
         return column_place(self.program, self.collections[collection], column)
 
@@ -118,7 +154,7 @@ class _Reader:
         for column, arg in enumerate(args):
             place = self._column(collection, column)
             if isinstance(arg, ir.Const):
-                self.constants.add(place, [arg.value], named=True)
+                self._add(rule, place, [arg.value], named=True)
             self.constants.join([place, *self._variables(rule, arg)])
 
     def _compare(self, rule: ir.Rule, sides: Sequence[ir.Expr], op: str = "==") -> None:
@@ -130,7 +166,7 @@ class _Reader:
         for number, side in enumerate(sides):
             if isinstance(side, ir.Const):
                 seen = op if number else MIRRORED.get(op, op)
-                self.constants.add(variables[0], _beside(seen, side.value), seen == "==")
+                self._add(rule, variables[0], _beside(seen, side.value), seen == "==")
 
     def _variables(self, rule: ir.Rule, arg: ir.HeadArg) -> Iterator[Place]:
         """Yield the variables that an expression takes its value from."""

@@ -10,6 +10,7 @@ from bloomish.ir.scalars import BY_NAME, TABLE
 from bloomish.lattices.structure import expand
 
 STRINGS = ("x", "y", "z")
+"""The texts of a value that belongs to no column."""
 STRANGERS = ("stranger-1", "stranger-2")
 """Addresses of nobody in the cluster."""
 SHARE_OF_CONSTANTS = 0.7
@@ -63,8 +64,22 @@ def made_up(kind: ir.Type, plain: PlainValues, carriers: Mapping[str, ir.Type]) 
     return values
 
 
+def texts(noun: str) -> Sequence[str]:
+    """Return a few texts for a column: see `nouns.py`."""
+    return [f"{noun} {number}" for number in range(1, len(STRINGS) + 1)] if noun else STRINGS
+
+
+def own_value(noun: str, number: int) -> PlainValues:
+    """Return a function that gives an id which no other `number` has."""
+    return lambda name: f"{noun} {number}" if name == "str" else number
+
+
 def drawn_values(
-    nodes: Sequence[str], constants: Collection[object], chance: random.Random, number: int
+    nodes: Sequence[str],
+    constants: Collection[object],
+    chance: random.Random,
+    number: int,
+    noun: str = "",
 ) -> PlainValues:
     """Return a function that draws from a few values, so that rows often share some.
 
@@ -82,8 +97,8 @@ def drawn_values(
         simple: dict[str, object] = {
             "int": chance.choice((number, chance.randrange(3))),
             "float": float(chance.randrange(3)),
-            "str": chance.choice(STRINGS),
-            "bytes": chance.choice(STRINGS).encode(),
+            "str": chance.choice(texts(noun)),
+            "bytes": chance.choice(texts(noun)).encode(),
             "bool": chance.random() < 0.5,
             "Address": chance.choice(list(nodes)),
             "Any": chance.randrange(3),
@@ -98,6 +113,7 @@ def near_values(
     constants: Collection[object],
     chance: random.Random,
     numbers: Sequence[int],
+    noun: str,
 ) -> PlainValues:
     """Return a function that draws one of the `constants`, or else a small value.
 
@@ -112,13 +128,13 @@ def near_values(
             number = chance.choice(numbers)
             return float(number) if name == "float" else number
         count = len(nodes) if name == "Address" else 3 if name == TURN else 2
-        return numbered_values(nodes, (), chance.randrange(count))(name)
+        return numbered_values(nodes, (), chance.randrange(count), noun)(name)
 
     return draw
 
 
 def numbered_values(
-    nodes: Sequence[str], constants: Collection[object], number: int
+    nodes: Sequence[str], constants: Collection[object], number: int, noun: str
 ) -> PlainValues:
     """Return a function that gives the `number`-th value of each plain type.
 
@@ -134,7 +150,7 @@ def numbered_values(
         if name == "bool":
             return number % 2 == 0
         if name in ("str", "bytes", "Address"):
-            others = [*nodes, *STRANGERS] if name == "Address" else STRINGS
+            others = [*nodes, *STRANGERS] if name == "Address" else texts(noun)
             text = [*known, *others][number % (len(known) + len(others))]
             return text.encode() if name == "bytes" and isinstance(text, str) else text
         known = known or [1, 2, 3]

@@ -31,6 +31,7 @@ from bloomish.runtime.simulation.world.dedalus_node import (
     mentioned_nodes,
     program_at_node,
 )
+from bloomish.runtime.simulation.world.nouns import Nouns
 from bloomish.runtime.simulation.world.probes import with_probes
 from bloomish.runtime.simulation.world.two_results import ResultWatcher
 from bloomish.targets.load import Target
@@ -80,7 +81,19 @@ class SimulatedCluster:
     @cached_property
     def constants(self) -> Constants:
         """The constants of all programs, by the columns that may hold them."""
-        return Constants(member.program for member in self.members)
+        return Constants(self._as_written)
+
+    @cached_property
+    def nouns(self) -> Nouns:
+        """The names for made-up values, by the columns that may hold them."""
+        return Nouns(self._as_written)
+
+    @property
+    def _as_written(self) -> list[ir.Program]:
+        """The programs without their inserted coordination, where that is known."""
+        if self.batch is not None:
+            return [*self.batch.before.values()]
+        return [member.program for member in (self.plain or self).members]
 
     @property
     def nodes(self) -> tuple[str, ...]:

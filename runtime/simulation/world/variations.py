@@ -47,17 +47,12 @@ class Variations:
         self._nodes = cluster.nodes
         makers = [RowMaker(cluster, *one) for one in external_collections(cluster)]
         self._drafts = [
-            Draft(one, tuple(numbered_values(self._nodes, c.values, 0) for c in one.constants))
+            Draft(one, tuple(self._numbered(one, column, 0) for column in range(len(one.nouns))))
             for one in makers
         ]
-        programs = {id(one.program): one.program for one in cluster.members}.values()
-        rules = [rule for program in programs for rule in program.rules]
-        facts = (row for program in programs for one in program.facts for row in one.rows)
-        numbers = [*numbers_in(rules), *(x for row in facts for x in row if type(x) is int)]
-        self._large = min(10 ** len(str(int(max(numbers, default=1)))), 10**15)
-        parts = (part for rule in rules for part in walk(rule))
-        limits = (int(n) for n in numbers if 2 <= n <= MOST_ROWS)
-        self._counted = max(limits, default=2) if any(map(_counts, parts)) else 0
+        programs = [*{id(one.program): one.program for one in cluster.members}.values()]
+        self._large = min(10 ** len(str(int(max(_numbers(programs), default=1)))), 10**15)
+        self._counted = max(counted_limits(programs), default=2) if _count(programs) else 0
 
     def inserts(self, variation: Sequence[Draft] = ()) -> list[Insert]:
         """Return the input with the rows of a variation."""
@@ -94,12 +89,16 @@ class Variations:
         The most promising variations come first.
         """
         constants = maker.constants[column].values
-        others = [numbered_values(self._nodes, constants, 1 + n) for n in range(OTHERS)]
+        others = [self._numbered(maker, column, 1 + n) for n in range(OTHERS)]
         yield others[:1]
         yield [self._extreme(1, others[0])]
-        yield [self._new(number) for number in range(self._counted)]
+        yield [self._new(number, maker.nouns[column]) for number in range(self._counted)]
         yield [self._extreme(-1, others[0])]
         yield from ([one] for one in others[1 : len(constants)])
+
+    def _numbered(self, maker: RowMaker, column: int, number: int) -> PlainValues:
+        constants = maker.constants[column].values
+        return numbered_values(self._nodes, constants, number, maker.nouns[column])
 
     def _varied(self, draft: Draft, column: int, values: Iterable[PlainValues]) -> Iterator[Draft]:
         """Yield a copy of a row for each value.
@@ -110,7 +109,7 @@ class Variations:
         for number, value in enumerate(values):
             changed = {column: value}
             if key and column not in key:
-                changed[key[-1]] = self._new(number)
+                changed[key[-1]] = self._new(number, draft.maker.nouns[key[-1]])
             columns = (changed.get(place, old) for place, old in enumerate(draft.columns))
             yield Draft(draft.maker, tuple(columns))
 
@@ -128,7 +127,7 @@ class Variations:
 
         return take
 
-    def _new(self, number: int) -> PlainValues:
+    def _new(self, number: int, noun: str) -> PlainValues:
         """Return a function that gives a value that the input is unlikely to have yet.
 
         Each `number` gives a different value.
@@ -137,12 +136,29 @@ class Variations:
 
         def take(name: ir.PlainName) -> object:
             if name in ("str", "Address"):
-                return f"x{number}" if name == "str" else f"stranger-{number}"
+                return f"{noun} {number}" if name == "str" else f"stranger-{number}"
             if name in ("int", "Any", TURN):
                 return number
-            return numbered_values(self._nodes, (), number)(name)
+            return numbered_values(self._nodes, (), number, noun)(name)
 
         return take
+
+
+def counted_limits(programs: Iterable[ir.Program]) -> list[int]:
+    """Return the small numbers with which some programs may compare a count."""
+    programs = [*{id(one): one for one in programs}.values()]
+    limits = {int(n) for n in _numbers(programs) if 2 <= n <= MOST_ROWS}
+    return sorted(limits) if _count(programs) else []
+
+
+def _numbers(programs: Sequence[ir.Program]) -> list[float]:
+    facts = (row for program in programs for one in program.facts for row in one.rows)
+    rules = (rule for program in programs for rule in program.rules)
+    return [*numbers_in(rules), *(x for row in facts for x in row if type(x) is int)]
+
+
+def _count(programs: Sequence[ir.Program]) -> bool:
+    return any(_counts(part) for one in programs for rule in one.rules for part in walk(rule))
 
 
 def numbers_in(rules: Iterable[ir.Rule]) -> Iterator[float]:

@@ -3,6 +3,7 @@
 Inputs get rows.  So do channels on which no simulated node sends, because their rows come from
 outside: this lets you simulate one role without its peers.  Only few different values are used.
 Otherwise the rows would seldom share a key or match in a join, and few rules would have work.
+Texts are named after their columns, and each request has an id of its own: see `nouns.py`.
 
 There are three ways to make up rows.  `random_inserts` draws them from a seed, for `bloomish sim`.
 `overlapping_inserts` makes them agree in as many columns as possible, for searches that try every
@@ -35,6 +36,7 @@ from bloomish.runtime.simulation.world.made_up import (
     made_up,
     near_values,
     numbered_values,
+    own_value,
 )
 from bloomish.runtime.simulation.world.rising_times import ROWS, RisingTimes
 from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
@@ -62,6 +64,7 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
     """
     chance = random.Random(f"workload/{seed}")
     inserts: list[Insert] = []
+    ids = count(1)
     for member, collection in external_collections(cluster):
         made = RowMaker(cluster, member, collection)
         key_columns = promised_key(collection)
@@ -69,11 +72,12 @@ def random_inserts(cluster: SimulatedCluster, seed: int, rows: int, horizon: int
         is_stream = any(collection.name in one.covered for one in watermarks(member.program))
         for number in range(rows * ROWS if is_stream else rows):
             row = made.row(
-                drawn_values(cluster.nodes, constants.values, chance, number)
-                for constants in made.constants
+                drawn_values(cluster.nodes, constants.values, chance, number, noun)
+                for constants, noun in zip(made.constants, made.nouns, strict=True)
             )
             if row is None:
                 continue
+            row = made.with_id(row, next(ids))
             key = tuple(row[column] for column in key_columns)
             if key_columns and key in keys:
                 continue
@@ -163,18 +167,22 @@ def overlapping_inserts(
             name = one.collection.name
             number = last_number[name] = last_number.get(name, -1) + 1
             row = one.row(
-                numbered_values(cluster.nodes, known, place)
-                for known, place in one.numbered(number, all_numbers)
+                numbered_values(cluster.nodes, known, place, noun)
+                for (known, place), noun in zip(
+                    one.numbered(number, all_numbers), one.nouns, strict=True
+                )
             )
             if row is not None:
                 inserts.append(Insert(0, one.member.node, name, (row,)))
     return [*inserts, *end_of_input_inserts(cluster, inserts, 0)]
 
 
-def meeting_inserts(cluster: SimulatedCluster, seed: int, rows: int) -> list[Insert]:
+def meeting_inserts(
+    cluster: SimulatedCluster, seed: int, rows: int, shares_ids: bool = False
+) -> list[Insert]:
     """Make up at most `rows` rows in all, which often agree in some columns and differ in others.
 
-    No row says that the input has ended.
+    No row says that the input has ended.  With `shares_ids`, two requests may have one id.
     """
     chance = random.Random(f"meeting/{seed}")
     made = [RowMaker(cluster, *one) for one in external_collections(cluster)]
@@ -184,12 +192,38 @@ def meeting_inserts(cluster: SimulatedCluster, seed: int, rows: int) -> list[Ins
     for number in range(rows if made else 0):
         one = made[number] if number < len(made) and seed % 2 else chance.choice(made)
         row = one.row(
-            near_values(cluster.nodes, constants.values, chance, numbers[one.collection.name])
-            for constants in one.constants
+            near_values(cluster.nodes, known.values, chance, numbers[one.collection.name], noun)
+            for known, noun in zip(one.constants, one.nouns, strict=True)
         )
         if row is not None:
+            row = row if shares_ids else one.with_id(row, number + 1)
             inserts[Insert(0, one.member.node, one.collection.name, (row,))] = None
     return list(inserts)
+
+
+def with_own_ids(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> list[Insert]:
+    """Return made-up rows in which the requests have the ids 1, 2, 3, and so on."""
+    made = _makers(cluster)
+    return [
+        replace(one, rows=(made[one.node, one.collection].with_id(one.rows[0], number),))
+        for number, one in enumerate(inserts, 1)
+    ]
+
+
+def shares_an_id(cluster: SimulatedCluster, inserts: Sequence[Insert]) -> bool:
+    """Return whether two made-up rows of one input have the same request id."""
+    made = _makers(cluster)
+    ids = [
+        (one.collection, one.rows[0][column])
+        for one in inserts
+        if (one.node, one.collection) in made
+        for column in made[one.node, one.collection].ids[:1]
+    ]
+    return len({*ids}) < len(ids)
+
+
+def _makers(cluster: SimulatedCluster) -> dict[tuple[str, str], RowMaker]:
+    return {(m.node, c.name): RowMaker(cluster, m, c) for m, c in external_collections(cluster)}
 
 
 class RowMaker:
@@ -204,6 +238,10 @@ class RowMaker:
             cluster.constants.of(member.program, collection, column)
             for column in range(len(collection.columns))
         ]
+        places = [(member.program, collection, n) for n in range(len(collection.columns))]
+        self.nouns = [cluster.nouns.of(*place) for place in places]
+        self.ids = [place[2] for place in places if cluster.nouns.is_request_id(*place)]
+        """The columns in which each request has an id of its own."""
         self._carriers = {one.name: one.carrier for one in member.program.lattices}
         self._values = Values(member.program.lattices, member.externals.lattices)
 
@@ -220,6 +258,13 @@ class RowMaker:
             except (Misfit, TypeError):
                 return None
         return tuple(row)
+
+    def with_id(self, row: Row, number: int) -> Row:
+        """Return a row as the `number`-th request.  Only a row with a request id changes."""
+        return tuple(
+            own_value(noun, number)(type(value).__name__) if column in self.ids else value
+            for column, (value, noun) in enumerate(zip(row, self.nouns, strict=True))
+        )
 
     def numbered(self, number: int, all_numbers: bool) -> Iterator[tuple[Collection[object], int]]:
         """For each column, yield its constants and the index of its value in row `number`."""

@@ -23,6 +23,7 @@ from bloomish import (
 )
 from bloomish.analysis.checking import loaded
 from bloomish.analysis.fixes.edits import apply
+from bloomish.analysis.fixes.promises import ONLY_A_PROMISE
 from bloomish.analysis.result import Fix
 from bloomish.ir.externals import Externals
 from bloomish.notation.elaborate import Compiled
@@ -108,7 +109,7 @@ MODULE = fixable.__name__
             fixable.Spender,
             [
                 "add `& (x >= 0)` to the rule of spent, if x is never negative: the sum then only "
-                "grows"
+                "grows, but a negative row is lost"
             ],
         ),
         (fixable.Sized, ["declare `n=Max(int)` in number"]),
@@ -140,8 +141,10 @@ def test_the_cheapest_fix_that_keeps_the_meaning_stands_first(
     program: type[Program], texts: list[str]
 ) -> None:
     for point in check(program, explore=False).unguarded:
-        assert [fix.text for fix in point.fixes if fix.edits and "drop" not in fix.text] == texts
-        assert [fix.text for fix in point.fixes][: len(texts)] == texts
+        fixes = [fix for fix in point.fixes if fix.edits and "drop" not in fix.text]
+        assert [fix.text.removesuffix(f"; {ONLY_A_PROMISE}") for fix in fixes] == texts
+        assert all(fix.text.endswith((ONLY_A_PROMISE, "is lost")) for fix in fixes if fix.promises)
+        assert [*point.fixes][: len(texts)] == fixes
 
 
 @pytest.mark.slow(quick=1)

@@ -8,6 +8,7 @@ import pytest
 from bloomish import check, compile, coordinate
 from bloomish.analysis.report import json as json_report
 from bloomish.analysis.report import plan, text
+from bloomish.analysis.report.fields import judged
 from bloomish.analysis.services.plan import proved_plan
 from bloomish.ir.json import from_json, stored_text, to_json
 from bloomish.notation.printer import program_text
@@ -27,7 +28,7 @@ def built(source, *edits):
 
 
 def word(target, collection):
-    return text.judged(check(target, explore=False).verdict(collection))
+    return judged(check(target, explore=False).verdict(collection))
 
 
 PROTOCOL = """

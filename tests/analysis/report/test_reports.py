@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,8 +14,12 @@ import sarif_om
 from bloomish import check
 from bloomish.analysis.report import dot, sarif, text
 from bloomish.analysis.report import json as json_report
+from bloomish.analysis.report.commands import Commands
+from bloomish.analysis.report.fields import height
 from bloomish.analysis.report.picture import picture_of
+from bloomish.cli import reports
 from bloomish.cli.main import run
+from bloomish.runtime.simulation.explore.checking import quick_check
 from tests.programs.micro import growing, racing, unsettled
 
 KVS = "bloomish.programs.kvs"
@@ -23,43 +28,44 @@ KVS = "bloomish.programs.kvs"
 # ----------------------------------------------------------------------- text
 
 
-def test_text_says_verdict_point_path_and_fixes() -> None:
-    said = text.render(check(unsettled.M26))
-    assert said.startswith("reports  needs coordination  race: depends on the order of arrival: P1")
+def test_the_whole_text_says_verdict_point_path_and_fixes() -> None:
+    said = check(unsettled.M26).why()
+    result, verdict, *_ = said.splitlines()
+    assert result == "1 verdict, 1 needs coordination: 1 race shown"
+    assert verdict == "reports  needs coordination  race: depends on the order of arrival: P1"
     assert "P1  " in said and ": export\n" in said
     assert "unsettled.py:" in said
     assert "    report(peer, x) <~ live(x) & peers(peer)" in said
-    assert "scope    per (id)" in text.render(check(unsettled.M26, explain=True))
+    assert "scope    per (id)" in said
     words = " ".join(said.split())
     assert "remove -[removed_1]-> removed -[live_1]-> live -[report_1]-> report" in words
     assert "-[reports_1]-> reports" in words
-    assert "`bloomish coordinate --plan` says whether seal or consensus settles it" in said
-    assert "1. seal: seal removed on (id)" in text.render(check(unsettled.M26, explain=True))
-    assert said.endswith("1 verdict, 1 needs coordination\n")
+    assert "seal: seal removed on (id)" in said
 
 
 def test_text_is_quiet_where_all_is_well() -> None:
-    said = text.render(check(growing.M1))
+    said = text.render(check(growing.M1), Commands("m1.py"))
     assert said.splitlines() == [
-        "log  monotone            only grows, and ends the same in every order of arrival",
         "1 verdict, none needs coordination",
+        "log  monotone            only grows, and ends the same in every order of arrival",
+        "next: bloomish sim m1.py",
     ]
 
 
 def test_a_point_is_told_once_and_named_where_it_matters() -> None:
-    said = text.render(check(KVS))
-    assert said.count("fix      1.") == 1
+    said = check(KVS).why()
+    assert said.count("fix      1.") == 1 + said.count("\nnote ")
     assert said.count("another run may end differently: P1") == 2
 
 
 def test_points_with_the_same_fixes_tell_them_once() -> None:
-    said = text.render(check("bloomish.programs.cart:destructive"))
-    assert said.count("store each change of cart") == 1 and "fix      as for P1" in said
+    said = check("bloomish.programs.cart:destructive").why()
+    assert said.count("store each change of cart") == 1 and "fix      as for P" in said
 
 
 def test_a_guarded_protocol_is_one_line() -> None:
     said = text.render(check("bloomish.programs.multipaxos"))
-    replica, client, summary = said.splitlines()
+    summary, replica, client, _ = said.splitlines()
     assert replica.startswith(
         "replica  protocol            26 collections, guarded by the log, one snapshot at a time, "
     )
@@ -67,27 +73,50 @@ def test_a_guarded_protocol_is_one_line() -> None:
     assert summary == "28 verdicts, none needs coordination"
 
 
+@pytest.mark.parametrize("name", ["P1", "p1", "store", "server.store", "34", "kvs.py:34"])
+def test_why_expands_one_cause_by_any_of_its_names(name: str, capsys: Any) -> None:
+    line = str(check(KVS, explore=False).points[0].span.line)
+    assert run(["check", KVS, "--no-explore", "--why", name.replace("34", line)]) == 1
+    said = capsys.readouterr().out
+    assert (
+        "\nP1  " in said and "    path  " in said and "one is then lost" in " ".join(said.split())
+    )
+    assert "client.done" not in said
+    assert said.endswith(f"next: bloomish coordinate {KVS} --plan\n")
+
+
+def test_why_lists_the_names_if_it_gets_a_wrong_one(capsys: Any) -> None:
+    assert run(["check", KVS, "--no-explore", "--why", "P7"]) == 2
+    assert "one of these: P1, server.store" in capsys.readouterr().err
+
+
+def test_the_short_report_tries_no_fix(monkeypatch: pytest.MonkeyPatch, capsys: Any) -> None:
+    monkeypatch.setattr(reports, "with_tried_fixes", None)
+    assert run(["check", KVS]) == 1
+    said = capsys.readouterr().out
+    assert said.count("\n    fix  ") == 1 and f"more: bloomish check {KVS} --why P1" in said
+
+
 @pytest.mark.slow
 def test_a_large_program_has_a_short_report(tmp_path: Path) -> None:
-    names = [f"t{number}" for number in range(100)]
+    names = [f"t{number}" for number in range(60)]
     lines = [
         "from bloomish import *",
         "x, y = variables('x y')",
         "class Large(Program):",
         "    a, b = (channel(to=Address, x=int, y=int) for _ in range(2))",
         *(f"    {name} = table(x=Key(int), y=int, durable=True)" for name in names),
-        *(f"    {name}(x, y) <+- a(_, x, y)" for name in names[:50]),
-        *(f"    {name}(x, x) <= b(_, x, _)" for name in names[50:]),
+        *(f"    {name}(x, y) <+- a(_, x, y)" for name in names[:30]),
+        *(f"    {name}(x, x) <= b(_, x, _)" for name in names[30:]),
     ]
     file = tmp_path / "large.py"
     file.write_text("\n".join(lines) + "\n")
-    said = text.render(check(str(file)))
-    assert len(said.splitlines()) < 100
-    assert "and 70 more collections: see --explain" in said
-    assert "and 37 more points of order: see --explain" in said
-    assert said.endswith("100 verdicts, 50 need coordination\n")
-    explained = text.render(check(str(file), explain=True))
-    assert all(f"\n{name} " in explained for name in names[1:])
+    report = quick_check(str(file), 1, explain=True)[0]
+    said = text.render(replace(report, derivations=()))
+    assert height(said.splitlines()) <= 40 and " more causes: see --why all" in said
+    assert said.startswith("60 verdicts, 30 need coordination: ")
+    explained = text.render(report)
+    assert all(f"\n{name} " in explained for name in names)
 
 
 def test_lines_are_not_longer_than_a_screen() -> None:

@@ -64,10 +64,15 @@ def explained(name):
     ("service", "operation", "condition", "story"),
     [
         ("Seats", "hold", "stable", r"at time .* the second is refused \(taken\)"),
-        ("Bank", "transfer", "stable", r'balance\("a", 1\): transfer.* refused \(overdrawn\)'),
-        ("Shop", "buy", "stable", r'with stock\("a", 1\): buy\({"a": 1}\) and buy\({"a": 1}\)'),
+        (
+            "Bank",
+            "transfer",
+            "stable",
+            r'balance\("account 1", 1\): transfer.* refused \(overdrawn\)',
+        ),
+        ("Shop", "buy", "stable", r'with stock\("item 1", 1\): buy\({"item 1": 1}\) and buy'),
         ("Room", "enter", "stable", r"and 33 more: .* refused \(crowded\)"),
-        ("Feed", "follow", "commuting", r'the other order leaves follows\("a", "b"\)'),
+        ("Feed", "follow", "commuting", r'the other order leaves follows\("user 1", "other 1"\)'),
         ("Orders", "new_order", "stable", r"answers \(1\), but after new_order\(1\) it answers"),
         ("Orders", "delivery", "stable", r"drops waiting\(1, 1\)"),
         ("Sums", "put", "harmless", r"count_\(\) adds 1 to total\(_\) only if it comes after put"),
@@ -128,7 +133,9 @@ def test_every_format_shows_the_same_classes_and_counterexample(bank):
         assert result.exit_code == 0
         outputs[form] = result.stdout
     assert classes(outputs["text"]) == CLASSES
-    assert run("coordinate", bank, "--plan").stdout == outputs["text"]
+    assert run("check", bank, "--why", "all").stdout.startswith(
+        run("coordinate", bank, "--plan").stdout
+    )
     data, (log,) = json.loads(outputs["json"]), json.loads(outputs["sarif"])["runs"]
     operations = {one["name"]: one for one in data["services"][0]["operations"]}
     assert {name: one["class"] for name, one in operations.items()} == CLASSES
@@ -150,7 +157,7 @@ def test_the_other_roles_of_a_cluster_get_verdicts(bank):
 
 def test_ordered_true_is_obeyed(bank):
     bank.write_text(BANK.replace("amount=int)\n    with", "amount=int, ordered=True)\n    with"))
-    output = run("check", bank).stdout
+    output = run("check", bank, "--why", "deposit").stdout
     assert classes(output)["deposit"] == "ordered" and "remove `ordered=True`" in output
 
 

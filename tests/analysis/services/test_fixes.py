@@ -21,10 +21,10 @@ from bloomish.analysis.progress import shown_by
 from bloomish.analysis.services.compiler.scans import without_order
 from bloomish.analysis.services.fixes import Fixes
 from bloomish.analysis.services.plan import plan_of
-from bloomish.cli.services import print_report
+from bloomish.cli.asked import Asked
+from bloomish.cli.reports import printed_report
 from bloomish.ir.service import Written
 from bloomish.runtime.simulation.explain import explain
-from bloomish.runtime.simulation.explain.targets import Parts
 from tests.services.random_services import machine_of
 
 at, i, k, n = variables("at i k n")
@@ -65,12 +65,15 @@ def test_without_steps_the_report_names_the_option_that_finds_the_fix(monkeypatc
     assert long.fixes and not long.advice
 
 
-def test_the_classes_are_printed_before_the_search_for_fixes(monkeypatch, capsys):
-    printed, search = [], Fixes.of
-    monkeypatch.setattr(Fixes, "of", lambda *a: printed.append(capsys.readouterr()) or search(*a))
-    print_report(Parts("wall", (compile(Wall),), None), "text", 1, False, False)
-    classes = [line.split()[:2] for line in printed[0].out.splitlines()]
+def test_fixes_are_sought_only_for_the_operation_that_is_asked_about(monkeypatch):
+    sought, search = [], Fixes.of
+    monkeypatch.setattr(Fixes, "of", lambda self, one: sought.append(one.name) or search(self, one))
+    printed, _ = printed_report(Wall, Asked("wall.py"))
+    classes = [line.split()[:2] for line in printed.splitlines()[1:4]]
     assert classes == [["write", "free"], ["star", "ordered"], ["add_up", "ordered"]]
+    assert not sought and "more: bloomish check wall.py --why star" in printed
+    printed, _ = printed_report(Wall, Asked("wall.py", why="star"))
+    assert sought == ["star"] and "remove `late=True` from write" in printed
 
 
 def test_the_search_shows_its_progress():

@@ -32,7 +32,6 @@ from bloomish import (
     variables,
 )  # fmt: skip
 from bloomish.analysis.coordinate import deployed_of
-from bloomish.analysis.report import text
 from bloomish.notation.program import compile as compile_program
 from bloomish.programs.log.ordering import Sequenced
 from bloomish.runtime.simulation.explore.explorer import explore
@@ -643,7 +642,7 @@ def test_whatever_gets_lost_a_channel_between_two_roles_delivers(roles: tuple[st
 
 
 def test_the_report_names_the_line_and_both_fixes() -> None:
-    said = " ".join(text.render(check(Told.Scores)).split())
+    said = " ".join(check(Told.Scores).why().split())
     assert "test_deliveries.py:" in said
     assert "scored(node, player, score) <~ result(player, score) & nodes(node)" in said
     assert "read best instead of result, and declare `score=Max(int)` in scored" in said

@@ -98,7 +98,7 @@ def test_every_partition_ends_at_every_node() -> None:
     made = overlapping_inserts(simulated(), 2)
     assert [one.collection for one in made].count("do") == 6
     assert lasts(made) == [
-        (node, "finished", ("x", "", True, 0, 0.0)) for node in ("shop-0", "shop-1")
+        (node, "finished", ("session 1", "", True, 0, 0.0)) for node in ("shop-0", "shop-1")
     ]
     drawn = random_inserts(simulated(), 3, 4, 1_000)
     sessions = sorted({one.rows[0][0] for one in drawn if one.node[:4] == "shop" and

@@ -130,7 +130,7 @@ def test_the_plan_warns_of_the_common_key_and_of_rows_without_a_bound():
     report = " ".join(text(explained(Written(compile(Library).program))).split())
     assert "which each call takes for banned, moved; such calls run one after the other" in report
     assert "a commit may carry all rows of books under `each(moves)[1]`" in report
-    assert report.endswith("3 ordered, 5 commit")
+    assert report.startswith("Library: 8 operations, 0 free, 3 ordered, 5 commit")
 
 
 def test_ask_gives_the_classes_of_a_service(tmp_path, capsys):

@@ -103,19 +103,19 @@ def test_dropping_a_key_is_tried_and_marked_as_a_change():
     (fix,) = [fix for fix in point.fixes if fix.text.startswith("drop `Key` from store")]
     assert fix.confirmed and fix.changes and "this changes the program" in fix.text
     assert not check(apply(loaded(Harmless).data, fix.edits)).needs_coordination
-    assert "drop `Key`" not in words(Register)  # `<+-` needs its key
+    assert "drop `Key`" not in check(Register).why()  # `<+-` needs its key
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["kvs", "cart:destructive", "user_names"])
 def test_each_printed_fix_is_confirmed_or_says_that_it_changes_the_program(name):
     report = check(f"bloomish.programs.{name}")
-    said = " ".join(render(report).split())
+    said, short = (" ".join(text.split()) for text in (report.why(), str(report)))
     untried = [fix for point in report.unguarded for fix in point.fixes if not fix.confirmed]
     assert any(fix.is_coordination for fix in untried)
-    for fix in (fix for fix in untried if fix.text in said):
+    for fix in (fix for fix in untried if not fix.is_coordination):
         printed = said[said.index(fix.text) :].partition("(not tried)")[0]
-        assert "this changes the program" in printed and not fix.is_coordination
+        assert "this changes the program" in printed and fix.text not in short
 
 
 class Wire(Program):
@@ -459,18 +459,18 @@ def test_the_plan_says_what_it_inserts_only_for_a_missing_proof(name, is_open, c
 def test_the_page_draws_the_races_of_the_report(name, pictures, tmp_path, capsys):
     page = tmp_path / "races.html"
     assert run(["check", f"{__file__}:{name}", "--page", str(page)]) == 1
-    assert capsys.readouterr().out.endswith("1 verdict, 1 needs coordination\n")
+    assert capsys.readouterr().out.startswith("1 verdict, 1 needs coordination: ")
     assert page.read_text().count("<svg") == pictures
     assert ("No race is known" in page.read_text()) == (not pictures)
 
 
 @pytest.mark.slow
 def test_a_shipped_protocol_is_one_line_and_one_step():
-    said = render(check("benchmarks.programs.consensus", explore=False))
+    said = check("benchmarks.programs.consensus", explore=False).why()
     assert "inner collections of a shipped protocol: P1" in said and "\nreplica." not in said
-    paths = [text.partition("    fix")[0] for text in said.split("    path ")[1:]]
-    assert "\nP1  " in said and paths
-    assert all("-[protocol" in path and path.count("->") <= 4 for path in paths)
+    paths = [text.partition("    scope")[0] for text in said.split("    path ")[1:]]
+    assert "\nP1  " in said and any("-[protocol" in path for path in paths)
+    assert all(path.count("-[protocol") <= 2 and "-[log." not in path for path in paths)
 
 
 @pytest.mark.slow

@@ -35,13 +35,18 @@ from bloomish import (
     variables,
 )
 from bloomish.runtime.simulation.world.relevant import Dependencies, only
-from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster, cluster_of_target
+from bloomish.runtime.simulation.world.simulated_cluster import (
+    SimulatedCluster,
+    cluster_of_target,
+    load_cluster,
+)
 from bloomish.runtime.simulation.world.workload import (
     inserts_from_feeds,
     overlapping_inserts,
     random_inserts,
 )
 from bloomish.targets.load import load
+from bloomish.targets.spec import TargetSpec
 from tests.runtime.evaluate.randomprograms import Highest
 
 item, n, node, what, who, words = variables("item n node what who words")
@@ -175,13 +180,13 @@ def made(name: str, collection: str, rows: int, all_numbers: bool = False) -> li
 
 
 def test_few_rows_agree_in_as_many_columns_as_they_can() -> None:
-    assert made("Shapes", "keyed", 2) == [("x", 1, "old"), ("y", 1, "old")]
-    assert made("Shapes", "merged", 2) == [("x", 1), ("x", 2)]
-    assert made("Shapes", "plain", 2) == [(1, "x", 1), (1, "x", 2)]
-    assert made("Shapes", "plain", 5, True)[2:] == [(3, "x", 3), (6, "x", 6), (7, "x", 7)]
+    assert made("Shapes", "keyed", 2) == [("item 1", 1, "old"), ("item 2", 1, "old")]
+    assert made("Shapes", "merged", 2) == [("item 1", 1), ("item 1", 2)]
+    assert made("Shapes", "plain", 2) == [(1, "item 1", 1), (1, "item 1", 2)]
+    assert made("Shapes", "plain", 5, True)[2:] == [(n, "item 1", n) for n in (3, 6, 7)]
     assert {type(row[2]) for row in made("Shapes", "plain", 5)[3:]} == {float}
     assert made("Shapes", "flag", 3) == [(True,), (False,), (True,)]
-    assert made("Shapes", "raw", 4) == [(b"x",), (b"y",), (b"z",), (b"x",)]
+    assert made("Shapes", "raw", 4) == [(b"data %d" % n,) for n in (1, 2, 3, 1)]
     assert made("Shapes", "greet", 2) == [("shapes-0",), ("stranger-1",)]
     assert made("Shapes", "command", 5) == [
         ("put", "a", 7), ("get", "a", 7), ("put", "b", 7), ("get", "b", 7), ("put", "a", 8),
@@ -196,7 +201,7 @@ def test_random_rows_keep_the_promise_of_a_key_and_have_few_values() -> None:
     def column(name: str, position: int) -> list[object]:
         return [one.rows[0][position] for one in inserts if one.collection == name]
 
-    assert sorted(column("keyed", 0)) == ["x", "y", "z"]
+    assert sorted(column("keyed", 0)) == ["item 1", "item 2", "item 3"]
     assert len(column("merged", 0)) == 60
     assert set(column("plain", 2)) == {0, 1, 2} and set(column("flag", 0)) == {True, False}
     numbers = column("plain", 0)
@@ -251,14 +256,14 @@ class Mixed(Program):
 @pytest.mark.parametrize(
     ("collection", "rows"),
     [
-        ("text", [("m",), ("x",)]),
-        ("raw", [(b"key",), (b"x",)]),
+        ("text", [("m",), ("what 1",)]),
+        ("raw", [(b"key",), (b"data 1",)]),
         ("anything", [("word",), (1,)]),
         ("own", [(1,), (2,)]),
         ("pair", [((1, 1),), ((2, 2),)]),
         ("shifted", [(1,), (2,)]),
         ("bounded", [(101, 1), (101, 2)]),
-        ("last", [(1, "on"), (1, "off"), (1, "x")]),
+        ("last", [(1, "on"), (1, "off"), (1, "what 1")]),
     ],
 )
 def test_a_column_gets_the_constants_of_its_type_that_it_is_compared_with(
@@ -285,3 +290,36 @@ def test_the_rows_of_a_file_are_spread_over_time_and_nodes(tmp_path: Path) -> No
 
 
 shapes = Cluster(s=Shapes * 2)
+
+
+BANK = """
+from bloomish import *
+a, b, n, node, r, t = variables("a b n node r t")
+class Bank(Program):
+    peers = roster("bank")
+    open = input(request=str, account=str, owner=str)
+    move = input(request=str, source=str, target=str, note=str)
+    opened = channel(to=Address, request=str, account=str, owner=str)
+    accounts = table(account=Key(str), owner=str)
+    moved = output(pair=(str, str))
+    opened(node, r, a, b) <~ open(r, a, b) & peers(node) & (b != "nobody")
+    accounts(a, b) <+ opened(_, _, a, b) & notin(accounts(a, _))
+    moved((a, t)) <= move(_, a, b, t) & accounts(a, _) & accounts(b, _)
+cluster = Cluster(bank=Bank * 3)
+"""
+
+
+@pytest.mark.parametrize("coordinate", [False, pytest.param(True, marks=pytest.mark.slow)])
+def test_texts_are_named_after_their_columns_and_none_comes_from_a_protocol(tmp_path, coordinate):
+    (tmp_path / "bank.py").write_text(BANK)
+    cluster = load_cluster(TargetSpec(str(tmp_path / "bank.py"), coordinate))
+    inserts = random_inserts(cluster, 1, 20, 1_000)
+
+    def nouns(collection: str, column: int) -> set[str]:
+        rows = (one.rows[0] for one in inserts if one.collection == collection)
+        return {row[column].rstrip(" 0123456789") for row in rows}
+
+    accounts = (nouns("open", 1), nouns("move", 1), nouns("move", 2))
+    assert all(some - {"nobody"} == {"account"} for some in accounts)
+    assert nouns("open", 2) == {"owner", "nobody"} and nouns("move", 3) - {"nobody"} == {"note"}
+    assert len({one.rows[0][0] for one in inserts}) == len(inserts) == 120

@@ -1,0 +1,134 @@
+"""The causes of a report, in the order in which they matter, and the line that counts them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Container
+from dataclasses import dataclass
+
+from bloomish import ir
+from bloomish.analysis.findings import PointKind
+from bloomish.analysis.result import Counterexample, Harm, HarmKind, Point, Report, Verdict
+from bloomish.ir.errors import counted, where
+
+FLAGGED = "needs coordination"
+TITLES: dict[HarmKind, str] = {
+    "broken invariant": "the invariant {} breaks",
+    "copies differ": "the copies of {} differ for good",
+    "torn request": "{} takes effect only in part",
+    "interference": "two requests interfere",
+    "repeated effect": "{} takes effect twice",
+    "endless tick": "a tick never ends",
+    "failing tick": "a tick fails",
+    "lost message": "the copies of {} differ after a lost message",
+}
+FAILURES: tuple[HarmKind, ...] = ("endless tick", "failing tick")
+_FAULTS = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """A harm, a point of order, or both.  With neither, it is a `verdict` that two runs refute."""
+
+    point: Point | None = None
+    harm: Harm | None = None
+    verdict: Verdict | None = None
+
+    @property
+    def span(self) -> ir.Span:
+        subject = self.point or self.harm or self.verdict
+        assert subject is not None
+        return subject.span
+
+    @property
+    def name(self) -> str:
+        """The name with which `--why` selects this cause."""
+        if self.harm and not self.point:
+            return str(self.span.line or self.harm.subject)
+        return self.point.id if self.point else self.verdict.collection if self.verdict else ""
+
+    @property
+    def evidence(self) -> Counterexample | None:
+        """The runs that show this cause, if there are any."""
+        subject = self.harm or self.point or self.verdict
+        return subject.counterexample if subject else None
+
+    @property
+    def title(self) -> str:
+        """The line that names this cause and its place."""
+        words = [self.point.kind] if self.point else []
+        if self.harm:
+            words.append(harm_title(self.harm))
+        elif self.verdict:
+            words.append(f"{self.verdict.collection} differs between two runs")
+        elif self.evidence and self.evidence.shares_an_id:
+            words.append("only if two requests have one id")
+        place = where(self.span) or (self.point.rule if self.point else "")
+        title = ": ".join(filter(None, (place, *words)))
+        return f"{self.point.id}  {title}" if self.point else title
+
+
+def harm_title(harm: Harm) -> str:
+    """Return what is wrong with a run, in a few words."""
+    return TITLES[harm.kind].format(harm.subject)
+
+
+def causes(report: Report) -> list[Cause]:
+    """Return the causes: harms, then races, then missing proofs.
+
+    Each kind of harm has its turn before any kind has a second one.
+    """
+    points = {point.id: point for point in report.unguarded}
+    seen: Counter[str] = Counter()
+    harms = []
+    for harm in report.harms:
+        seen[harm.kind] += 1
+        point = next((points[id] for id in harm.points if id in points), None)
+        harms.append((seen[harm.kind], Cause(point, harm)))
+    found: list[Cause] = []
+    for turn, cause in sorted(harms, key=lambda one: one[0]):
+        if turn == 1 or cause.name not in (one.name for one in found) or not cause.point:
+            found.append(cause)
+    shown = {cause.point.id for cause in found if cause.point}
+    others = sorted((one for id, one in points.items() if id not in shown), key=_rank)
+    names = {verdict.collection for verdict in report.verdicts}
+    refuted = (v for v in report.verdicts if v.counterexample and not has_race_in(v, names))
+    return [
+        *found,
+        *(Cause(point) for point in others if point.counterexample),
+        *(Cause(verdict=verdict) for verdict in refuted),
+        *(Cause(point) for point in others if not point.counterexample),
+    ]
+
+
+def _rank(point: Point) -> tuple[bool, bool]:
+    """Rank a lost row before a change of order, and last the races of two requests with one id."""
+    return bool(
+        point.counterexample and point.counterexample.shares_an_id
+    ), point.kind not in _FAULTS
+
+
+def has_race_in(verdict: Verdict, collections: Container[str]) -> bool:
+    """Return whether a point of order of a verdict has a race in one of these collections."""
+    races = (point.counterexample for point in verdict.points)
+    return any(race and race.collection in collections for race in races)
+
+
+def summary(report: Report) -> str:
+    """Return the result of a check in one line."""
+    flagged = sum(verdict.word == FLAGGED for verdict in report.verdicts)
+    need = f"{flagged} need{'s' if flagged == 1 else ''}" if flagged else "none needs"
+    found = causes(report)
+    failing = [one for one in found if one.harm and one.harm.kind in FAILURES]
+    broken = [one for one in found if one.harm and one.harm.kind == "broken invariant"]
+    shown = {one.name for one in found if one.evidence and (one.point or one.verdict)}
+    open_ = [one for one in found if not one.evidence]
+    counts = (
+        (len(broken), "broken invariant", ""),
+        (len(shown), "race", " shown"),
+        (len(failing), "failing tick", ""),
+        (len(open_), "point", " without a proof"),
+    )
+    details = ", ".join(counted(number, noun) + rest for number, noun, rest in counts if number)
+    result = f"{counted(len(report.verdicts), 'verdict')}, {need} coordination"
+    return f"{result}{':' if flagged else ', but'} {details}" if details else result

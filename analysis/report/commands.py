@@ -1,0 +1,55 @@
+"""The last lines of a report: how to see more, and what to do next."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from bloomish.analysis.report.causes import causes
+from bloomish.analysis.result import Report
+
+
+@dataclass(frozen=True, slots=True)
+class Commands:
+    """Writes commands for the command line.  Without a `target`, it writes calls of Python."""
+
+    target: str = ""
+    replicas: int = 1
+    coordination: tuple[str, ...] = ()
+    """The options with which the target was coordinated."""
+
+    def ending(self, report: Report) -> Iterator[str]:
+        """Yield the lines with which a short report ends."""
+        found = causes(report)
+        ordered = (
+            one.operation.name
+            for service in report.services
+            for one in service.operations
+            if one.word == "ordered" and (one.other or one.rule and not one.operation.ordered)
+        )
+        if found:
+            yield f"more: {self._why(found[0].name)}    (all runs, paths and fixes; or `all`)"
+        elif report.services:
+            yield f"more: {self._why(next(ordered, 'all'))}    (fixes, and rules that get slow)"
+        yield self.next(report)
+
+    def next(self, report: Report) -> str:
+        """Return the line with the next command."""
+        if not self.target:
+            return f"next: {'coordinate' if report.status else 'simulate'}(...)"
+        if self.target.endswith(".ded"):
+            return f"next: {self._command('ldfi')}"
+        if report.status:
+            options = (one for one in self.coordination if one != "--coordinate")
+            return f"next: {self._command('coordinate', '--plan', *options)}"
+        return f"next: {self._command('sim', *self.coordination)}"
+
+    def _why(self, name: str) -> str:
+        if not self.target:
+            return f'print(report.why("{name}"))'
+        replicas = ("--replicas", str(self.replicas)) if self.replicas > 1 else ()
+        return self._command("check", *self.coordination, *replicas, "--why", name)
+
+    def _command(self, verb: str, *options: str) -> str:
+        return shlex.join(("bloomish", verb, self.target, *options))

@@ -1,0 +1,182 @@
+"""The report on one screen: the result, the verdicts, and each cause with its evidence.
+
+The worst cause is shown in full.  The others get as much room as is left: their inputs and the end
+of their run, or else one line.
+"""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import chain
+
+from bloomish import ir
+from bloomish.analysis.report import table
+from bloomish.analysis.report.causes import FLAGGED, Cause, causes, summary
+from bloomish.analysis.report.fields import (
+    WIDTH,
+    field,
+    fix_text,
+    height,
+    invariance_line,
+    left_open,
+    note_line,
+    runs,
+    source_line,
+    warning_lines,
+)
+from bloomish.analysis.result import Counterexample, Edit, Fix, Point, Report
+
+SCREEN = 40
+"""The most lines of a short report, on a screen of WIDTH columns."""
+STEPS = 12
+"""The most lines for the runs of one cause."""
+ROWS = 10
+"""If there is any cause, the table of verdicts has at most this many lines; half as many if all
+verdicts are flagged.  Otherwise the verdicts with the same word share a line."""
+REMARKS = 2
+"""The most warnings, the most invariants, and the most notes."""
+
+
+def lines(report: Report, room: int) -> list[str]:
+    """Return at most `room` lines about a report without services."""
+    found = causes(report)
+    top = [summary(report)]
+    if not report.verdicts:
+        top.append(f"{report.name}: nothing to judge: no output, and no unread collection")
+    bottom = [*_remarks(report)]
+    rows = [*table.rows(report, every=False, explained=False)]
+    is_mixed = any(verdict.word != FLAGGED for verdict in report.verdicts)
+    most = (ROWS if is_mixed else ROWS // 2 + 1) if found else room - height([*top, *bottom])
+    top += rows if height(rows) <= most else table.by_word(report)
+    body = _fitted(report, found, room - height([*top, *bottom]) - 1) if found else []
+    return [*top, *body, *[""] * bool(body), *bottom]
+
+
+def _remarks(report: Report) -> Iterator[str]:
+    yield from warning_lines(report.warnings, REMARKS)
+    broken = {harm.subject for harm in report.harms if harm.kind == "broken invariant"}
+    others = (one for one in report.invariants if one.collection.rpartition(".")[2] not in broken)
+    invariants = sorted(others, key=lambda one: one.confluent)
+    for invariance in invariants[:REMARKS]:
+        yield invariance_line(invariance)
+        yield from () if invariance.confluent else field("why", invariance.why)
+    notes = report.notes if len(report.notes) <= REMARKS else report.notes[:1]
+    yield from map(note_line, notes)
+    left = (
+        (len(invariants) - REMARKS, "invariants"),
+        (len(report.notes) - len(notes), "such notes"),
+    )
+    if more := " and ".join(f"{number} more {noun}" for number, noun in left if number > 0):
+        yield f"and {more}: see --why all"
+    yield from left_open(report)
+
+
+def _fitted(report: Report, found: Sequence[Cause], room: int) -> list[str]:
+    """Return the lines for the causes.  They grow in their order, while there is room."""
+    sizes = [[_line(one), ["", *_brief(one)], ["", *_whole(report, one)]] for one in found]
+    chosen = [sizes[0][2], *(one[0] for one in sizes[1:])]
+
+    def used() -> int:
+        return height(_joined(chosen))
+
+    # Causes of which no line fits are counted.  The first few still show their evidence.
+    for place in range(1, min(3, len(found))):
+        chosen[place] = sizes[place][1] if found[place].evidence else chosen[place]
+    while used() > room - (len(chosen) < len(found)) and len(chosen) > 1:
+        chosen.pop()
+    rest = [f"and {len(found) - len(chosen)} more causes: see --why all"] * (
+        len(chosen) < len(found)
+    )
+    for size, is_shown in ((1, True), (2, True), (1, False)):
+        for place in range(1, len(chosen)):
+            before = chosen[place]
+            if bool(found[place].evidence) == is_shown and len(sizes[place][size]) > len(before):
+                chosen[place] = sizes[place][size]
+                if used() > room - len(rest):
+                    chosen[place] = before
+    return [*_joined(chosen), *rest]
+
+
+def _joined(blocks: Iterable[list[str]]) -> list[str]:
+    """Return blocks as lines.  A single line after a larger block gets an empty line before it."""
+    lines: list[str] = []
+    is_after_a_block = False
+    for block in blocks:
+        lines += [""] * (is_after_a_block and bool(block[0])) + block
+        is_after_a_block = not block[0]
+    return lines
+
+
+def _line(cause: Cause) -> list[str]:
+    if cause.evidence or cause.point is None:
+        return [cause.title]
+    return textwrap.wrap(f"{cause.title}: {cause.point.reason}", WIDTH, subsequent_indent="    ")
+
+
+def _brief(cause: Cause) -> Iterator[str]:
+    yield cause.title + (" (not proved)" if not cause.evidence else "")
+    yield from source_line(cause.span.text or (cause.point.text if cause.point else ""))
+    if evidence := cause.evidence:
+        yield from field("given", _few(evidence.inputs)) if evidence.inputs else ()
+        yield from field("then", "; in another run, ".join(one.end for one in evidence.schedules))
+    elif cause.point:
+        yield from field("why", cause.point.reason)
+
+
+def _few(rows: Sequence[str]) -> str:
+    return ", ".join(
+        rows if len(rows) <= 4 else (rows[0], f"... ({len(rows) - 3} more)", *rows[-2:])
+    )
+
+
+def _whole(report: Report, cause: Cause) -> Iterator[str]:
+    if (evidence := cause.evidence) is None:
+        yield from _brief(cause)
+    else:
+        yield cause.title
+        yield from source_line(cause.span.text or (cause.point.text if cause.point else ""))
+        if cause.point and not (cause.harm and cause.harm.kind != "copies differ"):
+            yield from field("why", cause.point.why)
+        yield from _runs(evidence)
+        if cause.verdict and not cause.verdict.flags:
+            yield from field("why", cause.verdict.proof)
+    if fix := _fix(report, cause):
+        yield from field("fix", fix)
+
+
+def _runs(evidence: Counterexample) -> list[str]:
+    """Return the runs.  A long one keeps only its last steps."""
+    for steps in (None, 6, 4, 3, 2):
+        if len(lines := [*runs(evidence, steps)]) <= STEPS:
+            break
+    return lines
+
+
+def _fix(report: Report, cause: Cause) -> str:
+    """Return the one fix that is known to help without a trial, or "" if there is none."""
+    if cause.harm and cause.harm.fix:
+        return cause.harm.fix.text
+    if cause.point is None or (fix := _sure_fix(cause.point, cause)) is None:
+        return ""
+    if fix.is_coordination and not fix.edits:
+        return f"{fix.cost}: {fix.text}"
+    others = (one.id for one in report.rivals(cause.point) if one.kind != cause.point.kind)
+    leaves = fix.leaves if fix.confirmed else tuple(others) if fix.edits else ()
+    return f"{fix.cost}: {fix_text(replace(fix, confirmed=True, leaves=leaves))}"
+
+
+def _sure_fix(point: Point, cause: Cause) -> Fix | None:
+    """Return a fix that keeps the meaning of the program, and that relies on no promise."""
+    plain = [fix for fix in point.fixes if not fix.changes and not fix.promises]
+    sure = (fix for fix in plain if fix.confirmed or fix.cost == "watermark")
+    durable = (fix for fix in plain if fix.edits and all(map(_is_durable, fix.edits)))
+    inserted = [fix for fix in plain if fix.is_coordination and cause.evidence]
+    if cause.harm:  # requests that compete have no end for which a seal could wait
+        inserted.sort(key=lambda fix: fix.cost != "consensus")
+    return next(chain(sure, durable, inserted), None)
+
+
+def _is_durable(edit: Edit) -> bool:
+    return isinstance(edit.part, ir.Collection) and edit.part.durable

@@ -1,0 +1,132 @@
+"""The table of verdicts: one line for each collection, or one for each word."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterator, Sequence
+from itertools import islice
+
+from bloomish.analysis.report.causes import FLAGGED
+from bloomish.analysis.report.fields import WIDTH, field, judged
+from bloomish.analysis.result import ProofStep, Report, Verdict
+from bloomish.ir.errors import counted, where
+
+IDS = 4
+"""The most points of order that a line of the short report names."""
+NAMES = 140
+"""The most characters for the names of the collections that share a word."""
+DISAGREEMENT = {
+    "Run": "another run may end differently",
+    "Inst": "replicas may differ for a while",
+    "Diverge": "replicas may differ for good",
+}
+"""Maps each label to the words that a report prints for a collection with a race."""
+
+
+def rows(report: Report, every: bool, explained: bool) -> Iterator[str]:
+    """Yield a line for each verdict.  Unless `explained`, a protocol takes one line.
+
+    With `every`, a line names all points of order, and not only the first few.
+    """
+    if explained:
+        protocols: dict[str, list[Verdict]] = {}
+        single = list(report.verdicts)
+    else:
+        protocols = _protocols(report)
+        single = [one for one in report.verdicts if one.word != "protocol" and not one.protocol]
+    inner = {} if explained else _inner(report)
+    names = (*protocols, *inner, *(verdict.collection for verdict in single))
+    wide = max(map(len, names), default=0)
+    for verdict in single:
+        yield verdict_line(verdict, wide, every, explained)
+        yield from evidence(verdict) if explained else ()
+    for name, inside in inner.items():
+        found = "race" if any(one.counterexample for one in inside) else "not proved"
+        text = f"{found}: {counted(len(inside), 'inner collection')} of a shipped protocol"
+        yield f"{name:<{wide}}  {FLAGGED:<18}  {text}{_ids(inside, every)}"
+    for name, inside in protocols.items():
+        guards = ", ".join(dict.fromkeys(g for v in inside for p in v.points for g in p.guards))
+        text = f"{counted(len(inside), 'collection')}, guarded by {guards}"
+        text = textwrap.shorten(text, WIDTH - wide - 22, placeholder=" ...")
+        yield f"{name:<{wide}}  {'protocol':<18}  {text}"
+
+
+def by_word(report: Report) -> Iterator[str]:
+    """Yield a line for each word, with the collections that have it."""
+    names: dict[str, list[str]] = {}
+    for verdict in sorted(report.verdicts, key=lambda one: one.word != FLAGGED):
+        is_inner = verdict.word == "protocol" or verdict.protocol
+        module = verdict.collection.rpartition(".")[0] or report.name
+        names.setdefault(judged(verdict), []).append(module if is_inner else verdict.collection)
+    for word, some in names.items():
+        some = [*dict.fromkeys(some)]
+        shown = max(n for n in range(len(some) + 1) if len(", ".join(some[:n])) <= NAMES)
+        more = f" and {len(some) - shown} more" if shown < len(some) else ""
+        yield from textwrap.wrap(
+            f"{word:<18}  {', '.join(some[:shown])}{more}", WIDTH, subsequent_indent=" " * 20
+        )
+
+
+def _protocols(report: Report) -> dict[str, list[Verdict]]:
+    """Return the collections of each protocol, by the role or the embedded module that runs it."""
+    protocols: dict[str, list[Verdict]] = {}
+    for verdict in report.verdicts:
+        if verdict.word == "protocol":
+            module = verdict.collection.rpartition(".")[0]
+            protocols.setdefault(module or report.name, []).append(verdict)
+    return protocols
+
+
+def _inner(report: Report) -> dict[str, list[Verdict]]:
+    """Return the flagged inner collections of shipped protocols, by role or embedded module."""
+    inner: dict[str, list[Verdict]] = {}
+    for verdict in report.verdicts:
+        if verdict.protocol:
+            inner.setdefault(verdict.collection.rpartition(".")[0] or report.name, []).append(
+                verdict
+            )
+    return inner
+
+
+def _ids(verdicts: Sequence[Verdict], every: bool) -> str:
+    """Return the points of order of verdicts, for the end of a line."""
+    ids = dict.fromkeys(point.id for one in verdicts for point in one.points if not point.guards)
+    shown = [*ids] if every or len(ids) <= IDS else [*islice(ids, IDS - 1), "..."]
+    return f": {', '.join(shown)}" if ids else ""
+
+
+def verdict_line(verdict: Verdict, wide: int, every: bool = True, explained: bool = False) -> str:
+    """Return a verdict, with its collection in a column that is `wide`."""
+    advice = verdict.advice
+    if verdict.word == FLAGGED:
+        if verdict.flags and verdict.label in DISAGREEMENT:
+            advice = DISAGREEMENT[verdict.label if verdict.has_replicas else "Run"]
+        if verdict.kind == "output" and advice == DISAGREEMENT["Inst"]:
+            advice = "replicas may hand out different rows"  # an output cannot take these rows back
+        advice = f"race: {advice}" if verdict.counterexample else verdict.proof
+        advice += _ids([verdict], every)
+    if verdict.assumes and not explained and verdict.word not in ("protocol", "ordered"):
+        advice += " (assumed)"
+    if explained and verdict.label:
+        advice = f"[{verdict.label}]  {advice}"
+    return f"{verdict.collection:<{wide}}  {judged(verdict):<18}  {advice}".rstrip()
+
+
+def evidence(verdict: Verdict) -> Iterator[str]:
+    """Yield what is proved about a verdict, how, and on which promises it rests."""
+    if verdict.facts:
+        yield from field("proved", f"{', '.join(verdict.facts)}, by {verdict.proof}")
+    for one in verdict.assumes:
+        yield from field(
+            "assumes", f"{one.text}  ({where(one.span)})" if one.span.file else one.text
+        )
+    for number, step in enumerate(verdict.steps, 1):
+        yield from field("steps" if number == 1 else "", f"{number}. {_step(step)}")
+
+
+def _step(step: ProofStep) -> str:
+    """Return the text of a proof step: its conclusion and its premises."""
+    grounds = [*map(str, step.premises)]
+    grounds += [f"{counted(step.questions, 'question')} to the solver"] * bool(step.questions)
+    premises = f", from {', '.join(grounds)}" if grounds else ""
+    return f"{step.fact} of {', '.join(step.collections)}: by `{step.name}`{premises}"

@@ -1,0 +1,26 @@
+"""What a user has asked `check` for."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Asked(NamedTuple):
+    """The options on which a report depends."""
+
+    target: str = ""
+    form: str = "text"
+    replicas: int = 1
+    explain: bool = False
+    explore: bool = True
+    thorough: bool = False
+    why: str = ""
+    coordination: tuple[str, ...] = ()
+    """The options with which the target was coordinated."""
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether the report has all causes in full, so that all fixes must be tried."""
+        if self.form != "text" or self.why == "all":
+            return True
+        return not self.why and (self.explain or self.thorough)

@@ -1,0 +1,69 @@
+"""Makes what `check` prints for a program, a cluster or a service."""
+
+from __future__ import annotations
+
+from bloomish.analysis.fixes.tried import with_tried_fixes
+from bloomish.analysis.loading import Checkable, loaded
+from bloomish.analysis.report import full, json, sarif, service, text
+from bloomish.analysis.report.commands import Commands
+from bloomish.analysis.result import Report
+from bloomish.analysis.services.explanation import Explained
+from bloomish.cli.asked import Asked
+from bloomish.cli.printing import json_text
+from bloomish.runtime.simulation.explain.targets import Parts, parts_of
+from bloomish.runtime.simulation.explore.checking import quick_check
+
+
+def printed_report(program: Checkable, asked: Asked) -> tuple[str, int]:
+    """Return the text of a report, and the exit status."""
+    if asked.form in ("html", "dot"):
+        from bloomish.cli.picture import picture
+
+        drawing, report = picture(program, asked.form, asked.replicas, asked.explore)
+        return drawing, report.status
+    if (parts := parts_of(program)) is None:
+        report, services = _verdicts(program, asked), []
+    else:
+        services = _services(parts, asked)
+        report = _verdicts(parts.others, asked) if parts.others else parts.empty
+    return _text(report, services, asked), report.status
+
+
+def _verdicts(program: Checkable, asked: Asked) -> Report:
+    """Return the report on roles that are no services, with the fixes that will be printed."""
+    explain = asked.explain or asked.form == "sarif"
+    report, _ = quick_check(program, asked.replicas, explain, asked.explore)
+    if asked.is_whole:
+        return with_tried_fixes(report, loaded(program).data)
+    if asked.why:
+        ids = {cause.point.id for cause in full.selected(report, asked.why) if cause.point}
+        return with_tried_fixes(report, loaded(program).data, ids)
+    return report
+
+
+def _services(parts: Parts, asked: Asked) -> list[Explained]:
+    services = []
+    for explainer in parts.explainers(asked.thorough):
+        found = explainer.classes()
+        if asked.is_whole:
+            found = explainer.whole()
+        elif asked.why and (chosen := service.selected(found, asked.why)):
+            found = explainer.whole({one.operation.name for one in chosen})
+        services.append(found)
+    return services
+
+
+def _text(report: Report, services: list[Explained], asked: Asked) -> str:
+    whole = service.with_verdicts(report, services)
+    if asked.form == "text":
+        commands = Commands(asked.target, asked.replicas, asked.coordination)
+        why = asked.why or (text.EVERYTHING if asked.is_whole else "")
+        return text.render_why(whole, why, commands) if why else text.render(whole, commands)
+    if not services:
+        return json.render(report) if asked.form == "json" else sarif.render(report)
+    if asked.form == "json":
+        data = json.as_data(whole) | {"services": [*map(service.as_data, services)]}
+    else:
+        data = sarif.as_data(report)
+        service.add_to_sarif(data, services)
+    return json_text(data)

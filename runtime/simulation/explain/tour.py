@@ -1,0 +1,141 @@
+"""Takes a service through a few states that its own calls reach, and tries pairs of calls there.
+
+Each operation gets its turn, in the order of the declarations.  So users sign up and groups are
+made before a call needs them.  The solver seldom finds such states, because it knows too little of
+totals and functions.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator
+from functools import cache, cached_property
+from itertools import product
+
+from bloomish import ir
+from bloomish.analysis.services.examples import Example, Invocation, Row
+from bloomish.ir.order import order_key
+from bloomish.lattices.values import Misfit
+from bloomish.runtime.simulation.services.invent import plain_values
+from bloomish.runtime.simulation.services.machine import Call, Machine, Outcome, State
+from bloomish.runtime.simulation.world.constants import Constants, Place
+from bloomish.runtime.simulation.world.made_up import (
+    PlainValues,
+    constants_of_type,
+    made_up,
+    near_values,
+)
+from bloomish.runtime.simulation.world.nouns import Nouns
+
+ROUNDS = 3
+"""How often each operation gets its turn."""
+TRIES, CALLS = 40, 4
+"""In one state, TRIES calls of an operation are tried, until CALLS of them have succeeded."""
+SHARE_OF_STORED = 0.7
+"""How often an argument is a value from the tables, if one fits."""
+SHARE_OF_CONSTANTS = 0.3
+"""How often another argument may be a constant of the rules."""
+
+
+class Tour:
+    """The states of a tour, and the calls that succeed in them."""
+
+    def __init__(self, machine: Machine, nouns: Nouns) -> None:
+        self._machine, self._nouns = machine, nouns
+        self._carriers = {one.name: one.carrier for one in machine.program.lattices}
+        self._names = [one.name for one in machine.operations.values() if one.kind == "operation"]
+        self._read = set[str]().union(*map(machine.tables_read, self._names))
+        self._successes = cache(self._successes_in)
+        self._stored = cache(self._stored_in)
+
+    def examples(self, f: str, g: str) -> Iterator[Example]:
+        """Yield pairs of calls that each succeed, in the states in which one of them had a turn."""
+        if f not in self._names or g not in self._names:
+            return
+        for turn, (name, state) in enumerate(self._turns):
+            if name in (f, g):
+                firsts = self._successes(state, f, turn)
+                seconds = self._successes(state, g, turn) if firsts else []
+                for (one, _), (other, _) in product(firsts, seconds):
+                    yield Example(
+                        rows_of(state),
+                        Invocation(f, one.args, "id1", one.time),
+                        Invocation(g, other.args, "id2", other.time),
+                    )
+
+    @cached_property
+    def _constants(self) -> Constants:
+        return Constants([self._machine.program])
+
+    @cached_property
+    def _turns(self) -> list[tuple[str, State]]:
+        """Each turn of an operation, with the state before it.  No turn makes the state smaller."""
+        turns, state = [], self._machine.first
+        for turn, name in enumerate(self._names * ROUNDS):
+            turns.append((name, state))
+            reached = (outcome.state for _, outcome in self._successes(state, name, turn))
+            state = max((*reached, state), key=self._size)
+        return turns
+
+    def _size(self, state: State) -> int:
+        """Count the rows that operations read.  Other rows, such as a history, enable no call."""
+        return sum(len(state.tables[name].rows) for name in self._read)
+
+    def _successes_in(self, state: State, name: str, turn: int) -> list[tuple[Call, Outcome]]:
+        chance = random.Random(f"{name}/{turn}")
+        arguments = (self._arguments(state, name, chance) for _ in range(TRIES))
+        tried: set[object] = set()
+        successes = []
+        for row in arguments:
+            if row is not None and order_key(row) not in tried:
+                tried.add(order_key(row))
+                call = Call(name, row, f"call {turn + 1}", 0.0)
+                if (outcome := self._machine.run(state, call)).kind == "ok":
+                    successes.append((call, outcome))
+            if len(successes) == CALLS:
+                break
+        return successes
+
+    def _arguments(self, state: State, name: str, chance: random.Random) -> Row | None:
+        schema = self._machine.schemas[name]
+        try:
+            return schema.row(
+                [
+                    made_up(type_, self._values(state, name, column, chance), self._carriers)
+                    for column, type_ in enumerate(schema.types)
+                ]
+            )
+        except (Misfit, TypeError):
+            return None
+
+    def _values(self, state: State, name: str, column: int, chance: random.Random) -> PlainValues:
+        """Return a function that draws the values of a parameter, mostly from the tables."""
+        place = self._machine.program, self._machine.schemas[name].collection, column
+        stored = self._stored(state).get(self._nouns.group(*place), [])
+        known = self._constants.of(*place)
+        constants = [*known.named, *(one for one in known.values if not isinstance(one, str))]
+        if chance.random() > SHARE_OF_CONSTANTS:
+            constants.clear()
+        new = near_values(("somebody",), constants, chance, (1, 2), self._nouns.of(*place))
+
+        def draw(type_: ir.PlainName) -> object:
+            fitting = constants_of_type(type_, stored)
+            is_stored = fitting and chance.random() < SHARE_OF_STORED
+            return chance.choice(fitting) if is_stored else new(type_)
+
+        return draw
+
+    def _stored_in(self, state: State) -> dict[Place, list[object]]:
+        """Return the values in the tables, for each group of columns."""
+        found: dict[Place, set[object]] = {}
+        for name, rows in rows_of(state).items():
+            collection = self._machine.schemas[name].collection
+            for column, values in enumerate(zip(*rows, strict=True)):
+                group = self._nouns.group(self._machine.program, collection, column)
+                found.setdefault(group, set()).update(plain_values(values))
+        return {group: sorted(values, key=order_key) for group, values in found.items()}
+
+
+def rows_of(state: State) -> dict[str, tuple[Row, ...]]:
+    """Return the rows of each table."""
+    return {name: tuple(table.ordered()) for name, table in state.tables.items()}

@@ -1,0 +1,106 @@
+"""Shrinks runs that are shown together, until no step can go.
+
+A message leaves all runs at once.  Otherwise two runs might differ only because one of them still
+waits for it.  For the same reason, a shorter run must not send a message that the whole run has
+not sent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from dataclasses import replace
+from functools import partial
+
+from bloomish.ir.order import order_key
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.simulation.explore.nodes import ExploredNodes, timers_of
+from bloomish.runtime.simulation.explore.replay import Replayed, replays
+from bloomish.runtime.simulation.explore.witness import WitnessSchedule, WitnessTick
+from bloomish.runtime.simulation.world.workload import Insert
+
+Unit = Callable[[str, str, Row], Hashable]
+"""Names what a node receives.  Rows with the same name stay or go together."""
+Timers = set[tuple[str, str]]
+
+
+def each_message(node: str, collection: str, row: Row) -> Hashable:
+    """Let each message stay or go by itself."""
+    return node, collection, order_key(row)
+
+
+def fewest(
+    nodes: ExploredNodes,
+    inserts: Sequence[Insert],
+    schedules: Sequence[WitnessSchedule],
+    holds: Callable[[Sequence[Replayed]], bool],
+    unit: Unit = each_message,
+) -> list[WitnessSchedule]:
+    """Return the shortest parts of some schedules for whose replays `holds` is still true."""
+
+    def replayed(some: Sequence[WitnessSchedule]) -> list[Replayed] | None:
+        runs = replays(nodes, inserts, some)
+        return runs if runs and holds(runs) else None
+
+    shortest, runs = [*schedules], replayed(schedules)
+    timers = {(nodes[0][index].name, name) for index, name, _ in timers_of(nodes[0][0].cluster)}
+    is_shrinking = True
+    while is_shrinking and runs is not None:
+        is_shrinking = False
+        for cut in [*_cuts(shortest, unit, timers, any(run.hurried for run in runs))]:
+            shorter = [*map(cut, shortest)]
+            if shorter != shortest and (new := replayed(shorter)) and all(map(_is_part, new, runs)):
+                shortest, runs, is_shrinking = shorter, new, True
+    return [_with_true_repeats(one) for one in shortest]
+
+
+def _is_part(shorter: Replayed, whole: Replayed) -> bool:
+    """Return whether a shorter run sends nothing new, and reaches no more nodes that are busy."""
+    sends_no_more = all(sent <= whole.sent[node] for node, sent in shorter.sent.items())
+    return sends_no_more and len(shorter.hurried) <= len(whole.hurried)
+
+
+def _cuts(
+    schedules: Sequence[WitnessSchedule], unit: Unit, timers: Timers, has_hurry: bool
+) -> Iterator[Callable[[WitnessSchedule], WitnessSchedule]]:
+    """Yield what may go: each message, the last ones first, and then single ticks."""
+    ticks = [tick for schedule in schedules for tick in schedule.ticks]
+    units = dict.fromkeys(unit(tick.node, *one) for tick in ticks for one in tick.taken)
+    yield from (partial(_without_rows, unit, gone) for gone in reversed(units))
+    # A report shows idle ticks only if a node was in a hurry.
+    spare = (one for one in reversed(ticks) if not one.crash and (one.taken or has_hurry))
+    yield from (partial(_without_repeat, timers, gone) for gone in spare)
+
+
+def _without_rows(unit: Unit, gone: Hashable, schedule: WitnessSchedule) -> WitnessSchedule:
+    ticks = []
+    for tick in schedule.ticks:
+        taken = tuple(one for one in tick.taken if unit(tick.node, *one) != gone)
+        if len(taken) == len(tick.taken):
+            ticks.append(tick)
+        elif taken:
+            ticks.append(replace(tick, taken=taken))
+    return replace(schedule, ticks=tuple(ticks))
+
+
+def _without_repeat(
+    timers: Timers, gone: WitnessTick, schedule: WitnessSchedule
+) -> WitnessSchedule:
+    """Leave out a tick if other ticks of its node have the same messages and timers."""
+
+    def arrivals(tick: WitnessTick) -> set[Hashable]:
+        named = ((name, () if (tick.node, name) in timers else row) for name, row in tick.taken)
+        return {(tick.lost, each_message(tick.node, *one)) for one in named}
+
+    others = tuple(tick for tick in schedule.ticks if tick is not gone)
+    is_repeat = arrivals(gone) <= set[Hashable]().union(*map(arrivals, others))
+    return replace(schedule, ticks=others) if is_repeat else schedule
+
+
+def _with_true_repeats(schedule: WitnessSchedule) -> WitnessSchedule:
+    """Let a tick say that a row will arrive again only if a later tick has that row."""
+    ticks: list[WitnessTick] = []
+    for tick in reversed(schedule.ticks):
+        later = [row for one in ticks if one.node == tick.node for row in one.taken]
+        again = (row for row in tick.again if row in tick.taken and row in later)
+        ticks.append(replace(tick, again=tuple(again)))
+    return replace(schedule, ticks=tuple(reversed(ticks)))

@@ -1,0 +1,459 @@
+"""Searches ordinary scenarios for the runs that an author fears.
+
+Most races are a mere change of order: two clients write, and either may be last.  This search looks
+for worse: a broken invariant, copies that differ, a request that takes effect only in part, two
+requests that interfere, and an effect that happens twice.  Its work is bounded by a number of
+ticks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from functools import cache
+from itertools import combinations
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.coordination.intent import line_text, written
+from bloomish.analysis.findings import PointKind
+from bloomish.analysis.result import HARMS, Counterexample, Fix, Harm, Point, Schedule
+from bloomish.ir.order import order_key
+from bloomish.runtime.simulation.explore import sightings
+from bloomish.runtime.simulation.explore.fewest import fewest
+from bloomish.runtime.simulation.explore.outcomes import content_of
+from bloomish.runtime.simulation.explore.promises import (
+    covered,
+    has_key_conflict,
+    honest,
+    keeps_assumptions,
+)
+from bloomish.runtime.simulation.explore.races import (
+    DELIVERY,
+    Race,
+    RaceSearch,
+    Runs,
+    Trial,
+    feeding,
+    heads_of,
+)
+from bloomish.runtime.simulation.explore.replay import replays
+from bloomish.runtime.simulation.explore.scripts import Delivery, Played, Script, ScriptWalker
+from bloomish.runtime.simulation.explore.sightings import Sighting, View
+from bloomish.runtime.simulation.explore.witness import schedule_of
+from bloomish.runtime.simulation.world.relevant import NodeCollection
+from bloomish.runtime.simulation.world.scenarios import Scenario, scenarios
+
+AT_ONCE = (Script("interleaved"), Script("crossed"), Script("overtaken"), Script("batched"))
+RESTLESS = 3
+"""The search ends after this many scenarios in a row whose serial run never comes to rest."""
+Key = tuple[str, str]
+"""A kind of harm, and its point of order or its subject.  A report has one harm for each key."""
+
+
+class Found(NamedTuple):
+    """A sighting, and where it was made."""
+
+    sighting: Sighting
+    scenario: Scenario
+    walker: ScriptWalker
+    serial: Played
+    points: tuple[Point, ...]
+
+    @property
+    def key(self) -> Key:
+        is_of_a_rule = self.points and self.sighting.kind not in (
+            "broken invariant",
+            "torn request",
+        )
+        return self.sighting.kind, self.points[0].id if is_of_a_rule else self.sighting.subject
+
+    @property
+    def weakness(self) -> int:
+        """1 if a better sighting with the same key may follow, else 0."""
+        run = self.sighting.runs[0]
+        if self.sighting.kind == "torn request":
+            return int(bool(run.script.lost))
+        return int(self.sighting.kind == "broken invariant" and run is self.serial)
+
+
+class HarmSearch:
+    """Plays scenarios on the nodes of a `RaceSearch`, whose clock must be `calm`."""
+
+    def __init__(self, search: RaceSearch, points: Sequence[Point]) -> None:
+        self._search, self._cluster, self._points = search, search.part, points
+        declared = {
+            (member.node, one.name): one
+            for member in self._cluster.members
+            for one in member.program.collections
+        }
+        self._declared, self._tables = (
+            declared,
+            {k for k, c in declared.items() if c.kind == "table"},
+        )
+        heads = {(node, head.name) for one in points for node, head in heads_of(one, self._cluster)}
+        stated = [place for place in declared if self._is_stated("copies", *place)]
+        compared = (heads & self._tables) | search.judged
+        shown = (one for one in declared if one in compared and declared[one].kind != "channel")
+        ranked = sorted(shown, key=lambda place: place not in self._tables)
+        self._view = View([*dict.fromkeys((*stated, *ranked))])
+        self._stated_copies = [
+            (one, other)
+            for one, other in combinations(stated, 2)
+            if one[1] == other[1] and self._program(one[0]) == self._program(other[0])
+        ]
+        self._readers = cache(self._points_reading)
+        self._ways: set[Hashable] = set()
+        self._whole: set[tuple[str, frozenset[str]]] = set()
+        """Each input, with two collections whose messages have both taken effect for one row."""
+
+    def run(self, ticks: int) -> tuple[list[Harm], list[Race]]:
+        """Return the harms, the worst first, and the races that their runs show."""
+        found: dict[tuple[Key, object], Found] = {}
+        restless = 0
+        for scenario in scenarios(self._cluster):
+            if self._search.ticks >= ticks or restless >= RESTLESS:
+                break
+            seen = self._sought(scenario)
+            restless = restless + 1 if seen is None else 0
+            for one in seen or ():
+                found.setdefault((one.key, (one.weakness, _names(one.sighting.parts[:2]))), one)
+        best: dict[Key, Found] = {}
+        for one in sorted(found.values(), key=_rank):
+            if one.key not in best and self._counts(one, best):
+                best[one.key] = self._shrunk(one)
+        harms: list[Harm] = []
+        races: list[Race] = []
+        for one in best.values():
+            if harm := self._harm(one):
+                harms.append(harm)
+                ends = [one.serial.end, one.sighting.runs[0].end]
+                runs = Runs(Trial(one.walker.rows), one.walker, one.walker.rows, ends)
+                races += self._search.shown_by(runs, one.points, races)
+        return harms, races
+
+    def _counts(self, found: Found, better: dict[Key, Found]) -> bool:
+        """Return whether a sighting is a harm, and says something that the `better` ones do not."""
+        sighting = found.sighting
+        if sighting.kind == "torn request":  # some messages are never meant to change anything
+            return (sighting.subject, _names(sighting.parts[:2])) in self._whole
+        if sighting.kind in ("copies differ", "lost message"):
+            later = found.walker.later(sighting.runs[0].end.state)
+            held = self._view.held(later or ())
+            return held.get(sighting.places[0]) != held.get(sighting.places[1])
+        worse = (one for key, one in better.items() if key[0] in HARMS[:2])
+        is_known = any(one.points[:1] == found.points[:1] for one in worse)
+        return sighting.kind != "interference" or not is_known
+
+    # ------------------------------------------------------------- one scenario
+
+    def _sought(self, scenario: Scenario) -> list[Found] | None:
+        """Return what the runs of a scenario show, or None if its serial run finds no rest."""
+        inserts = scenario.inserts()
+        if inserts is None or honest(self._cluster, inserts) != inserts:
+            return []
+        search, tested = self._search, len(scenario.tested)
+        walker = ScriptWalker(self._cluster, inserts, tested, search.nodes, search.judged)
+        found = None
+        if (serial := self._played(walker, Script())) is not None:
+            if walker.volatile and (late := self._played(walker, Script("late"))):
+                self._view.hide_noise(serial.end.content, late.end.content)
+            seen = (self._of_two if tested > 1 else self._of_one)(walker, serial)
+            found = [
+                Found(one, scenario, walker, serial, self._causes(one, serial)) for one in seen
+            ]
+        search.count(walker, walker.rows)
+        return [] if found is None and any(node.failed for node in walker.space.nodes) else found
+
+    def _played(self, walker: ScriptWalker, script: Script) -> Played | None:
+        """Return a run, unless a rule fails in it, or its rows break a promise."""
+        run = walker.play(script)
+        is_fair = (
+            run and covered(walker.space, run.end) and keeps_assumptions(walker.space, run.end)
+        )
+        return run if is_fair else None
+
+    def _copies(self, serial: Played) -> list[tuple[NodeCollection, NodeCollection]]:
+        seen = sightings.copies_in(self._view, serial)
+        return [
+            *self._stated_copies,
+            *(one for one in seen if not self._is_stated("varies", *one[0])),
+        ]
+
+    def _of_two(self, walker: ScriptWalker, serial: Played) -> Iterator[Sighting]:
+        """Yield what goes wrong if two requests are under way at once."""
+        view, copies = self._view, self._copies(serial)
+        reverse = self._played(walker, Script("reversed"))
+        yield from sightings.broken_invariants(serial)
+        if serial.violated or reverse is None or reverse.violated:
+            return
+        if any(sightings.differing_copies(view, serial, copies)):
+            copies = copies[len(self._stated_copies) :]
+        for run in filter(None, (self._played(walker, script) for script in AT_ONCE)):
+            seen = [
+                *sightings.broken_invariants(run),
+                *sightings.differing_copies(view, run, copies),
+            ]
+            yield from seen
+            if not seen and not has_key_conflict(run.end):
+                yield from sightings.interferences(view, run, (serial, reverse), self._tables)
+
+    def _of_one(self, walker: ScriptWalker, serial: Played) -> Iterator[Sighting]:
+        """Yield what goes wrong with one request, also if a message of it is repeated or lost."""
+        view = self._view
+        yield from sightings.broken_invariants(serial)
+        yield from sightings.differing_copies(view, serial, self._stated_copies)
+        yield from self._torn(walker, serial)
+        parts = self._parts(serial)
+        arrived = {one.message.collection: self._place(one) for one in serial.deliveries}
+        before, after = (view.held(content) for content in serial.rests[-2:])
+        changed = frozenset(one[1] for one in view.compared if before.get(one) != after.get(one))
+        # Faults are tried once for each way that a request can take.
+        way = frozenset(arrived), changed, bool(serial.rests[2:])
+        if serial.violated or way in self._ways:
+            return
+        self._ways.add(way)
+        for name, place in arrived.items():
+            if self._declared[place].kind != "channel" or self._declared[place].durable:
+                continue
+            if run := self._played(walker, Script(twice=name)):
+                yield from sightings.repeated_effects(view, run, serial, self._tables)
+            is_part = len(parts) > 1 and name in _names(parts)
+            if (is_part or self._senders(name)) and (
+                run := self._played(walker, Script(lost=name))
+            ):
+                yield from self._torn(walker, run)
+                if self._senders(name):
+                    copies = sightings.copies_in(view, serial)
+                    yield from sightings.differing_copies(view, run, copies)
+
+    # ------------------------------------------------------------- torn requests
+
+    def _parts(self, run: Played) -> list[Delivery]:
+        """Return the messages of a request that change tables, each for one receiver.
+
+        These are the messages that it sends at once, and all that pass an amount on.
+        """
+        parts: dict[object, Delivery] = {}
+        for one in run.deliveries:
+            node, name = self._place(one)
+            declared, program = self._declared[node, name], self._program(node)
+            columns = range(len(declared.columns))
+            has_amount = any(self._cluster.nouns.is_amount(program, declared, n) for n in columns)
+            is_part = (one.depth == 1 or has_amount) and self._writers(node, name)
+            if is_part or self._is_stated("together", node, name):
+                parts.setdefault((name, order_key(one.message.row[1:])), one)
+        return [one for one in parts.values() if not self._is_stated("apart", *self._place(one))]
+
+    def _torn(self, walker: ScriptWalker, run: Played) -> Iterator[Sighting]:
+        """Yield each pair of parts of which only one takes effect."""
+        parts = self._parts(run)
+        changes = [self._change(walker, one) for one in parts] if parts[1:] else []
+        done = [(one, change) for one, change in zip(parts, changes, strict=False) if change]
+        request = run.deliveries[0].message.collection if run.deliveries else ""
+        self._whole |= {(request, _names([a, b])) for (a, _), (b, _) in combinations(done, 2)}
+        for failed, change in zip(parts, changes, strict=False):
+            # A copy that misses a message is another kind of harm.
+            copies = (one for one in run.deliveries if _is_copy(one, failed) and not one.is_lost)
+            if change or any(self._change(walker, one) for one in copies):
+                continue
+            if failed.is_lost or self._may_refuse(*self._place(failed)):
+                for one, before in done:
+                    ranked = (*dict.fromkeys((failed, one, *parts)),)
+                    yield sightings.torn_request(
+                        self._view, run, ranked, self._cluster.nodes, before
+                    )
+
+    def _change(self, walker: ScriptWalker, part: Delivery) -> dict[NodeCollection, frozenset[str]]:
+        """Return the first table that a message changes, with its rows before that."""
+        states = (part.before, part.after)
+        before, after = (self._view.held(content_of(walker.space, state)) for state in states)
+        tables = (one for one in self._view.compared if one in self._tables)
+        changed = [one for one in tables if before.get(one) != after.get(one)]
+        return {one: before.get(one, frozenset()) for one in changed[:1]}
+
+    def _writers(self, node: str, name: str) -> list[Point]:
+        """Return the points of order that write a table of a node when a collection gets a row."""
+        points = self._readers(node, name)
+        return [one for one in points if (node, self._rule(node, one).head) in self._tables]
+
+    def _may_refuse(self, node: str, name: str) -> bool:
+        """Return whether a message must pass a test before it changes a table."""
+        views = {one.name for one in self._program(node).collections if one.kind == "scratch"}
+        for point in self._writers(node, name):
+            read = feeding(self._program(node), point.rule) & views
+            rules = (rule for rule in self._program(node).rules if rule.head in read)
+            if any(rule.body[1:] for rule in (self._rule(node, point), *rules)):
+                return True
+        return False
+
+    # ------------------------------------------------------------- blame
+
+    def _points_reading(self, node: str, name: str) -> list[Point]:
+        """Return the points of order that run at a node in the tick in which a row arrives."""
+        program = self._program(node)
+        own = (one for one in self._points if node in dict(heads_of(one, self._cluster)))
+        ordered = (one for one in own if one.kind not in DELIVERY)
+        return [one for one in ordered if name in feeding(program, one.rule, through_tables=False)]
+
+    def _senders(self, name: str) -> list[Point]:
+        """Return the points of order that send on a channel only once."""
+        once = (one for one in self._points if one.kind == PointKind.SENT_ONCE.value)
+        return [p for p in once if any(c.name == name for _, c in heads_of(p, self._cluster))]
+
+    def _causes(self, sighting: Sighting, serial: Played) -> tuple[Point, ...]:
+        """Return the points of order that have led to a sighting, the likeliest first."""
+        run = sighting.runs[0]
+        if sighting.parts:
+            return tuple(self._writers(*self._place(sighting.parts[0])))
+        if run.script.lost:
+            return tuple(self._senders(run.script.lost))
+        arrived = dict.fromkeys(map(self._place, run.deliveries))
+        twice = run.script.twice
+        reading = {
+            (node, point): None
+            for node, name in arrived
+            for point in self._readers(node, name)
+            if name == (twice or name)
+        }
+        differing = {
+            one
+            for other in (serial, *sighting.runs[1:])
+            for one in self._view.differing(run, other)
+        }
+
+        def distance(node: str, point: Point) -> tuple[int, bool]:
+            head = node, self._rule(node, point).head
+            far = 0 if head in sighting.places else 1 if head in differing else 2
+            return far, point.kind != PointKind.OVERWRITE.value
+
+        if run is serial and sighting.kind == "broken invariant":
+            return ()
+        ranked = sorted(reading, key=lambda one: distance(*one))
+        if not ranked:  # the rule that is to blame reads the messages from a table
+            later = (
+                (node, point)
+                for point in self._points
+                for node, _ in heads_of(point, self._cluster)
+                if point.kind not in DELIVERY and self._is_fed(node, point.rule, arrived)
+            )
+            ranked = sorted(
+                (one for one in later if distance(*one)[0] < 2), key=lambda one: distance(*one)
+            )
+        return tuple(point for _, point in ranked[:1])
+
+    def _is_fed(self, node: str, rule: str, arrived: Iterable[NodeCollection]) -> bool:
+        """Return whether rows that have arrived can reach a rule of a node."""
+        read = feeding(self._program(node), rule)
+        return any(name in read for own, name in arrived if own == node)
+
+    # ------------------------------------------------------------- the evidence
+
+    def _shrunk(self, found: Found) -> Found:
+        """Return a sighting of the same harm, without the requests that it does not need."""
+        for place in reversed(range(len(found.scenario.setup))):
+            setup = found.scenario.setup
+            self._ways.clear()
+            smaller = found.scenario._replace(setup=(*setup[:place], *setup[place + 1 :]))
+            for one in self._sought(smaller) or ():
+                if (one.key, one.weakness) == (found.key, found.weakness) and self._counts(one, {}):
+                    found = one
+                    break
+        return found
+
+    def _harm(self, found: Found) -> Harm | None:
+        """Return a sighting with its shortest run, if a replay on the whole program confirms it."""
+        sighting, search, space, rows = (
+            found.sighting,
+            self._search,
+            found.walker.space,
+            found.walker.rows,
+        )
+        states = [run.end.state for run in sighting.runs]
+        states[0] = states[0] if sighting.until is None else sighting.until
+        nodes = {node for node, _ in sighting.places}
+        schedules = [schedule_of(space, space.path(one)).before(nodes, rows) for one in states]
+        full = replays(search.nodes, rows, schedules)
+        if full is None or not (end := sighting.describe(full)):
+            return None
+        schedules = fewest(
+            search.nodes,
+            rows,
+            schedules,
+            lambda runs: sighting.describe(runs) == end,
+            sighting.unit,
+        )
+        runs = replays(search.reference, rows, schedules)
+        if runs is None or sighting.describe(runs) != end:
+            return None
+        runs[0].hurried.clear()  # only rules that do not matter here keep a node busy
+        shown = runs[0].brief(schedules[0], keeps_idle=False, timed=())
+        evidence = Counterexample((Schedule(shown.texts, end),), inputs=shown.inputs(rows))
+        ids = tuple(point.id for point in found.points[:1])
+        return Harm(
+            sighting.kind, sighting.subject, self._span(found), evidence, ids, self._fix(found)
+        )
+
+    def _span(self, found: Found) -> ir.Span:
+        """Return the rule that is to blame, or else the rule of the collection that is wrong."""
+        run, places = found.sighting.runs[0], found.sighting.places
+        if found.sighting.kind != "broken invariant":
+            places = (*self._view.differing(run, found.serial), *places)
+        arrived = [*map(self._place, run.deliveries)]
+        rules = [
+            (n, rule) for n, name in places for rule in self._program(n).rules if rule.head == name
+        ]
+        fed = (rule.span for node, rule in rules if self._is_fed(node, rule.name, arrived))
+        spans = (*(one.span for one in found.points), *fed, *(rule.span for _, rule in rules))
+        return spans[0] if spans else self._declared[places[0]].span
+
+    def _fix(self, found: Found) -> Fix | None:
+        """Return the fix that belongs to a kind of harm, and not to its point of order."""
+        sighting = found.sighting
+        if sighting.kind == "repeated effect":
+            text = (
+                f"declare {sighting.subject} with `durable=True`: each row then arrives once, but "
+                "the order of the rows may still matter"
+            )
+            return Fix("delivery", text)
+        if sighting.kind == "broken invariant" and not found.weakness and not found.points:
+            return Fix(
+                "consensus", f"put the updates that can violate {sighting.subject} into one log"
+            )
+        if sighting.kind in ("copies differ", "interference") and not found.points:
+            return Fix("consensus", "put the competing requests into one log")
+        places = [self._place(one) for one in sorted(sighting.parts, key=lambda one: one.before)]
+        if places and all(self._declared[one].kind == "channel" for one in places):
+            names = (written(self._program(one[0]), self._declared[one]) for one in places)
+            line = line_text("together", [*dict.fromkeys(names)])
+            return Fix("atomic commit", f"make the parts one transaction: `{line}`")
+        return Fix("atomic commit", "make the parts one transaction") if places else None
+
+    def _program(self, node: str) -> ir.Program:
+        return self._cluster.member(node).program
+
+    def _rule(self, node: str, point: Point) -> ir.Rule:
+        return next(rule for rule in self._program(node).rules if rule.name == point.rule)
+
+    def _place(self, delivery: Delivery) -> NodeCollection:
+        return self._cluster.members[delivery.message.receiver].node, delivery.message.collection
+
+    def _is_stated(self, kind: str, node: str, name: str) -> bool:
+        """Return whether the author says "copies", "together" or the like of a collection."""
+        is_sent = kind in ("together", "apart")
+        programs = [m.program for m in self._cluster.members] if is_sent else [self._program(node)]
+        lines = (line for program in programs for line in program.intents)
+        return any(line.kind == kind and name in line.collections for line in lines)
+
+
+def _rank(found: Found) -> tuple[int, int]:
+    return HARMS.index(found.sighting.kind), found.weakness
+
+
+def _names(parts: Sequence[Delivery]) -> frozenset[str]:
+    return frozenset(one.message.collection for one in parts)
+
+
+def _is_copy(one: Delivery, other: Delivery) -> bool:
+    """Return whether two messages differ at most in their receiver."""
+    mine, theirs = one.message, other.message
+    return (mine.collection, mine.row[1:]) == (theirs.collection, theirs.row[1:])

@@ -1,0 +1,249 @@
+"""Runs a scenario by a script: its requests one after the other, at once, or with one fault.
+
+The run in which each request has its full effect before the next one comes is *serial*.  It shows
+what the author has in mind, so the other runs are compared with it.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import cache
+from itertools import filterfalse
+from typing import Literal, NamedTuple
+
+from bloomish.ir.order import order_key
+from bloomish.runtime.simulation.explore.explorer import Parcels, taking
+from bloomish.runtime.simulation.explore.nodes import (
+    ExploredNodes,
+    NumberedMessage,
+    ReachedViolation,
+)
+from bloomish.runtime.simulation.explore.outcomes import Content, ExploredOutcome, content_of
+from bloomish.runtime.simulation.explore.queues import Batch
+from bloomish.runtime.simulation.explore.space import ExplorerMove
+from bloomish.runtime.simulation.explore.walks import (
+    LONGEST_DELAY,
+    MOVES,
+    NO_FAULTS,
+    Style,
+    Unusable,
+    Walker,
+    part_of,
+)
+from bloomish.runtime.simulation.world.relevant import NodeCollection
+from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, SimulatedCluster
+from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
+
+CALM_TICKS = 100
+"""For this many ticks of a node, so little time passes that no timeout expires."""
+SPARE_ROUNDS = 3
+"""How often all timers fire after the timeouts have expired, even if nothing changes."""
+IN_ORDER = Style("oldest")
+
+
+def calm(ticks: int) -> float:
+    """Return the clock of a scripted run after `ticks` ticks."""
+    return ticks / 1000 + (2 ** min(ticks - CALM_TICKS, LONGEST_DELAY) if ticks > CALM_TICKS else 0)
+
+
+class Script(NamedTuple):
+    """How the tested requests of a scenario run."""
+
+    order: Literal[
+        "serial", "late", "reversed", "interleaved", "crossed", "overtaken", "batched"
+    ] = "serial"
+    """The order "late" is serial, but each node first takes an idle tick.  In the last four, both
+    requests are under way at once.  With "overtaken", the messages of the second request arrive
+    first; with "crossed", they do so at every other node.  With "batched", a node takes all
+    messages that wait for it in one tick."""
+    twice: str = ""
+    """The first message for the collection of this name arrives twice."""
+    lost: str = ""
+    """The first message for the collection of this name never arrives."""
+
+
+class Delivery(NamedTuple):
+    """A message that a tested request has caused, with the states of the cluster around it."""
+
+    number: int
+    message: NumberedMessage
+    depth: int
+    """0 for the request itself, 1 for the messages of its tick, and so on."""
+    before: int
+    after: int
+    is_lost: bool = False
+
+
+@dataclass
+class Played:
+    """One run of a scenario."""
+
+    script: Script
+    end: ExploredOutcome
+    rests: list[Content]
+    """What the nodes hold at the start, and whenever they are at rest between requests."""
+    deliveries: list[Delivery] = field(default_factory=list)
+    violated: list[tuple[int, ReachedViolation]] = field(default_factory=list)
+    """Each row of an invariant, with the state in which it has appeared."""
+
+
+class ScriptWalker(Walker):
+    """Plays the scripts of one scenario, whose last `tested` rows are put to the test."""
+
+    def __init__(
+        self,
+        cluster: SimulatedCluster,
+        inserts: Sequence[Insert],
+        tested: int,
+        known: ExploredNodes,
+        watched: Collection[NodeCollection],
+    ) -> None:
+        self.rows = [*inserts, *end_of_input_inserts(cluster, inserts, 0)]
+        super().__init__(cluster, self.rows, known, watched, False)
+        self._setup = self.inserts[: len(inserts) - tested]
+        self._tested = self.inserts[len(self._setup) : len(inserts)]
+        self._held = {*self.inserts}
+        """The rows that no client has inserted yet."""
+        self._chance = random.Random(0)
+        self._prepared: Played | None = None
+        self._fired_before = self._firings
+        self.later = cache(self._later)
+
+    def play(self, script: Script) -> Played | None:
+        """Return the run of a script, or None if it does not come to rest."""
+        try:
+            if script.order == "late":
+                before = self._prepare(idle=1)
+            else:
+                before = self._prepared = self._prepared or self._prepare(idle=0)
+            self._at, self._firings = before.end.state, self._fired_before.copy()
+            self._held, self.violated = {*self.inserts} - {*self._setup}, [*before.violated]
+            rests, deliveries = [*before.rests], []
+            tested = self._tested[::-1] if script.order == "reversed" else self._tested
+            is_serial = script.order in ("serial", "late", "reversed")
+            for requests in [(one,) for one in tested] if is_serial else [tested]:
+                deliveries += self._serve(requests, script)
+                rests.append(content_of(self.space, self._at))
+            if self._held:  # the rows that say that the input has ended
+                self._held = set()
+                self._come_to_rest()
+        except Unusable:
+            return None
+        end = ExploredOutcome(content_of(self.space, self._at), self._at)
+        return Played(script, end, rests, deliveries, self.violated)
+
+    def _later(self, end: int) -> Content | None:
+        """Return what the nodes hold once all timeouts have expired; None if that never settles."""
+        self._at, self._held = end, set()
+        if self._is_timeless:
+            return content_of(self.space, end)
+        try:
+            for node in (one for one in self.space.nodes if one.reads_the_time):
+                taken = self._local(self.space.states[self._at], node.index).number
+                for _ in range(CALM_TICKS + LONGEST_DELAY - taken):
+                    self._tick(node.index, ())
+            for _ in range(SPARE_ROUNDS):
+                self._round(IN_ORDER, self._chance)
+            self._come_to_rest()
+        except Unusable:
+            return None
+        return content_of(self.space, self._at)
+
+    def stays(self, end: ExploredOutcome, wanted: Collection[NodeCollection]) -> bool:
+        """Return whether these collections keep their rows after the end of a run."""
+        later = self.later(end.state)
+        return later is not None and part_of(later, wanted) == part_of(end.content, wanted)
+
+    def _prepare(self, idle: int) -> Played:
+        self._at, self._held, self.violated = 0, {*self.inserts}, []
+        self._firings = Counter()
+        self._come_to_rest()
+        for node in [*range(len(self.space.nodes))] * idle:
+            self._tick(node, ())
+        rests = [content_of(self.space, self._at)]
+        for row in self._setup:
+            self._serve((row,), Script())
+            rests.append(content_of(self.space, self._at))
+        self._fired_before = self._firings
+        return Played(Script(), ExploredOutcome(rests[-1], self._at), rests, [], self.violated)
+
+    def _waiting(self, node: int) -> Parcels:
+        return tuple(one for one in super()._waiting(node) if one not in self._held)
+
+    def _view(self, state: int) -> object:
+        """Return a state without the times in its rows, because each heartbeat brings a new one."""
+        if self._is_timeless:
+            return super()._view(state)
+        return [
+            (node, name, {order_key(tuple(filterfalse(_is_time, row))) for row in rows})
+            for node, name, rows in content_of(self.space, state)
+            if (node, name) in self._watched
+        ]
+
+    def _come_to_rest(self) -> None:
+        self._deliver(IN_ORDER, NO_FAULTS, self._chance)
+        self._at = self._rest(IN_ORDER, self._chance)
+
+    def _serve(self, requests: Sequence[int], script: Script) -> list[Delivery]:
+        """Insert some requests, and deliver all that they cause."""
+        self._held -= {*requests}
+        causes: dict[int | Batch, tuple[int, int]] = {one: (0, n) for n, one in enumerate(requests)}
+        """The depth of each parcel that is under way, and the request that has caused it."""
+        sides: dict[int, int] = {}
+        deliveries: list[Delivery] = []
+        twice, lost, cause = script.twice, script.lost, (0, 0)
+        for _ in range(MOVES):
+            state = self.space.states[self._at]
+            running = (n for n in range(len(state.locals)) if not self._local(state, n).stopped)
+            receivers = {parcel: node for node in running for parcel in self._waiting(node)}
+            if not receivers:
+                self._come_to_rest()
+                return deliveries
+            for parcel in receivers:
+                causes.setdefault(parcel, (cause[0] + 1, cause[1]))
+            waiting = [parcel for parcel in causes if parcel in receivers]
+            first = waiting[0]
+            if script.order in ("crossed", "overtaken") and causes[first][0]:
+                for parcel in waiting:
+                    sides.setdefault(
+                        receivers[parcel], len(sides) % 2 if script.order == "crossed" else 1
+                    )
+                first = min(waiting, key=lambda one: causes[one][1] != sides[receivers[one]])
+            node, cause, parcels = receivers[first], causes[first], [first]
+            if script.order == "batched" and isinstance(first, int):
+                parcels = [
+                    *sorted(p for p in waiting if isinstance(p, int) and receivers[p] == node)
+                ]
+            move, before = taking(node, tuple(parcels)), self._at
+            name = self.messages[first].collection if isinstance(first, int) else None
+            if name == lost and self._can_be_lost(move.taken[0]):
+                move, lost = move._replace(lost=True), ""
+            elif name == twice and self._can_arrive_twice(move.taken[0]):
+                self._step(move._replace(kept=move.taken))
+                twice = ""
+            self._step(move)
+            for parcel in parcels:
+                del causes[parcel]
+            deliveries += (
+                Delivery(one, self.messages[one], cause[0], before, self._at, move.lost)
+                for one in move.taken
+            )
+        raise Unusable
+
+    def _step(self, move: ExplorerMove) -> None:
+        """Make a move, and let its node finish the work that the move has begun."""
+        self._go(move)
+        for _ in range(MOVES):
+            local = self._local(self.space.states[self._at], move.node)
+            if local.stopped or not local.again:
+                return
+            self._go(ExplorerMove(move.node, ()))
+        raise Unusable
+
+
+def _is_time(value: object) -> bool:
+    return isinstance(value, datetime) or (isinstance(value, float) and value >= EPOCH)

@@ -1,0 +1,247 @@
+"""What can be wrong with a scripted run, even if nobody has said what is right.
+
+Each function here compares runs of one scenario, and yields what it sees.  A `Sighting` can
+describe itself again from shorter runs, so the runs can be shrunk for as long as that text stays
+the same.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from itertools import combinations
+
+from bloomish.analysis.result import HarmKind
+from bloomish.ir.order import order_key
+from bloomish.ir.text import row_text, value_text
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.simulation.explore.fewest import Unit, each_message
+from bloomish.runtime.simulation.explore.outcomes import Content
+from bloomish.runtime.simulation.explore.replay import Replayed
+from bloomish.runtime.simulation.explore.scripts import Delivery, Played
+from bloomish.runtime.simulation.world.relevant import NodeCollection
+
+SHOWN = 2
+"""The most rows of one collection that a description has."""
+Held = dict[NodeCollection, frozenset[str]]
+"""The rows of the collections that have any, as text."""
+
+
+@dataclass(frozen=True, slots=True)
+class Sighting:
+    """A harm in the first of some runs.  The other runs show how it should have ended."""
+
+    kind: HarmKind
+    subject: str
+    runs: tuple[Played, ...]
+    places: tuple[NodeCollection, ...]
+    """The collections that the description is about."""
+    describe: Callable[[Sequence[Replayed]], str]
+    """Says how the first of the replayed runs ends; "" if they do not show the harm."""
+    until: int | None = None
+    """The state in which the first run has shown enough, if that is not its end."""
+    unit: Unit = each_message
+    parts: tuple[Delivery, ...] = ()
+    """Of a torn request: the message that has no effect, one that has, and the others."""
+
+
+class View:
+    """Reads the `compared` collections.  Columns that hold a time or a random value become `_`."""
+
+    def __init__(self, compared: Sequence[NodeCollection]) -> None:
+        self.compared = compared
+        self._hidden: dict[str, set[int]] = {}
+        self._held: dict[int, tuple[Content, Held]] = {}
+
+    def hide_noise(self, one: Content, other: Content) -> None:
+        """Hide the columns in which two runs differ whose only difference is an idle tick."""
+        others = {(node, name): rows for node, name, rows in other}
+        for node, name, rows in one:
+            columns = (zip(*some, strict=True) for some in (rows, others.get((node, name), ())))
+            for column, (mine, theirs) in enumerate(zip(*columns, strict=False)):
+                if {*map(order_key, mine)} != {*map(order_key, theirs)}:
+                    self._hidden.setdefault(name, set()).add(column)
+        self._held.clear()
+
+    def held(self, content: Content) -> Held:
+        """Return the rows of the compared collections."""
+        if id(content) not in self._held:
+            rows = {(node, name): rows for node, name, rows in content}
+            held = {one: self.texts(one[1], rows[one]) for one in self.compared if one in rows}
+            self._held[id(content)] = content, held
+        return self._held[id(content)][1]
+
+    def at_end(self, run: Replayed, place: NodeCollection) -> frozenset[str]:
+        """Return the rows with which a replayed run ends."""
+        return self.texts(place[1], run.rows(*place))
+
+    def texts(self, name: str, rows: Iterable[Row]) -> frozenset[str]:
+        """Return rows as text."""
+        if not (hidden := self._hidden.get(name)):
+            return frozenset(row_text(name, row) for row in rows)
+        cells = (("_" if n in hidden else value_text(x) for n, x in enumerate(row)) for row in rows)
+        return frozenset(f"{name}({', '.join(some)})" for some in cells)
+
+    def differing(self, one: Played, other: Played) -> list[NodeCollection]:
+        """Return the compared collections in which two runs end differently."""
+        first, second = self.held(one.end.content), self.held(other.end.content)
+        return [place for place in self.compared if first.get(place) != second.get(place)]
+
+
+def broken_invariants(run: Played) -> Iterator[Sighting]:
+    """Yield the first row that an invariant gets."""
+    for state, violation in run.violated[:1]:
+
+        def describe(runs: Sequence[Replayed], text: str = str(violation)) -> str:
+            row, _, node = text.rpartition(" at ")
+            return f"{node} has {row}" if text in map(str, runs[0].violated) else ""
+
+        place = violation.node, violation.collection
+        yield Sighting("broken invariant", place[1], (run,), (place,), describe, until=state)
+
+
+def copies_in(view: View, serial: Played) -> list[tuple[NodeCollection, NodeCollection]]:
+    """Return the pairs of collections that change, and are equal whenever a serial run rests."""
+    rests = [view.held(content) for content in serial.rests]
+    histories: dict[Hashable, list[NodeCollection]] = {}
+    for place in view.compared:
+        if len({*(history := tuple(rest.get(place) for rest in rests))}) > 1:
+            histories.setdefault((place[1], history), []).append(place)
+    return [pair for places in histories.values() for pair in combinations(places, 2)]
+
+
+def differing_copies(
+    view: View, run: Played, pairs: Iterable[tuple[NodeCollection, NodeCollection]]
+) -> Iterator[Sighting]:
+    """Yield the first pair of copies that differ at the end of a run."""
+
+    def describe(one: NodeCollection, other: NodeCollection, runs: Sequence[Replayed]) -> str:
+        first, second = view.at_end(runs[0], one), view.at_end(runs[0], other)
+        if first == second:
+            return ""
+        if not first - second:
+            one, other, first, second = other, one, second, first
+        rest = f"has {_listed(second - first)}" if second - first else "does not"
+        return f"{one[0]} has {_listed(first - second)}, but {other[0]} {rest}"
+
+    def unit(nodes: Collection[str], node: str, name: str, row: Row) -> Hashable:
+        """Keep a message for both copies, or for neither."""
+        is_addressed = node in nodes and row[:1] == (node,)
+        return (name, order_key(row[1:])) if is_addressed else each_message(node, name, row)
+
+    held = view.held(run.end.content)
+    for pair in (pair for pair in pairs if held.get(pair[0]) != held.get(pair[1])):
+        kind: HarmKind = "lost message" if run.script.lost else "copies differ"
+        together = partial(unit, [node for node, _ in pair])
+        yield Sighting(kind, pair[0][1], (run,), pair, partial(describe, *pair), unit=together)
+        return
+
+
+def repeated_effects(
+    view: View, run: Played, serial: Played, tables: Collection[NodeCollection]
+) -> Iterator[Sighting]:
+    """Yield the first table that a repeated message has changed again."""
+
+    def describe(place: NodeCollection, runs: Sequence[Replayed]) -> str:
+        twice, once = (view.at_end(one, place) for one in runs)
+        return _instead(place[0], twice, once) if twice != once else ""
+
+    for place in [one for one in view.differing(run, serial) if one in tables][:1]:
+        subject = run.script.twice
+        yield Sighting(
+            "repeated effect", subject, (run, serial), (place,), partial(describe, place)
+        )
+
+
+def interferences(
+    view: View, run: Played, serials: Sequence[Played], tables: Collection[NodeCollection]
+) -> Iterator[Sighting]:
+    """Yield a run of two requests that ends as neither order of these requests does."""
+    differing = [view.differing(run, serial) for serial in serials]
+    if not all(differing):
+        return
+    in_both = [place for place in differing[0] if place in differing[1]]
+    places = tuple(in_both[:1] or [differing[0][0], differing[1][0]])
+    # If both requests win, the two answers say more than the table that both have written.
+    held = [view.held(one.end.content) for one in (run, *serials)]
+    gains = [
+        [one for one in some if held[0].get(one, frozenset()) - other.get(one, frozenset())]
+        for some, other in zip(differing, held[1:], strict=True)
+    ]
+    if not any(gains) and not any(place in tables for place in places):
+        return  # an output may skip a row that would soon be out of date
+    own = [[one for one in mine if one not in in_both] for mine in gains]
+    if twins := [
+        (a, b) for a in own[0] for b in own[1] if a[1] == b[1] and _only_gains(held, a, b)
+    ]:
+        places = twins[0]
+
+    def describe(runs: Sequence[Replayed]) -> str:
+        ends = [[view.at_end(one, place) for place in places] for one in runs]
+        if ends[0] in ends[1:]:
+            return ""
+        if ends[1] == ends[2] and len(places) == 1:
+            return f"{_instead(places[0][0], ends[0][0], ends[1][0])}, which either order gives"
+        texts = (
+            _contrast(node, mine, first & second if mine - (first & second) else first | second)
+            for (node, _), mine, first, second in zip(places, *ends, strict=True)
+        )
+        return f"{', and '.join(texts)}; one request after the other never ends so"
+
+    yield Sighting("interference", places[0][1], (run, *serials), places, describe)
+
+
+def _only_gains(held: Sequence[Held], *places: NodeCollection) -> bool:
+    """Return whether some serial run leaves each of these collections empty."""
+    return all(any(place not in other for other in held[1:]) for place in places)
+
+
+def torn_request(
+    view: View,
+    run: Played,
+    parts: tuple[Delivery, ...],
+    names: Sequence[str],
+    change: Mapping[NodeCollection, frozenset[str]],
+) -> Sighting:
+    """Return a request whose first part has no effect, although its second part has one.
+
+    `names` has the names of the nodes.  `change` has a table that the second part changes, as it
+    was.
+    """
+    ((place, before),), failed = change.items(), parts[0]
+    node, message = names[failed.message.receiver], failed.message
+    held = view.held(run.end.content)
+    untouched = {one: held.get(one, frozenset()) for one in view.compared if one[0] == node}
+
+    def describe(runs: Sequence[Replayed]) -> str:
+        (replayed,) = runs
+        after = view.at_end(replayed, place)
+        if after == before or not replayed.has_heard(node, message.collection, message.row):
+            return ""
+        if any(view.at_end(replayed, one) != rows for one, rows in untouched.items()):
+            return ""
+        rest = f"never reaches {node}" if failed.is_lost else f"has no effect at {node}"
+        return f"{_contrast(place[0], after, before)}, but {message.collection} {rest}"
+
+    subject = run.deliveries[0].message.collection
+    places = (place, (node, message.collection))
+    return Sighting("torn request", subject, (run,), places, describe, parts=parts)
+
+
+def _listed(rows: Collection[str]) -> str:
+    return ", ".join([*sorted(rows)[:SHOWN], *["..."] * (len(rows) > SHOWN)])
+
+
+def _contrast(node: str, own: frozenset[str], others: frozenset[str]) -> str:
+    """Say what a node has that is not in `others`, or else what it lacks."""
+    return (
+        f"{node} has {_listed(own - others)}"
+        if own - others
+        else f"{node} lacks {_listed(others - own)}"
+    )
+
+
+def _instead(node: str, own: frozenset[str], right: frozenset[str]) -> str:
+    instead = f" instead of {_listed(right - own)}" if own - right and right - own else ""
+    return _contrast(node, own, right) + instead + (", too" if not instead and own - right else "")

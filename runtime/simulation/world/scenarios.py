@@ -1,0 +1,220 @@
+"""Inputs that look like ordinary use: a few rows that set things up, then one request or two.
+
+Two accounts are opened, and then two tellers each make a transfer.  Amounts are positive, each
+request has an id of its own, and two requests agree in some columns, so that they compete.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, combinations, count, islice, zip_longest
+from typing import NamedTuple, TypeVar
+
+from bloomish import ir
+from bloomish.runtime.simulation.world.made_up import (
+    PlainValues,
+    constants_of_type,
+    numbered_values,
+    own_value,
+)
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.variations import counted_limits
+from bloomish.runtime.simulation.world.workload import Insert, RowMaker, external_collections
+
+CONSTANTS = 3
+"""The most constants that are tried in one column."""
+AMOUNT = 10
+"""Amounts are multiples of this, so that a reader tells them from ids."""
+T = TypeVar("T")
+
+
+class Request(NamedTuple):
+    """A row that is not made yet: its input, the number of each value, and which node gets it."""
+
+    input: Input
+    values: tuple[int, ...]
+    node: int = 0
+
+
+class Scenario(NamedTuple):
+    """Requests that come one after the other, and then one or two that are put to the test."""
+
+    setup: tuple[Request, ...]
+    tested: tuple[Request, ...]
+
+    def inserts(self) -> list[Insert] | None:
+        """Return the rows, or None if a column does not accept its value."""
+        of_input: Counter[Input] = Counter()
+        inserts = []
+        for number, request in enumerate((*self.setup, *self.tested), 1):
+            of_input[request.input] += 1
+            inserts.append(request.input.insert(request, number, of_input[request.input]))
+        made = [one for one in inserts if one is not None]
+        return made if len({*made}) == len(inserts) else None
+
+
+class Input:
+    """One input, or one channel from outside, at all nodes that have it."""
+
+    def __init__(self, cluster: SimulatedCluster, makers: Sequence[RowMaker]) -> None:
+        self._nodes, self._makers, self._maker = cluster.nodes, makers, makers[0]
+        collection, nouns = self._maker.collection, cluster.nouns
+        self._columns, self.is_at_one_node = collection.columns, len(makers) == 1
+        places = [(self._maker.member.program, collection, n) for n in range(len(self._columns))]
+        self._amounts = {place[2] for place in places if nouns.is_amount(*place)}
+        self._row_ids = {place[2] for place in places if nouns.is_row_id(*place)}
+        self._groups = [nouns.group(*place) for place in places]
+        fixed = {*self._maker.ids, *self._row_ids, *([0] if collection.kind == "channel" else [])}
+        self._free = [column for column in range(len(places)) if column not in fixed]
+
+    def kinds(self) -> list[Request]:
+        """Return the plainest request, and those that have other constants of the rules."""
+        first = tuple(self._groups[:n].count(group) for n, group in enumerate(self._groups))
+        known = {column: self._known(column) for column in self._free}
+        unknown = tuple(value + known.get(column, 0) for column, value in enumerate(first))
+        others = (
+            (*first[:column], value, *first[column + 1 :])
+            for rank in range(CONSTANTS)
+            for column in self._free
+            if (value := known[column] - rank) > 0
+        )
+        return [Request(self, values) for values in dict.fromkeys((first, unknown, *others))]
+
+    def rivals(self, request: Request) -> list[Request]:
+        """Return requests at another node that agree with `request` in one column, or in more."""
+        free = {*self._free}
+        changes = (
+            *(free - {one} for one in self._free),
+            *({one} for one in self._free),
+            set[int](),
+        )
+        return [*dict.fromkeys(self.changed(request, one)._replace(node=1) for one in changes)]
+
+    def changed(
+        self, request: Request, columns: Iterable[int] | None = None, by: int = 1
+    ) -> Request:
+        """Return a request with other values in some columns, by default in all.
+
+        A source and a target trade places.
+        """
+        values = [*request.values]
+        for column in self._free if columns is None else columns:
+            is_paired = by == 1 and self._groups.count(self._groups[column]) > 1
+            values[column] = values[column] ^ 1 if is_paired else values[column] + by
+        return request._replace(values=tuple(values))
+
+    def crowds(self, request: Request, size: int) -> Iterator[list[Request]]:
+        """For each column, yield `size` requests that agree only in that column."""
+        for shared in self._free or [0]:
+            others = [column for column in self._free if column != shared]
+            yield [self.changed(request, others, by) for by in range(size)]
+
+    def insert(self, request: Request, number: int, own_number: int) -> Insert | None:
+        """Make the row of the `number`-th request, which is the `own_number`-th of this input."""
+        maker = self._makers[request.node % len(self._makers)]
+        # A row with little more than an id, such as `pay(id, amount)`, refers to another input.
+        own_number = own_number if len(self._free) < 2 else number
+        row = maker.row(
+            own_value(maker.nouns[column], own_number)
+            if column in self._row_ids
+            else self._value(column, value)
+            for column, value in enumerate(request.values)
+        )
+        if row is None:
+            return None
+        return Insert(0, maker.member.node, maker.collection.name, (maker.with_id(row, number),))
+
+    def _known(self, column: int) -> int:
+        """Count the constants that come before the made-up values of a column."""
+        type_ = self._columns[column].type
+        if not isinstance(type_, ir.Plain):
+            return 0
+        if type_.choices or type_.name == "bool":
+            return (len(type_.choices) or 2) - 1
+        return len(self._constants(column, type_.name))
+
+    def _constants(self, column: int, type_: ir.PlainName) -> list[object]:
+        """Return the constants that an ordinary request may have in a column."""
+        group, least = self._maker.constants[column], 1 if column in self._amounts else 0
+        known = constants_of_type(type_, group.named | group.values)
+        if type_ == "str":
+            return [one for one in known if one][:CONSTANTS]
+        numbers = (one for one in known if isinstance(one, (int, float)) and one > least)
+        return [*islice(numbers, CONSTANTS)]
+
+    def _value(self, column: int, number: int) -> PlainValues:
+        noun, step = self._maker.nouns[column], AMOUNT if column in self._amounts else 1
+
+        def take(type_: ir.PlainName) -> object:
+            if type_ not in ("str", "int", "float"):
+                shift = type_ == "Address"  # the first node gets the request itself
+                return numbered_values(self._nodes, (), number + shift, noun)(type_)
+            known = self._constants(column, type_)
+            made = (f"{noun} {n}" if type_ == "str" else n * step for n in count(1))
+            value = next(
+                islice(chain(known, (one for one in made if one not in known)), number, None)
+            )
+            return float(value) if type_ == "float" and isinstance(value, int) else value
+
+        return take
+
+
+def scenarios(cluster: SimulatedCluster) -> Iterator[Scenario]:
+    """Yield scenarios, the most ordinary ones first.  The inputs take turns."""
+    makers: dict[tuple[str, str], list[RowMaker]] = {}
+    for member, collection in external_collections(cluster):
+        key = member.program.name, collection.name
+        makers.setdefault(key, []).append(RowMaker(cluster, member, collection))
+    inputs = [Input(cluster, some) for some in makers.values()]
+    limits = counted_limits(member.program for member in cluster.members)
+    kinds = [
+        *(some for one in inputs for some in (_pairs(inputs, one, one), _alone(inputs, one))),
+        *(_pairs(inputs, *two) for two in combinations(inputs, 2)),
+        *(_at_a_limit(inputs, one, limits) for one in inputs if limits),
+    ]
+    return _in_turns(kinds)
+
+
+def _alone(inputs: Sequence[Input], own: Input) -> Iterator[Scenario]:
+    for setup in _setups(inputs, [own]):
+        yield from (Scenario(setup, (request,)) for request in own.kinds())
+
+
+def _pairs(inputs: Sequence[Input], one: Input, other: Input) -> Iterator[Scenario]:
+    def of(first: Request, second: Request) -> Iterator[Scenario]:
+        rivals = other.rivals(second)
+        for setup in _setups(inputs, [one, other]):
+            for rival in rivals if one is other else rivals[::-1]:
+                yield Scenario(setup, (first, rival))
+                if not other.is_at_one_node:
+                    yield Scenario(setup, (first, rival._replace(node=0)))
+
+    pairs = ((a, b) for m, a in enumerate(one.kinds()) for b in other.kinds()[m * (one is other) :])
+    plainest, *more = (of(*pair) for pair in pairs)
+    return _in_turns([plainest, _in_turns(more)])
+
+
+def _at_a_limit(inputs: Sequence[Input], own: Input, limits: Sequence[int]) -> Iterator[Scenario]:
+    """Yield scenarios in which there is room for only one of the last two requests."""
+    for limit in limits:
+        for *before, first, second in own.crowds(own.kinds()[0], limit + 1):
+            for setup in _setups(inputs, [own])[:2]:
+                yield Scenario((*setup, *before), (first, second._replace(node=1)))
+
+
+def _setups(inputs: Sequence[Input], tested: Sequence[Input]) -> list[tuple[Request, ...]]:
+    """Return the rows that may have to come first.  Authors declare `open` before `transfer`."""
+    earlier = inputs[: max(map(inputs.index, tested))]
+    firsts = {one: one.kinds()[0] for one in inputs}
+    setups: list[tuple[Request, ...]] = []
+    for some in (earlier[:1], earlier):
+        setups.append(tuple(row for one in some for row in (firsts[one], one.changed(firsts[one]))))
+        setups.append(tuple(firsts[one] for one in some))
+    setups.insert(1, ())
+    setups += ((firsts[one],) for one in inputs)
+    return [*dict.fromkeys(setups)]
+
+
+def _in_turns(lists: Iterable[Iterator[T]]) -> Iterator[T]:
+    return (one for some in zip_longest(*lists) for one in some if one is not None)

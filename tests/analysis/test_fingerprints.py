@@ -1,0 +1,149 @@
+"""A report is cached only if its functions are self-contained, and by the rules that it reads."""
+
+from textwrap import dedent
+
+import pytest
+
+from bloomish.analysis.fingerprints import fingerprint
+from bloomish.analysis.loading import loaded
+from bloomish.analysis.services import prover
+from bloomish.analysis.services.plan import decision
+from bloomish.analysis.services.prover import PairQuestion
+from bloomish.cli import reports
+from bloomish.cli.asked import Asked
+from bloomish.cli.check import report_on
+from bloomish.runtime.simulation.explain.targets import parts_of
+from bloomish.targets.load import load
+
+PROGRAM = """
+from bloomish import Program, function, input, table, variables
+x = variables("x")
+{before}
+@function
+def f(n: int) -> int:
+    return {result}
+class P(Program):
+    given, kept = input(n=int), table(n=int)
+    kept(f(x)) <= given(x)
+"""
+
+
+def printed(tmp_path, before, result):
+    file = tmp_path / "app.py"
+    file.write_text(PROGRAM.format(before=dedent(before), result=result))
+    return fingerprint(loaded(str(file)).programs)
+
+
+@pytest.mark.parametrize(
+    ("before", "result"),
+    [
+        ("LIMIT = 3", "n + LIMIT"),
+        ("LIMITS = (1, frozenset({3}))", "len(LIMITS)"),
+        ("def g(n, by=3): return n * by", "g(n)"),
+        ("def g(n): return n * 3", "sum(g(i) for i in range(n))"),
+        ("import enum\nclass Kind(enum.Enum): A = 3", "Kind.A.value"),
+        ("import typing\nclass Pair(typing.NamedTuple): a: int = 3", "Pair().a"),
+        ("import zlib; from decimal import Decimal; D = Decimal(3)", "zlib.crc32(b'') + int(D)"),
+        ("import functools\n@functools.cache\ndef g(n): return 3", "g(n)"),
+    ],
+)
+def test_the_fingerprint_changes_with_all_that_a_function_reads(tmp_path, before, result):
+    first = printed(tmp_path, before, result)
+    assert first is not None and first == printed(tmp_path, before, result)
+    assert printed(tmp_path, before.replace("3", "4"), result) not in (first, None)
+
+
+@pytest.mark.parametrize(
+    ("before", "result"),
+    [
+        ("SEEN = []", "len(SEEN)"),
+        ("RATES = {1: 2}; rate = RATES.get", "rate(n)"),
+        ("PAIR = (1, [2])", "PAIR[1][0]"),
+        ("SEEN = set()\ndef g(): return len(SEEN)", "g()"),
+        ("calls = 0\ndef g():\n    global calls\n    calls += 1\n    return calls", "g()"),
+        ("def g(seen=[]): return len(seen)", "g()"),
+        ("class Config: limits = [1]", "Config.limits[0]"),
+        ("class Config: pass\nconfig = Config(); config.n = 1", "config.n"),
+        ("import os", "len(os.environ)"),
+        ("from datetime import date", "date.today().day"),
+        ("from click import unstyle", "len(unstyle('a'))"),
+        ("def g():\n    import click\n    return 1", "g()"),
+        ("", "len(open('limits').read())"),
+    ],
+)
+def test_a_function_that_reads_something_else_has_no_fingerprint(tmp_path, before, result):
+    assert printed(tmp_path, before, result) is None
+
+
+SHOP = """
+from bloomish import *
+item, n = variables("item n")
+{before}
+@function
+def packs(n: int) -> int:
+    return n * SIZE
+class Shop(Service):
+    stock, notes = counter(item=str), table(item=Key(str), n=int)
+    sold_out = invariant(item=str)
+    buy, note = operation(item=str, n=int), operation(item=str, n=int)
+    sold_out(item) <= stock(item, n) & (n < {least})
+    stock.add(item, -packs(n)) <+ buy(item, n)
+    notes(item, n) <+- note(item, n)
+    for i in range(12):
+        note.refuse("bad") <= note(_, n) & (n == i + {bad})
+"""
+
+
+@pytest.fixture
+def shop(tmp_path, monkeypatch):
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
+
+    def written(before="SIZE = 1", least=0, bad=100):
+        (tmp_path / "shop.py").write_text(SHOP.format(before=before, least=least, bad=bad))
+        return load(str(tmp_path / "shop.py"))
+
+    return written
+
+
+@pytest.mark.slow(quick=1)
+def test_an_edit_repeats_only_the_questions_that_read_its_rule(shop, monkeypatch):
+    asked, negation = set(), prover.Prover.negation
+
+    def watched(self, question, *more):
+        asked.add(question.operation)
+        return negation(self, question, *more)
+
+    monkeypatch.setattr(prover.Prover, "negation", watched)
+    for edit, expected in (
+        ({}, {"buy", "note"}),
+        ({"bad": 200}, {"note"}),
+        ({"least": -1}, {"buy", "note"}),
+    ):
+        asked.clear()
+        text, _ = report_on(shop(**edit), Asked())
+        assert asked == expected and "is refused (sold_out)" in " ".join(text.split())
+
+
+@pytest.mark.slow
+def test_a_report_with_a_function_is_cached_unless_that_reads_a_mutable_global(shop, monkeypatch):
+    mutable = (
+        "SIZES = [1]\nclass Size:\n    def __rmul__(self, n): return n * SIZES[0]\nSIZE = Size()"
+    )
+    first = report_on(shop(), Asked())
+    report_on(shop(mutable), Asked())
+    monkeypatch.setattr(reports, "printed_report", lambda *_: ("anew", 0))
+    assert report_on(shop(), Asked()) == first
+    assert report_on(shop("SIZE = 2"), Asked())[0] == report_on(shop(mutable), Asked())[0] == "anew"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["bank", "feed", "shop", "tickets"])
+def test_running_calls_before_the_proofs_changes_no_class(name):
+    (explainer,) = parts_of(f"bloomish.programs.services.{name}").explainers()
+    eager, plain = explainer.prover, prover.Prover(explainer.prover.written)
+    eager.is_hard = lambda question: True
+    classes = [[decision(one, name).word for name in one.calls] for one in (eager, plain)]
+    assert classes[0] == classes[1] and "ordered" in classes[0]
+    assert any(
+        eager.is_refuted(PairQuestion("stable", f, g)) for f in eager.calls for g in eager.calls
+    )
