@@ -166,8 +166,9 @@ class Meaning:
         stated = {key_of(declared, row) for f in facts if f.collection == table for row in f.rows}
         nodes = one.node.name, other.node.name
         causes = {cause for node in nodes for cause in self._causes.get((node, table, key), ())}
-        is_missed = (all(Message(n, *cause) not in self._sent for cause in causes) for n in nodes)
-        return key in stated and any(is_missed)
+        unwritten = (node for node in nodes if (node, table, key) not in self._causes)
+        sent = (Message(node, *cause) in self._sent for node in unwritten for cause in causes)
+        return key in stated and not all(sent)
 
     def _different(
         self, one: Shadow, other: Shadow, table: str, needs_same_causes: bool

@@ -46,6 +46,7 @@ RARE = {
     "only forwarded": 908,
     "whole messages from a queue": 21,
     "facts at a node that holds no copy": 32,
+    "the same, if rows share a tick": 194,
 }
 
 
