@@ -87,6 +87,10 @@ class Ear(Speech):
 
     early(number, rows) <+ Speech.said(_, number, rows) & cursor(cursor_) & (number >= cursor_)
     take(number, row) <= cursor(number) & early(number, rows) & each(row, rows)
+    # This rule adds no row.  It makes `take` an event, so equal rows of two messages both count.
+    take(number, row) <= (
+        Speech.said(_, number, rows) & cursor(number) & early(number, _) & each(row, rows)
+    )
     cursor(number + 1) <+ cursor(number) & early(number, _)
     early(number, rows) <- early(number, rows) & cursor(cursor_) & (number <= cursor_)
 

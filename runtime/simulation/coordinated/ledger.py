@@ -90,13 +90,15 @@ class Ledger:
         for message in self._ever["taken"]:
             if (found := self._read(message)) is None or message.wire in self._unknown:
                 continue
-            _, collection = found
+            receiver, collection = found
             if (message.wire, message.values) in self._inserted:
                 continue
             times, sent = self._counts["taken"][message], len(self._senders.get(message, ()))
             if collection.kind == "input":
                 sent = self._ever["given"][message]
             is_counted = collection.durable and message.wire not in self._repeated
+            if collection.name in receiver.role.voted_on:  # equal parts of one tick stay apart
+                is_counted &= all(entry.alone for _, entry in self._senders.get(message, ()))
             if message not in self._possible:
                 yield self._objection("invented:", message, "nobody has sent it to this node")
             elif is_counted or collection.kind == "input":
@@ -182,7 +184,8 @@ class Ledger:
                     text = f"it was never taken, unlike {other}, and nothing was aborted"
                     return self._objection("torn transaction:", message, text)
             return self._objection("lost:", message, "its transaction has never ended")
-        times, taken = len(self._senders[message]), self._counts["taken"][message]
+        times = sum(one is sender for one, _ in self._senders[message])
+        taken = self._counts["taken"][message]
         text = f"the original {sender.node.name} sends it {_times(times)}"
         if sent.what == "skipped":
             text += ", for a command that a snapshot has skipped"

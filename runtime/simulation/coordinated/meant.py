@@ -59,6 +59,7 @@ class Meaning:
         unknown = (one for one in shadows.values() if not one.follows or one.role.before.guards)
         self._unknown = {wire for one in unknown for wire in one.role.wires}
         self._unknown |= {wire for one in shadows.values() for wire in one.role.unseen_wires}
+        self._voted = {wire for one in shadows.values() for wire in one.role.voted_wires}
         for step, shadow, is_undone in sorted(steps, key=lambda one: one[0].number):
             self._follow(shadow, step, bool(is_undone))
 
@@ -76,7 +77,8 @@ class Meaning:
             if not (is_undone or shadow.role.before.guards):
                 self._judge(shadow, cell, write, causes, surplus, known)
         for message in step.sent:
-            causes = _causes(shadow, message.wire, message.values, step.taken)
+            values = () if message.wire in self._voted else message.values
+            causes = _causes(shadow, message.wire, values, step.taken)
             if causes and surplus.issuperset(causes):
                 continue  # what a repeated message sends is no new message
             before = known.get(causes[0]) if len(causes) == 1 else None
@@ -96,9 +98,10 @@ class Meaning:
                 or any(known[one].is_repeated for one in causes if one in known)
             )
             is_own = is_reply or message.wire in shadow.role.signed
-            self._sent[message].setdefault(
-                (node if is_own else sender, time), Sending(hops, is_repeated)
-            )
+            # Two rows of one tick start two transactions, even if these have an equal part.
+            for number in range(max(1, len(causes)) if message.wire in self._voted else 1):
+                sending = node if is_own else sender, time, number
+                self._sent[message].setdefault(sending, Sending(hops, is_repeated))
 
     def _take(self, message: Message, is_undone: bool) -> Sending | None:
         """Count an arrival.  Return its sending, or None if all sendings have arrived before."""

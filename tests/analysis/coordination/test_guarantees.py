@@ -96,6 +96,22 @@ def test_three_replicas_hand_each_row_out_once_and_in_the_order_of_their_log():
     simulate(cluster(BROKERS), coordinate=True, seeds=2, schedule=outage)(hand_out)()
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("servers", [1, 3], ids=["behind a queue", "behind a log"])
+def test_equal_rows_of_different_commands_all_count(servers):
+    text = BROKERS.replace("b(x, k, v) <~ a(_, k, v)", "b(x, 0, 0) <~ a(_, _, _)")
+    if servers == 1:
+        text = text.replace(" * 3", "").replace("copies", "varies")
+
+    @simulate(cluster(text), coordinate=True, seeds=2, faults="none")
+    def count(run):
+        run.insert("client-0", "put", (1, 1), (2, 2), (3, 3))
+        run.quiet()
+        assert run.rows("worker-0", "other") == [(0, 3)]
+
+    count()
+
+
 TWO_LOGS = """  server * 3:
     assume("copies", value)
     value(k, v) <+- a(_, k, v)

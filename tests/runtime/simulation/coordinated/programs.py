@@ -77,16 +77,20 @@ class Generated:
 
 
 def generated(seed):
-    return _Composer(
-        random.Random(f"coordinated/{seed}"), random.Random(f"intent/{seed}")
-    ).compose()
+    return _Composer(seed).compose()
 
 
 class _Composer:
-    def __init__(self, chance, style):
-        self.chance, self.style, self.count = chance, style, 0
-        self.has_spares = style.random() < 0.4
+    def __init__(self, seed):
+        # Each later feature has a source of its own, so that a seed keeps its other features.
+        self.chance, self.style, rows = (
+            random.Random(f"{name}/{seed}") for name in ("coordinated", "intent", "rows")
+        )
+        self.count = 0
+        self.has_spares = self.style.random() < 0.4
         """Whether each key is at two of three nodes."""
+        self.forgets = rows.random() < 0.25
+        """Whether servers pass on only the key, so that different requests send equal rows."""
         self.channels, self.events, self.features = [], [], set()
         self.client = Role("client", chance.choice((1, 2)))
         names = ("alpha", "beta")[: chance.choice((1, 1, 2))]
@@ -275,12 +279,13 @@ class _Composer:
         self.features.add(route)
         has_spare = route == "by key" and self.has_spares and target.size == 3
         target.routes.add("two" if has_spare else route)
-        self.features.update(["relay"] * bool(event.depth))
+        row = "0, k, 2" if self.forgets and event.depth else "i, k, n"
+        self.features.update(["relay"] * bool(event.depth), ["equal rows"] * (row != "i, k, n"))
         body = self.body(event, 0.4)
         for one in ("by key", "by value") if route == "pair" else (route,):
             channel = self.channel(role)
             for to in (self.address(way, role, target) for way in (one, *["spare"] * has_spare)):
-                role.rules.append(f"{channel}(to, {self.who(event)}, i, k, n) <~ {body} & {to}")
+                role.rules.append(f"{channel}(to, {self.who(event)}, {row}) <~ {body} & {to}")
             arrived = self.event(target, f"{channel}(_, who, i, k, n)", event.depth + 1)
             if route == "pair":
                 self.change(arrived, "debit" if one == "by key" else self.pick(add=3, debit=1))

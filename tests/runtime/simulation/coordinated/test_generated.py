@@ -17,7 +17,7 @@ FEATURES = {
     *("all", "by key", "by value", "first", "pair", "others", "next", "local input", "publish"),
     *("plain", "durable", "fifo", "durable_table", "volatile_table", "show", "answer", "next_tick"),
     *("receipt", "lease", "draw", "sweep", "divide", "failing_view", "final", "sent_total"),
-    *("copies", "varies", "some copies", "together", "apart", "relay", "renamed"),
+    *("copies", "varies", "some copies", "together", "apart", "relay", "renamed", "equal rows"),
 }
 
 
