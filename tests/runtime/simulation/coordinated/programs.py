@@ -83,10 +83,10 @@ def generated(seed):
 class _Composer:
     def __init__(self, seed):
         # Each later feature has a source of its own, so that a seed keeps its other features.
-        self.chance, self.style, rows = (
+        chance, self.style, rows = (
             random.Random(f"{name}/{seed}") for name in ("coordinated", "intent", "rows")
         )
-        self.count = 0
+        self.chance, self.count = chance, 0
         self.has_spares = self.style.random() < 0.4
         """Whether each key is at two of three nodes."""
         self.forgets = rows.random() < 0.25
