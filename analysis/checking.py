@@ -53,7 +53,7 @@ def analyse(
     impure = dict.fromkeys(_impure(source, judge.system))
     falling = dict.fromkeys(text for one, _ in source.programs for text in tolerated_warnings(one))
     warnings = (*source.warnings, *report.warnings, *apart, *impure, *falling)
-    return judge.inference, replace(report, warnings=warnings)
+    return judge.inference, replace(report, warnings=warnings, source=source.data)
 
 
 def _impure(source: Loaded, system: System) -> Iterator[str]:

@@ -30,14 +30,15 @@ from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.replicated import replicated, target_of
 from bloomish.analysis.result import Report
 from bloomish.analysis.verdicts.evidence import FLAGGED
+from bloomish.ir.displayed import Displayed
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.targets.spec import TargetSpec
 
 
-@dataclass(frozen=True, slots=True)
-class Coordinated:
+@dataclass(frozen=True, slots=True, repr=False)
+class Coordinated(Displayed):
     """A target with its coordination, and the reports of `check` on it before and after."""
 
     plan: Plan

@@ -5,6 +5,8 @@ from __future__ import annotations
 from functools import cache
 from pathlib import Path
 
+from bloomish import ir
+
 PROGRAMS = Path(__file__).resolve().parent.parent / "programs"
 
 
@@ -22,3 +24,21 @@ def tested_together(rules: str, protocol: str) -> bool:
     these modules have races on purpose.
     """
     return in_library(rules) and (rules == protocol or Path(rules).resolve().parent != PROGRAMS)
+
+
+def is_shipped(span: ir.Span, program: ir.Program) -> bool:
+    """Return whether a part of a program belongs to a protocol of bloomish that it embeds."""
+    return bool(span.protocols) and span.file != program.span.file and _is_ours(span.file)
+
+
+def _is_ours(file: str) -> bool:
+    is_template = "/analysis/coordination/" in file
+    return is_template or (in_library(file) and "/programs/book/" not in file)
+
+
+def is_inner(collection: ir.Collection, program: ir.Program) -> bool:
+    """Return whether a collection was inserted, or is inside a protocol that a program embeds."""
+    if collection.inserted_by:
+        return True
+    is_embedded = "." in collection.name or collection.kind not in ("input", "output")
+    return is_embedded and is_shipped(collection.span, program)

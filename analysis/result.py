@@ -11,6 +11,7 @@ from bloomish import ir
 from bloomish.analysis.findings import Step
 from bloomish.analysis.services.explanation import Explained
 from bloomish.deprecated import former_name
+from bloomish.ir.displayed import Displayed, display
 from bloomish.ir.text import collection_text, rule_text
 
 Word = OneOf[
@@ -212,8 +213,8 @@ class ProofStep:
     questions: int = 0
 
 
-@dataclass(frozen=True, slots=True)
-class Verdict:
+@dataclass(frozen=True, slots=True, repr=False)
+class Verdict(Displayed):
     """What a user may rely on for one output, durable table or unread collection.
 
     `label` says how far replicas may disagree, such as `Diverge`. It is "" without replicas. `own`
@@ -277,8 +278,8 @@ class Derivation:
     steps: tuple[Step, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Report:
+@dataclass(frozen=True, slots=True, repr=False)
+class Report(Displayed):
     """The result of `check` for a program or deployment.
 
     `points` has only the points of order that affect a verdict. `modes` covers all collections.
@@ -289,6 +290,7 @@ class Report:
     `searched` names the flagged collections for which runs were tried; it is None without a search.
     `harms` has the runs that are wrong by themselves, the worst first.
     `services` has the reports on the services, whose operations also have verdicts.
+    `source` has the other roles as data, from which a notebook draws the picture.
     """
 
     name: str
@@ -307,6 +309,7 @@ class Report:
     searched: frozenset[str] | None = None
     harms: tuple[Harm, ...] = ()
     services: tuple[Explained, ...] = field(default=(), compare=False)
+    source: ir.Program | ir.Deployment | None = field(default=None, compare=False)
 
     @property
     def needs_coordination(self) -> bool:
@@ -335,20 +338,12 @@ class Report:
         """The exit status of `check`: 1 if coordination is needed, else 0."""
         return int(self.needs_coordination)
 
-    def __str__(self) -> str:
-        """Return the report as `bloomish check` prints it."""
-        from bloomish.analysis.report.text import render  # late: it imports this module
-
-        return render(self).rstrip("\n")
-
     def why(self, cause: str = "all") -> str:
         """Return one cause with all its runs, paths and fixes, as `bloomish check --why` does.
 
         `cause` names a point of order, a line, a collection or an operation.
         """
-        from bloomish.analysis.report.text import render_why
-
-        return render_why(self, cause).rstrip("\n")
+        return str(display().why(self, cause))
 
     def rivals(self, point: Point) -> tuple[Point, ...]:
         """Return the other unguarded points of the collections that `point` affects."""

@@ -3,7 +3,7 @@
 For speed, `bloomish check` runs on a program in memory, after all imports: first with an empty
 cache, and then again. The program consists of modules with thirteen rules each: stored messages,
 recursion, a count, a negation, a join, a reply, and a deletion whose proof needs the solver. Each
-module reads what two earlier ones derive.
+module reads what two earlier ones derive. `whole_checks.py` times the command beside release 0.7.0.
 
 For false alarms, `check` runs on small generated programs. A false alarm is a program that the
 analyzer flags, although no explored schedule changes any outcome. The share must not rise:
@@ -21,6 +21,7 @@ from tempfile import TemporaryDirectory
 from time import perf_counter
 from unittest.mock import patch
 
+from benchmarks import whole_checks
 from benchmarks.row import Row, at_most
 from bloomish import ir
 
@@ -103,6 +104,8 @@ def run(quick: bool) -> Iterator[Row]:
         first, again = seconds(program)
         yield at_most(f"check, {len(program.rules)} rules", "s", first, limit)
         yield at_most(f"the same again, {len(program.rules)} rules", "s", again, first / 5)
+    if not quick:
+        yield from whole_checks.rows()
     from tests.analysis.alarms import SAMPLE, false_alarms
 
     found = false_alarms(SAMPLE)

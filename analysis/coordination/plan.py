@@ -155,7 +155,7 @@ class Unproved:
     why: str
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, repr=False)
 class Plan:
     """All insertions, refusals and proposals for one target."""
 
@@ -173,6 +173,13 @@ class Plan:
     """The guarantees that the plan cannot give, and those that cost more than one may expect."""
     breaks_a_guarantee: bool = False
     """Whether a row may be counted twice or overtaken.  One of the `warnings` then says which."""
+
+    def __repr__(self) -> str:
+        """Return a line for each insertion, refusal and warning."""
+        lines = [f"{one.mechanism} at {one.role}: {one.what}" for one in self.insertions]
+        lines += (f"refused: {one.rule}: {one.why}" for one in self.refusals)
+        lines += (f"warning: {warning}" for warning in self.warnings)
+        return "\n".join(lines) or "nothing to insert"
 
 
 @dataclass(frozen=True, slots=True)

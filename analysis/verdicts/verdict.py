@@ -133,9 +133,11 @@ class Judge:
     def races(self) -> list[str]:
         """Return the flagged collections that have a point of order.
 
-        Other collections are not judged, which saves time.
+        Other collections are not judged, which saves time.  Nor are the inner collections of a
+        protocol that comes with bloomish, which its user cannot change.
         """
-        return [id for id in self.system.sinks if self._suspects(id) and self._is_flagged(id)]
+        own = (id for id in self.system.sinks if not _inside(self.system, id))
+        return [id for id in own if self._suspects(id) and self._is_flagged(id)]
 
     def _is_flagged(self, id: str) -> bool:
         return self.verdict(id).word == FLAGGED

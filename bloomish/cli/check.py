@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import click
@@ -19,6 +20,7 @@ from bloomish.ir.json import to_json
 from bloomish.ir.limits import tick_values
 from bloomish.ir.service import is_source
 from bloomish.targets.load import Target, load
+from bloomish.targets.roles import unfilled_rosters
 from bloomish.targets.spec import TargetSpec
 
 FORMATS = ("text", "json", "sarif")
@@ -179,6 +181,8 @@ def check(
         )
     if _has_a_service(program) and page is not None:
         raise BloomishError("--page draws schedules, and a service has none; use --format html")
+    if replicas == 1:
+        program = replace(program, warnings=(*program.warnings, *unfilled_rosters(program)))
     asked = Asked(target.text, form, replicas, explain, explore, thorough, why or "")
     if target.coordinate and not _has_a_service(program):
         program = _coordinated(program, target, replicas)

@@ -5,15 +5,18 @@ from __future__ import annotations
 import json
 import re
 import sys
+from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
+from bloomish.analysis.library import is_inner
 from bloomish.ir.errors import counted
 from bloomish.ir.text import row_text
 from bloomish.ir.visible import visible
 from bloomish.runtime.client.client import Change
 from bloomish.runtime.input.row_text import row_json
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
+from bloomish.runtime.operate.feeds import Selection
 from bloomish.targets.roles import Roles
 
 COUNTERS = {
@@ -30,6 +33,8 @@ COUNTERS = {
     "trace_records_lost": "trace records lost",
 }
 """Counters of a node and their names in the summary."""
+TRAFFIC = ("ticks", "commits", "rows_in", "rows_out")
+"""The counters that a protocol raises all the time, with or without rows of the user."""
 
 
 def _counted(number: int, plural: str) -> str:
@@ -53,6 +58,22 @@ class Output:
         self._json = form == "json"
         self.problems: list[str] = []
         self.violations = 0
+        self.has_protocol = any(
+            role.program.service or (one.kind == "channel" and is_inner(one, role.program))
+            for role in declared.roles
+            for one in role.program.collections
+        )
+        """Whether a log or another protocol of bloomish runs beside the user's rules."""
+        self.fed = 0
+        self.fed_at: Counter[str] = Counter()
+        self.shown_at: Counter[str] = Counter()
+
+    def count_fed(self, to: Selection, rows: int) -> None:
+        """Count inserted rows.  Unless each node gets all of them, the nodes take turns."""
+        self.fed += rows
+        share, rest = (rows, 0) if to.every_node else divmod(rows, len(to.nodes))
+        for turn, node in enumerate(sorted(to.nodes, key=self.fed_at.__getitem__)):
+            self.fed_at[node] += share + (turn < rest)
 
     def message(self, text: str) -> None:
         """Print a line for people."""
@@ -68,6 +89,7 @@ class Output:
         invariant = self._kinds[node, collection] == "invariant"
         if collection in self._sinks and not change.added:
             return  # the row has moved on to the sink, and was not taken back
+        self.shown_at[node] += change.added
         if invariant and change.added:
             self.violations += 1
         if self._json:
@@ -101,7 +123,6 @@ class Output:
         self,
         statuses: Mapping[str, Mapping[str, Any]],
         seconds: float,
-        fed: int,
         late: Mapping[str, int],
     ) -> None:
         """Print what the nodes have counted; late, refused and rejected rows are problems.
@@ -120,7 +141,7 @@ class Output:
             summary = {
                 "kind": "summary",
                 "seconds": round(seconds, 3),
-                "fed": fed,
+                "fed": self.fed,
                 "late": sum(late.values()),
                 "violations": self.violations,
                 "wrong": self.problems,
@@ -129,7 +150,10 @@ class Output:
             print(json.dumps(summary, ensure_ascii=False), flush=True)
             return
         totals = {key: sum(one.get(key, 0) for one in counters.values()) for key in COUNTERS}
-        parts = [_counted(total, COUNTERS[key]) for key, total in totals.items() if total]
+        kept = (key for key in totals if totals[key] and not (self.has_protocol and key in TRAFFIC))
+        parts = [_counted(totals[key], COUNTERS[key]) for key in kept]
+        if self.has_protocol and (shown := self.shown_at.total()):
+            parts.insert(0, _counted(shown, "rows shown"))
         if late:
             parts.insert(0, _counted(sum(late.values()), "rows late"))
-        self.message(", ".join([f"{seconds:.1f} s", _counted(fed, "rows fed"), *parts]))
+        self.message(", ".join([f"{seconds:.1f} s", _counted(self.fed, "rows fed"), *parts]))

@@ -1,4 +1,4 @@
-"""Pictures of programs, for `bloomish show` and `bloomish check`."""
+"""Pictures of programs, for `bloomish show`, `bloomish check` and notebooks."""
 
 from __future__ import annotations
 

@@ -23,8 +23,10 @@ from bloomish.cli.options import EVALUATOR, FEEDS, FORMAT, SEED, TARGET, Seconds
 from bloomish.cli.output import Output
 from bloomish.cli.progress import ProgressLine
 from bloomish.cli.times import TIME_UNIT, TIME_ZONE
+from bloomish.cli.typed_rows import has_the_terminal, hints, inputs_of, typed_lines, typed_row
 from bloomish.cli.web import API, api_options, web_server
 from bloomish.deprecated.running import directory_option
+from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
 from bloomish.runtime.input.end_of_input import EndOfInput
@@ -49,7 +51,7 @@ from bloomish.runtime.operate.feeds import (
     parse_feed,
     select,
 )
-from bloomish.targets.roles import Roles
+from bloomish.targets.roles import Roles, unfilled_rosters
 from bloomish.targets.spec import TargetSpec
 
 if TYPE_CHECKING:
@@ -58,6 +60,8 @@ if TYPE_CHECKING:
 WATCHABLE = ("output", "invariant")
 FIRST_STATUS = 60.0
 """Seconds that a node may take to answer just after its start."""
+LAST_WORK = 10.0
+"""Seconds for which a run waits for rest after Ctrl-D."""
 
 
 class _Command(click.Command):
@@ -209,7 +213,8 @@ def run(
         bloomish run programs/services/shop.py --api --reload
 
     The cluster runs until Ctrl-C, unless --for or --until-quiet ends it. With - as its file, --feed
-    reads standard input.
+    reads standard input. Otherwise you can type rows at a terminal, as in `want(1, "key", "value")`
+    or `client-1: want(...)`. Enter shows the counters, and Ctrl-D ends the input and the run.
 
     Exit status: 0 if all went well, 1 if a node died, rows were late, refused or rejected, or an
     invariant was violated.
@@ -234,6 +239,8 @@ def run(
     of_api = api_cert, api_cert_key, api_authorize, api_caller, web_authorize
     web = _web_server(api, *of_api, origins=origins, error_details=api_error_details)
     output = Output(declared, form)
+    for warning in unfilled_rosters(declared.target):
+        output.message(f"WARNING: {warning}")
     cluster = launch(
         declared,
         evaluator=evaluator,
@@ -250,6 +257,8 @@ def run(
     session = _Session(declared, parsed, marks, watched, seconds, until_quiet, output, web)
     session.keeps_data, session.evaluator = data is not None, evaluator
     session.max_jump = max_jump
+    is_free = all(one.source != "-" for one in parsed) and has_the_terminal()
+    session.is_typed = is_free and bool(inputs_of(declared))
     return asyncio.run(session.run(cluster))
 
 
@@ -323,7 +332,8 @@ class _Session:
     keeps_data: bool = False
     evaluator: str = "auto"
     max_jump: float | None = None
-    fed: int = 0
+    is_typed: bool = False
+    """Whether the user can type rows."""
     late_before: Mapping[str, Any] = field(default_factory=dict)
     """The statuses at the start.  They count the late rows of earlier runs with the same data."""
     ended: asyncio.Event = field(default_factory=asyncio.Event)
@@ -355,7 +365,7 @@ class _Session:
             self.output.message(f"the run could not be started: {fault}")
             return 1
         late = self.marks.late_by_input() | _refused_as_late(self.late_before, statuses)
-        self.output.summary(statuses, time.monotonic() - started, self.fed, late)
+        self.output.summary(statuses, time.monotonic() - started, late)
         if self.signal:
             return 128 + self.signal
         return 1 if self.output.problems or self.output.violations else 0
@@ -400,8 +410,12 @@ class _Session:
             (name, collection, nodes[name].changes(collection)) for name, collection in self.watched
         ]
         printing = [asyncio.ensure_future(self._print(*one)) for one in watches]
-        showing = _dashboard(cluster)
+        for hint in hints(self.declared, self.is_typed):
+            self.output.message(hint)
         feeding = asyncio.ensure_future(self._feed_all(nodes))
+        showing = [asyncio.ensure_future(self._show_counters(cluster, feeding))]
+        if self.is_typed:
+            showing.append(asyncio.ensure_future(self._take_typed_rows(cluster, nodes)))
         ending = asyncio.ensure_future(self._until_end(cluster, feeding))
         await asyncio.wait({ending})
         await _finish([ending, feeding, *showing])
@@ -431,9 +445,7 @@ class _Session:
     # -- feeding
 
     async def _feed_all(self, nodes: dict[str, RemoteNode]) -> None:
-        ends = EndOfInput(
-            {node: role.program for role in self.declared.roles for node in role.nodes}
-        )
+        ends = self._ends()
 
         async def mark(number: int, has_ended: bool = False) -> None:
             for risen in self.marks.after(number, has_ended):
@@ -446,7 +458,7 @@ class _Session:
             jumps = FeedJumps(self.declared, to.nodes[0], to.collection, self.max_jump)
             try:
                 async for rows in feed(one, nodes, self.output.problem, ends, holds_back, jumps):
-                    self.fed += len(rows)
+                    self.output.count_fed(to, len(rows))
                     await mark(number)
                 await mark(number, has_ended=True)
             except RequestFailed as fault:
@@ -475,6 +487,45 @@ class _Session:
             with suppress(RequestFailed):  # these rows are counted as late in any case
                 await insert(self.marks.rest(), nodes, self.output.problem)
 
+    async def _take_typed_rows(self, cluster: RunningCluster, nodes: dict[str, RemoteNode]) -> None:
+        """Insert each row that the user types.  After Ctrl-D, end the run once it is at rest."""
+        from bloomish.cli.dashboard import show_once
+
+        ends, roles = self._ends(), set[str]()
+        async for line in typed_lines():
+            if not line.strip():
+                await show_once(cluster, self.output)
+                continue
+            try:
+                names, collection, row = typed_row(line, self.declared)
+                for name in names:
+                    nodes[name] = nodes.get(name) or await cluster.connect(name)
+                    await nodes[name].insert(collection, [row])
+                    ends.record(name, collection, [row])
+                    roles.add(self.declared.of(name).name)
+                self.output.count_fed(Selection(collection, tuple(names), every_node=True), 1)
+            except (BloomishError, RequestFailed) as fault:
+                self.output.message(str(fault))
+        typed_at = [n for role in self.declared.roles if role.name in roles for n in role.nodes]
+        with suppress(RequestFailed):
+            for name, collection, rows in ends.rows(typed_at) if self.marks.closes else ():
+                nodes[name] = nodes.get(name) or await cluster.connect(name)
+                await nodes[name].insert(collection, rows)
+        with suppress(TimeoutError):
+            await asyncio.wait_for(cluster.quiet(), LAST_WORK)
+        self.ended.set()
+
+    async def _show_counters(self, cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:
+        """Show live counters on a terminal.  They would overwrite what the user types."""
+        if sys.stderr.isatty() and (self.feeds or self.until_quiet or not self.is_typed):
+            from bloomish.cli.dashboard import show
+
+            is_temporary = self.is_typed and not self.until_quiet
+            await show(cluster, self.output, lambda: is_temporary and feeding.done())
+
+    def _ends(self) -> EndOfInput:
+        return EndOfInput({node: one.program for one in self.declared.roles for node in one.nodes})
+
     def _fed_nodes(self) -> list[str]:
         """Return all nodes of the roles that a file feeds."""
         fed = {self.declared.of(one.selection.nodes[0]).name for one in self.feeds}
@@ -500,7 +551,7 @@ class _Session:
 
     def _progress(self, feeding: asyncio.Future[None]) -> str:
         doing = "waiting until the cluster is at rest" if feeding.done() else "feeding"
-        return f"{doing}; rows fed: {self.fed:,}"
+        return f"{doing}; rows fed: {self.output.fed:,}"
 
     async def _check_eventually(self, cluster: RunningCluster, nodes: Container[str]) -> None:
         """Report every `eventually` that is empty at a node that still runs."""
@@ -542,15 +593,6 @@ def _refused_as_late(before: Mapping[str, Any], after: Mapping[str, Any]) -> Cou
 async def _quiet(cluster: RunningCluster, feeding: asyncio.Future[None]) -> None:
     await feeding
     await cluster.quiet()
-
-
-def _dashboard(cluster: RunningCluster) -> list[asyncio.Future[None]]:
-    """Show live counters if standard error is a terminal."""
-    if not sys.stderr.isatty():
-        return []
-    from bloomish.cli.dashboard import show
-
-    return [asyncio.ensure_future(show(cluster))]
 
 
 async def _finish(tasks: Sequence[asyncio.Future[Any]]) -> None:

@@ -3,13 +3,21 @@
 from __future__ import annotations
 
 import os
+import re
 
 from bloomish.deprecated import former_keywords, former_name
 from bloomish.ir import Span
 
+_CELL = re.compile(r"^<ipython-input-|/ipykernel_\d+/\d+\.py$")
+"""The names that IPython gives to the cells of a notebook."""
+
 
 class BloomishError(Exception):
     """Wrong input: a program, a target, a file.  The command line exits with 2."""
+
+    def _render_traceback_(self) -> list[str]:
+        """Return what a notebook shows instead of a traceback, which would be mostly ours."""
+        return f"{type(self).__name__}: {self}".splitlines()
 
 
 class ProgramError(BloomishError):
@@ -74,7 +82,7 @@ def where(span: Span) -> str:
     """Return `file:line`, relative to the working directory if the file is inside it."""
     if not span.file:
         return ""
-    file = span.file
+    file = "cell" if _CELL.search(span.file) else span.file
     if os.path.isabs(file):
         relative = os.path.relpath(file)
         if not relative.startswith(os.pardir):

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Any, NoReturn
 
 from bloomish import ir
+from bloomish.ir.displayed import Displayed
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
 from bloomish.ir.text import type_text
@@ -18,7 +19,7 @@ from bloomish.notation.program import ProgramMeta, Replicated
 from bloomish.notation.source import span_at, user_frame
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, repr=False)
 class CompiledCluster:
     """A deployment as data, and the Python behind each role's program, and the claims about it."""
 
@@ -26,8 +27,15 @@ class CompiledCluster:
     externals: Mapping[str, Externals]
     claims: CompiledClaims | None = None
 
+    def __repr__(self) -> str:
+        roles = (
+            f"{role.name}={role.program.name} * {role.size}, with {len(role.program.rules):,} rules"
+            for role in self.deployment.roles
+        )
+        return f"<compiled cluster: {'; '.join(roles)}>"
 
-class Cluster:
+
+class Cluster(Displayed):
     """`Cluster(server=Server, client=Client * 2)`: the roles, and how many nodes run each.
 
     Nodes are named `server-0`, `client-0`, `client-1`.

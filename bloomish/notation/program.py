@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from bloomish import ir
 from bloomish.checks.lists import warn_of_merged_items
+from bloomish.checks.merged_rows import warn_of_merged_rows
 from bloomish.checks.narrow import narrow
 from bloomish.checks.passes import check
 from bloomish.deprecated.notation import moved_collection
@@ -25,6 +26,7 @@ from bloomish.lattices.values import Values
 from bloomish.notation.collections import Collection
 from bloomish.notation.elaborate import Compiled, compiled, elaborate, inherited
 from bloomish.notation.embedding import Embedding, names_of
+from bloomish.notation.identity_tests import warn_of_identity_tests
 from bloomish.notation.literals import Body, Rule
 from bloomish.notation.references import ForeignKey
 from bloomish.notation.scope import Scope, current
@@ -187,6 +189,8 @@ DEDALUS = {"notation": "dedalus"}
 Its nodes share one database, and the first column of a row says which node holds it.
 """
 
+OURS = "bloomish."
+"""The modules of bloomish itself, whose classes need no warnings for beginners."""
 ON_DEMAND = ("bloomish.programs.log.", "bloomish.programs.serving.", "bloomish.programs.state.")
 """The packages whose classes are built at their first use.  Most of them are only base classes."""
 
@@ -217,6 +221,8 @@ class ProgramMeta(type):
             )
         cls = super().__new__(metacls, name, bases, dict(namespace))
         type.__setattr__(cls, "_bloomish_scope", namespace)
+        if not cls.__module__.startswith(OURS):
+            warn_of_identity_tests(user_frame(), namespace)
         if not cls.__module__.startswith(ON_DEMAND):
             cls._bloomish_build(options == DEDALUS)
         return cls
@@ -229,7 +235,10 @@ class ProgramMeta(type):
         narrow(result.program, new)
         result = with_service(cls, result)
         spans = {rule.span for rule in new}
-        warn_of_merged_items(result.program, (r for r in result.program.rules if r.span in spans))
+        own = [rule for rule in result.program.rules if rule.span in spans]
+        warn_of_merged_items(result.program, own)
+        if not cls.__module__.startswith(OURS):
+            warn_of_merged_rows(result.program, own)
         type.__setattr__(cls, "_bloomish_compiled", result)
 
     def __call__(cls, *args: Any, **kwargs: Any) -> NoReturn:

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from bloomish import ir
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, where
 from bloomish.ir.externals import Externals
 from bloomish.ir.pipes import with_durable_ways
 from bloomish.targets.load import Target
@@ -147,3 +147,20 @@ def service_roles(declared: Roles) -> list[Role]:
             nodes = (node for one in service.partition.roles for node in declared.role(one).nodes)
             found.append(replace(role, name=role.name.removesuffix("0"), nodes=tuple(nodes)))
     return found
+
+
+def unfilled_rosters(target: Target) -> tuple[str, ...]:
+    """Return a warning if a file has a program with a roster, but no cluster that fills it."""
+    is_whole_file = target.spec.text.endswith(".py")
+    if target.cluster is not None or not is_whole_file or len(target.programs) != 1:
+        return ()
+    program = target.programs[0].program
+    rosters = [one for one in program.collections if one.kind == "roster"]
+    if program.service or not rosters:
+        return ()
+    first, name = rosters[0], program.name
+    return (
+        f"{where(first.span)}: no cluster fills the roster `{first.name}`, so {name} runs as one "
+        f"node that knows only itself\n"
+        f"  help: add the line `cluster = Cluster({first.role}={name} * 3)`, with `cluster =`",
+    )

@@ -51,6 +51,8 @@ class Diagram:
     collections: list[str] = field(default_factory=list)
     columns: dict[str, Mapping[str, Sequence[str]]] = field(default_factory=dict)
     """The names of the columns, by the names of node and collection."""
+    inner: list[str] = field(default_factory=list)
+    """The collections of protocols, which the page folds away."""
     rows: list[str] = field(default_factory=list)
     """The text of each row that a table or an output has held."""
     changes: list[list[Any]] = field(default_factory=list)
@@ -107,6 +109,7 @@ def layout(records: Iterable[Record]) -> Diagram:
             diagram.began = record.time
             diagram.nodes += [node for node in record.nodes if node not in diagram.nodes]
             diagram.columns |= record.columns
+            diagram.inner += record.inner
             same += record.replicas
             inputs.update(record.inputs)
             continue

@@ -21,7 +21,14 @@ def page(diagram: Diagram) -> str:
     # Only `<` can end a script element, or open a comment in it.
     data = data.replace("<", "\\u003c").replace("\u2028", "\\u2028").replace("\u2029", "\\u2029")
     collections = sorted({name for arrow in diagram.arrows for name in arrow[4]})
-    options = "".join(f"<option>{html.escape(name)}</option>" for name in collections)
+    own, inner = (
+        "".join(f"<option>{html.escape(name)}</option>" for name in some)
+        for some in (
+            [name for name in collections if name not in diagram.inner],
+            [name for name in collections if name in diagram.inner],
+        )
+    )
+    options = own + (f'<optgroup label="of protocols">{inner}</optgroup>' if inner else "")
     title = html.escape(diagram.title or "a run")
     return f"""<!doctype html>
 <html lang="en">

@@ -2,6 +2,7 @@
 const panel = document.getElementById("tables");
 const ROWS = 30;  // rows shown for each table; a click shows the others
 const opened = new Set();  // tables that show all their rows
+const inner = new Set(run.inner), unfolded = new Set();  // the nodes that show their inner tables
 const inOrder = new Intl.Collator("en", { numeric: true }).compare;
 
 /** Replay all changes up to a moment: for each node, its rows by collection, and what is new. */
@@ -123,6 +124,16 @@ function happening(node, moment, kind, text) {
   if (text.startsWith("invariant") && violation !== undefined) onClick(item, () => showDerivation(violation));
   return item;
 }
+/** A button that shows or hides the tables of the protocols that a node runs. */
+function foldButton(node, count) {
+  const tables = `${count} ${count === 1 ? "table" : "tables"} of protocols`;
+  const button = element("button", "fold", `${unfolded.has(node) ? "hide" : "show"} ${tables}`);
+  button.onclick = () => {
+    if (!unfolded.delete(node)) unfolded.add(node);
+    showTables(chosen.moment, chosen.node, false);
+  };
+  return button;
+}
 function showTables(moment, node, scroll = true) {
   const nodes = stateAt(moment), same = compared(nodes, moment);
   const columns = nodes.map((state, who) => {
@@ -141,8 +152,13 @@ function showTables(moment, node, scroll = true) {
       known.delete(collection);
       tables.append(element("p", "", `${run.collections[collection]} is too large for the trace`));
     }
-    for (const collection of [...known].sort((a, b) => inOrder(run.collections[a], run.collections[b])))
-      tables.append(tableOf(who, collection, state, same.get(who + "/" + collection)));
+    const sorted = [...known].sort((a, b) => inOrder(run.collections[a], run.collections[b]));
+    const own = sorted.filter(one => !inner.has(run.collections[one]));
+    const others = sorted.filter(one => inner.has(run.collections[one]));
+    const append = some => tables.append(...some.map(one => tableOf(who, one, state, same.get(who + "/" + one))));
+    append(own);
+    if (own.length && others.length) tables.append(foldButton(who, others.length));
+    if (unfolded.has(who) || !own.length) append(others);
     return column;
   });
   panel.replaceChildren(...columns);

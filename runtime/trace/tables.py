@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish import ir
+from bloomish.analysis.library import is_inner
 from bloomish.programs.log.interface import INPUTS
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.trace.trace import Columns, Replicas, Rows
@@ -71,6 +72,16 @@ def inputs(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
     """Return the inputs of all nodes, except for inputs that the runtime fills."""
     names = {c.name for _, program in members for c in program.collections if c.kind == "input"}
     return tuple(sorted(name for name in names if name.rpartition(".")[2] not in INPUTS))
+
+
+def inner(members: Sequence[tuple[str, ir.Program]]) -> tuple[str, ...]:
+    """Return the tables, outputs and channels that the user has not written."""
+    programs = {id(program): program for _, program in members}.values()
+    shown = (
+        (p, c) for p in programs for c in p.collections if c.kind in ("table", "output", "channel")
+    )
+    names = (n for p, c in shown if is_inner(c, p) for n in (c.name, c.wire or c.name))
+    return tuple(sorted({*names}))
 
 
 def replicas(members: Sequence[tuple[str, ir.Program]]) -> Iterator[Replicas]:

@@ -106,6 +106,8 @@ class RunRecord:
     columns: Columns = field(default_factory=dict)
     inputs: Sequence[str] = ()
     """The collections that clients insert into.  Other inserts come from timers and the runtime."""
+    inner: Sequence[str] = ()
+    """The collections that were inserted, or that are inside a protocol of bloomish."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,6 +167,8 @@ def to_line(record: Record) -> str:
             out["columns"] = record.columns
         if record.inputs:
             out["inputs"] = list(record.inputs)
+        if record.inner:
+            out["inner"] = list(record.inner)
     elif isinstance(record, TickRecord):
         out = {"kind": "tick", "node": record.node, "tick": record.tick, "time": record.time}
         parts: dict[str, object] = {
@@ -215,6 +219,7 @@ def from_line(line: str | bytes) -> Record:
                 ),
                 data.get("columns", {}),
                 tuple(data.get("inputs", ())),
+                tuple(data.get("inner", ())),
             )
         if kind == "tick":
             return TickRecord(

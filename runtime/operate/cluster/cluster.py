@@ -47,7 +47,7 @@ from bloomish.runtime.operate.cluster.launcher import (
 )
 from bloomish.runtime.operate.cluster.rest import Rest
 from bloomish.runtime.operate.replacing import TRACE, begins_with, require_replaceable
-from bloomish.runtime.trace.tables import columns, inputs, replicas
+from bloomish.runtime.trace.tables import columns, inner, inputs, replicas
 from bloomish.runtime.trace.trace import RunRecord, TraceFile
 from bloomish.targets.load import load
 from bloomish.targets.roles import Roles, roles
@@ -189,6 +189,10 @@ class RunningCluster:
         finally:
             telling.cancel()
 
+    def __repr__(self) -> str:
+        nodes = ", ".join(f"{name} {member.state}" for name, member in self.members.items())
+        return f"<cluster {self.roles.spec.text}: {nodes or 'not started'}>"
+
     async def _place(self, name: str, keeps_data: bool) -> None:
         place = await self._settings.launcher.place(name, keeps_data)
         self.members[name] = Member(name, place)
@@ -221,6 +225,7 @@ class RunningCluster:
                 tuple(replicas(members)),
                 columns(members),
                 inputs(members),
+                inner(members),
             )
         )
         trace.close()
@@ -599,7 +604,9 @@ class launch:
         if isinstance(target, (Cluster, ProgramMeta)):
             raise BloomishError(
                 "launch() needs the name of a program, because each node is a process that "
-                'imports it\n  help: write `launch("path/to/file.py:Name")`'
+                'imports it\n  help: write `launch("path/to/file.py:Name")`. In a notebook, '
+                "save the program with `%%writefile`; `check`, `coordinate` and `simulate` also "
+                "take it from a cell"
             )
         if not isinstance(target, Roles):
             target = roles_to_launch(TargetSpec(str(target), coordinate, mechanism, shards), data)

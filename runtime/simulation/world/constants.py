@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from bloomish import ir
-from bloomish.analysis.library import in_library
+from bloomish.analysis.library import is_shipped
 from bloomish.ir.scalars import BY_CLASS, beside
 from bloomish.ir.walk import atoms_of, walk
 from bloomish.runtime.simulation.world.stated import stated
@@ -83,21 +83,11 @@ def column_place(program: ir.Program, collection: ir.Collection, column: int) ->
     return program.name, collection.name, column
 
 
-def is_shipped(span: ir.Span, program: ir.Program) -> bool:
-    """Return whether a part of a program belongs to a protocol of bloomish that it embeds."""
-    return bool(span.protocols) and span.file != program.span.file and _is_ours(span.file)
-
-
 def packs(collections: dict[str, ir.Collection], rule: ir.Rule) -> bool:
     """Return whether a rule packs whole rows into the commands of a protocol, or unpacks them."""
     names = (rule.head, *(one.collection for one in atoms_of(rule)))
     inserted = (collections[name].columns for name in names if collections[name].inserted_by)
     return any(column.type == ir.Plain("Any") for columns in inserted for column in columns)
-
-
-def _is_ours(file: str) -> bool:
-    is_template = "/analysis/coordination/" in file
-    return is_template or (in_library(file) and "/programs/book/" not in file)
 
 
 @dataclass

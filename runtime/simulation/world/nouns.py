@@ -12,12 +12,12 @@ from dataclasses import replace
 from functools import cached_property
 
 from bloomish import ir
+from bloomish.analysis.library import is_shipped
 from bloomish.ir.walk import atoms_of, mentions, variables_of, walk
 from bloomish.runtime.simulation.world.constants import (
     BESIDE,
     Place,
     column_place,
-    is_shipped,
     packs,
 )
 

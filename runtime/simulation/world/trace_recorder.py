@@ -9,7 +9,7 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, Row, Tick
 from bloomish.runtime.simulation.world.fault_schedule import SECOND
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.virtual_network import VirtualMessage
-from bloomish.runtime.trace.tables import TableChanges, columns, inputs, replicas
+from bloomish.runtime.trace.tables import TableChanges, columns, inner, inputs, replicas
 from bloomish.runtime.trace.trace import EventRecord, Receive, Record, RunRecord, Send, TickRecord
 
 
@@ -45,6 +45,7 @@ class TraceRecorder:
                 replicas=tuple(replicas(members)),
                 columns=columns(members),
                 inputs=inputs(members),
+                inner=inner(members),
             )
         )
 

@@ -17,11 +17,12 @@ from bloomish.cli.main import run
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.simulation.story.play import play
 from bloomish.runtime.simulation.world.fault_schedule import SECOND, NodeFault, NodeKind
+from bloomish.runtime.simulation.world.simulated_cluster import load_cluster
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.simulation.world.world import World
 from bloomish.runtime.trace.layout import layout
 from bloomish.runtime.trace.page import page
-from bloomish.runtime.trace.tables import ROWS, TableChanges
+from bloomish.runtime.trace.tables import ROWS, TableChanges, inner
 from bloomish.runtime.trace.trace import (
     EventRecord,
     Receive,
@@ -33,6 +34,7 @@ from bloomish.runtime.trace.trace import (
     read,
     to_line,
 )
+from bloomish.targets.spec import TargetSpec
 
 PROGRAMS = Path(__file__).parents[3] / "programs"
 
@@ -343,3 +345,27 @@ def test_what_is_no_trace_is_refused(
     assert run(["trace", str(tmp_path / "x.jsonl")]) == 2
     assert "not a trace: line 1" in capsys.readouterr().err
     assert run(["trace", str(tmp_path / "none.jsonl")]) == 2
+
+
+def test_the_tables_of_protocols_are_folded_away_below_the_own_ones(
+    browser: Any, tmp_path: Path
+) -> None:
+    added = {"log.slots": [(1,)], "owners": [("tea",)]}
+    start = RunRecord("x", ("a",), "simulator", inner=("log.slots",))
+    records = [*read(map(to_line, [start, TickRecord("a", 1, 0.1, added=added)]))]
+    (file := tmp_path / "folded.html").write_text(page(layout(records)))
+    opened(browser, file, "#at=1")
+    assert texts(browser, ".table li") == ['"tea"']
+    assert texts(browser, ".fold") == ["show 1 table of protocols"]
+    browser.find_element("css selector", ".fold").click()
+    assert texts(browser, ".table li") == ['"tea"', "1"]
+
+
+@pytest.mark.slow
+def test_all_that_coordination_adds_counts_as_inner() -> None:
+    plain, ordered = (
+        load_cluster(TargetSpec("bloomish.programs.user_names", one)) for one in (False, True)
+    )
+    names = {one.name for _, one in ordered.collections("table", "output")}
+    own = {one.name for _, one in plain.collections("table", "output")}
+    assert names - {*inner([(one.node, one.program) for one in ordered.members])} == own

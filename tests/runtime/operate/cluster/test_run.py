@@ -331,7 +331,7 @@ def test_ctrl_c_ends_a_run_of_which_a_node_does_not_answer(presses: int) -> None
     )
     with run:
         assert run.stderr is not None
-        assert any("ready" in line for line in iter(run.stderr.readline, ""))
+        assert any("inputs: " in line for line in iter(run.stderr.readline, ""))
         nodes = [one for one in psutil.Process(run.pid).children() if "node" in one.cmdline()]
         nodes[0].suspend()
         run.send_signal(signal.SIGINT)
@@ -354,6 +354,8 @@ def test_counters_are_shown_on_a_terminal() -> None:
         env=os.environ | {"TERM": "xterm", "COLUMNS": "120"},
         timeout=60,
     )
+    run.expect("Enter shows the counters")
+    run.sendline("")
     run.expect("rows in")
     run.expect("server-0 +running")
     run.sendintr()

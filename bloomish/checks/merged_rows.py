@@ -1,0 +1,101 @@
+"""Warns of a sum that is too small, because a scratch has merged equal rows before it.
+
+amounts(user, n) <= orders(_, user, n)       # two orders of 5 become one row
+total(user, sum_(n)) <= amounts(user, n)
+"""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterable, Iterator
+
+from bloomish import ir
+from bloomish.ir.binding import is_positive
+from bloomish.ir.errors import where
+from bloomish.ir.service import ADD, part
+from bloomish.ir.walk import variables_of
+
+
+def warn_of_merged_rows(program: ir.Program, rules: Iterable[ir.Rule]) -> None:
+    """Warn of each of these rules that adds up a scratch whose rule drops a column."""
+    counters = program.service.counters if program.service else ()
+    adds = {part(one.name, ADD) for one in counters}
+    found: dict[tuple[str, int], str] = {}
+    for rule in rules:
+        sums = [a.value for a in rule.args if isinstance(a, ir.Aggregate) and a.name == "sum"]
+        values: list[ir.HeadArg] = [value for value in sums if value is not None]
+        values += rule.args[-1:] if rule.head in adds and not sums else ()
+        for merging, dropped in (one for v in values for one in _merges(program, rule, v, set())):
+            found.setdefault(
+                (rule.span.file, rule.span.line),
+                f"{'`sum_`' if sums else '`add`'} sees equal rows of the scratch `{merging.head}` "
+                f"only once, because the rule at {where(merging.span)} drops {dropped}\n"
+                f"  help: give `{merging.head}` a column for {dropped}, so that each match has a "
+                "row of its own",
+            )
+    for (file, line), text in found.items():
+        warnings.warn_explicit(text, UserWarning, file, line)
+
+
+def _merges(
+    program: ir.Program, rule: ir.Rule, value: ir.HeadArg, seen: set[tuple[str, int]]
+) -> Iterator[tuple[ir.Rule, str]]:
+    """Yield the rules of scratches that merge rows on the way to a value, and what each drops."""
+    declared = {one.name: one for one in program.collections}
+    for atom in filter(is_positive, rule.body):
+        for column, arg in enumerate(atom.args):
+            is_source = variables_of(arg) & variables_of(value)
+            if not is_source or declared[atom.collection].kind != "scratch":
+                continue
+            if (atom.collection, column) in seen:
+                continue
+            seen.add((atom.collection, column))
+            for one in (one for one in program.rules if one.head == atom.collection):
+                if not any(isinstance(arg, ir.Aggregate) for arg in one.args):
+                    yield from ((one, name) for name in _dropped(program, one, one.args[column]))
+                    yield from _merges(program, one, one.args[column], seen)
+
+
+def _dropped(program: ir.Program, rule: ir.Rule, value: ir.HeadArg) -> Iterator[str]:
+    """Yield the columns that tell the sources of a value apart, but that the head does not have.
+
+    Other atoms may only test that some row exists, so their columns do not count.
+    """
+    declared = {one.name: one for one in program.collections}
+    atoms = [
+        (atom, _identity(program, declared[atom.collection]))
+        for atom in filter(is_positive, rule.body)
+    ]
+    kept = (arg.items if isinstance(arg, ir.TupleExpr) else (arg,) for arg in rule.args)
+    known = {one.name for items in kept for one in items if isinstance(one, ir.Var)}
+
+    def is_known(arg: ir.Expr) -> bool:
+        return not isinstance(arg, ir.Wild) and variables_of(arg) <= known
+
+    for _ in rule.body:  # a known key makes the other columns of its row known
+        for atom, identity in atoms:
+            if all(is_known(atom.args[place]) for place in identity):
+                known |= variables_of(atom)
+        for test in (one.test for one in rule.body if isinstance(one, ir.Condition)):
+            if isinstance(test, ir.Binary) and test.op == "==":
+                sides = (test.left, test.right), (test.right, test.left)
+                known |= {a.name for a, b in sides if isinstance(a, ir.Var) and is_known(b)}
+    for atom, identity in atoms:
+        if variables_of(atom) & variables_of(value):
+            for place in identity:
+                arg = atom.args[place]
+                # Sources that differ only in the value itself give different rows.
+                if not is_known(arg) and not variables_of(arg) & variables_of(value):
+                    name = declared[atom.collection].columns[place].name
+                    yield f"`{name}` of `{atom.collection}`"
+
+
+def _identity(program: ir.Program, collection: ir.Collection) -> list[int]:
+    """Return the columns in which two rows of a collection differ."""
+    columns = [*enumerate(collection.columns)][collection.kind == "channel" :]
+    if program.service and collection.kind == "input":  # a call is one row
+        return []
+    if program.service and collection.name in (one.name for one in program.service.counters):
+        columns = columns[:-1]
+    plain = [place for place, one in columns if not isinstance(one.type, ir.Lattice)]
+    return [place for place, one in columns if one.key] or plain

@@ -1,0 +1,58 @@
+"""What Python's prompt and a notebook show for a result: its text, and its picture below."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from html import escape
+
+from bloomish import ir
+from bloomish.analysis.checking import analyse
+from bloomish.analysis.coordinate import Coordinated
+from bloomish.analysis.report import html as page
+from bloomish.analysis.report import plan, service
+from bloomish.analysis.report.picture import Picture, draw
+from bloomish.analysis.report.text import render, render_verdict, render_why
+from bloomish.analysis.result import Report, Verdict
+from bloomish.cli.picture import picture
+from bloomish.notation.cluster import Cluster
+
+HEIGHT = 480
+"""The height of a picture, in pixels."""
+
+
+def text(result: Report | Verdict | Coordinated) -> str:
+    """Return a result as `bloomish check` or `bloomish coordinate --plan` prints it."""
+    if isinstance(result, Verdict):
+        return render_verdict(result)
+    return (render(result) if isinstance(result, Report) else plan.render(result)).rstrip("\n")
+
+
+def why(report: Report, cause: str) -> str:
+    """Return what `bloomish check --why` prints."""
+    return render_why(report, cause).rstrip("\n")
+
+
+def html(result: Report | Verdict | Coordinated | Cluster) -> str:
+    """Return the text and the picture of a result.  The picture cannot reach the notebook."""
+    drawn = ""
+    if isinstance(result, Cluster):
+        drawn = picture(result, "html")[0]
+    elif isinstance(result, Coordinated):
+        drawn = _page(result.after, result.deployed.deployment)
+    elif isinstance(result, Report):
+        drawn = _page(result, result.source)
+    style = f"width:100%;height:{HEIGHT}px;border:1px solid #ccc"
+    frame = f'<iframe sandbox="allow-scripts" style="{style}" srcdoc="{escape(drawn)}"></iframe>'
+    return f"<pre>{escape(repr(result))}</pre>{frame if drawn else ''}"
+
+
+def _page(report: Report, source: ir.Program | ir.Deployment | None) -> str:
+    """Return the picture of a report.  `source` has its roles that are no services."""
+    others = service.without_services(report)
+    drawn = Picture(report.name, (), (), (), others)
+    if source is not None:
+        inference, explained = analyse(source, report.replicas, explain=True)
+        drawn = draw(inference, replace(others, derivations=explained.derivations))
+    if report.services:
+        drawn = service.add_to_picture(drawn, report.services)
+    return page.render(drawn) if drawn.boxes else ""

@@ -1,0 +1,133 @@
+"""Rows that a user types while `bloomish run` is in the foreground of a terminal."""
+
+from __future__ import annotations
+
+import ast
+import asyncio
+import os
+import re
+import sys
+from collections.abc import AsyncIterator, Iterator, Sequence
+
+from bloomish import ir
+from bloomish.analysis.library import is_inner
+from bloomish.ir.errors import BloomishError, counted
+from bloomish.lattices.values import Misfit, Values
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.evaluate.reference.relation import CollectionSchema
+from bloomish.runtime.inspect.why.values import written_value
+from bloomish.runtime.operate.feeds import select
+from bloomish.targets.roles import Role, Roles
+
+_LINE = re.compile(r"(?:(?P<who>[\w*-]+)(?:\s*:\s*|\s+))?(?P<name>[\w.]+)\s*(?P<values>\(.*)")
+NAMED = 8
+"""The most inputs that the first message of a run names."""
+BACKGROUND = 0.5
+"""Seconds between two looks at the terminal, while another job has it."""
+
+
+def inputs_of(declared: Roles) -> list[tuple[Role, ir.Collection]]:
+    """Return the inputs that the user has declared.  A service takes calls instead."""
+    return [
+        (role, one)
+        for role in declared.roles
+        for one in role.program.collections
+        if one.kind == "input" and not role.program.service and not is_inner(one, role.program)
+    ]
+
+
+def hints(declared: Roles, is_typed: bool) -> Iterator[str]:
+    """Yield the lines that say how rows get into a running program."""
+    services = (role.program.service for role in declared.roles if role.program.service)
+    calls = (one for service in services for one in service.operations)
+    if names := [*dict.fromkeys(one.name for one in calls if one.kind in ("operation", "query"))]:
+        yield f"calls: {_some(names)}; add --api, or --cluster FILE for `bloomish call`"
+    if not (inputs := inputs_of(declared)):
+        yield from () if names else ["inputs: none, so there is nothing for --feed"]
+        return
+    role, first = inputs[0]
+    is_shared = sum(one.name == first.name for _, one in inputs) > 1
+    feed = f"{role.name}:{first.name}" if is_shared else first.name
+    forms = [*dict.fromkeys(_form(one) for _, one in inputs)]
+    yield f"inputs: {_some(forms)}; insert a file of rows with --feed {feed}=FILE"
+    if is_typed:
+        yield (
+            f"or type a row, with values as in Python: {first.name}(...), or "
+            f"{role.nodes[-1]}: {first.name}(...)\n"
+            "Enter shows the counters, and Ctrl-D ends the run"
+        )
+
+
+def _some(texts: Sequence[str]) -> str:
+    more = f" and {len(texts) - NAMED} more" if len(texts) > NAMED else ""
+    return ", ".join(texts[:NAMED]) + more
+
+
+def _form(collection: ir.Collection) -> str:
+    return f"{collection.name}({', '.join(column.name for column in collection.columns)})"
+
+
+def typed_row(line: str, declared: Roles) -> tuple[Sequence[str], str, Row]:
+    """Return the nodes, the input and the row of a line.  Raise BloomishError if it is wrong.
+
+    Without a node or a role before it, the row goes to the first node that has the input.
+    """
+    known = ", ".join(dict.fromkeys(_form(one) for _, one in inputs_of(declared)))
+    found = _LINE.fullmatch(line.strip())
+    if found is None or all(one.name != found["name"] for _, one in inputs_of(declared)):
+        raise BloomishError(f"this is no row of an input\n  help: write one of: {known}")
+    to = select(":".join(filter(None, (found["who"], found["name"]))), declared, ["input"], "input")
+    role = declared.of(to.nodes[0])
+    (collection,) = (one for one in role.program.collections if one.name == to.collection)
+    schema = CollectionSchema(collection, Values(role.program.lattices, role.externals.lattices))
+    try:
+        row = schema.row(_values(found["values"], collection))
+    except (Misfit, SyntaxError, ValueError, TypeError, ArithmeticError, RecursionError) as fault:
+        what = fault.msg if isinstance(fault, SyntaxError) else fault
+        raise BloomishError(
+            f"{what}\n  help: write {_form(collection)} as in Python, with texts in quotes"
+        ) from None
+    return to.nodes if to.every_node else to.nodes[:1], to.collection, row
+
+
+def _values(text: str, collection: ir.Collection) -> list[object]:
+    """Return the values between two parentheses.  No code of the text is run."""
+    call = ast.parse(f"row{text}", mode="eval").body
+    if not (isinstance(call, ast.Call) and isinstance(call.func, ast.Name)):
+        raise ValueError("a line has one row")
+    names = [column.name for column in collection.columns]
+    given = dict(zip(names, map(written_value, call.args), strict=False))
+    named = {one.arg: written_value(one.value) for one in call.keywords}
+    defaults = {one.name: one.default[0] for one in collection.columns if one.default}
+    values = defaults | given | named
+    if len(call.args) > len(names) or values.keys() != {*names} or given.keys() & named.keys():
+        raise ValueError(f"{collection.name} has {counted(len(names), 'column')}")
+    return [values[name] for name in names]
+
+
+def has_the_terminal() -> bool:
+    """Return whether standard input is a terminal, and this process is in its foreground."""
+    try:
+        return sys.stdin.isatty() and os.tcgetpgrp(sys.stdin.fileno()) == os.getpgrp()
+    except (OSError, ValueError, AttributeError):  # not our terminal, or no standard input
+        return False
+
+
+async def typed_lines() -> AsyncIterator[str]:
+    """Yield the lines that the user types, until Ctrl-D."""
+    loop, terminal, rest = asyncio.get_running_loop(), sys.stdin.fileno(), b""
+    while True:
+        readable = asyncio.Event()
+        loop.add_reader(terminal, readable.set)
+        try:
+            await readable.wait()
+        finally:
+            loop.remove_reader(terminal)
+        if not has_the_terminal():  # a job that reads in the background is stopped
+            await asyncio.sleep(BACKGROUND)
+        elif data := os.read(terminal, 1 << 16):
+            *lines, rest = (rest + data).split(b"\n")
+            for line in lines:
+                yield line.decode(errors="replace")
+        else:
+            return
