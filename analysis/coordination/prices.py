@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bloomish.analysis.coordination.plan import Price
 
-PER_MARK = "2 * producers * consumers per mark; the rows themselves are acknowledged"
+PER_MARK = "2 * producers * consumers, for each channel; the rows themselves are acknowledged"
 
 
 def rewrite() -> Price:
@@ -75,10 +75,10 @@ def time_order(pairs: int) -> Price:
 
 
 def rounds(nodes: int) -> Price:
-    formula = "2 * nodes * nodes per round; the rows themselves are acknowledged"
+    formula = "2 * nodes * nodes; the rows themselves are acknowledged"
     return Price(2.0 * nodes * nodes, formula, 0.5, "all rounds, while one node is down")
 
 
 def rest(nodes: int) -> Price:
-    formula = "2 * nodes * nodes per wave of reports, until a wave finds all nodes idle"
+    formula = "2 * nodes * nodes; waves go on until one finds all nodes idle"
     return Price(2.0 * nodes * nodes, formula, 0.5, "the result, while one node is down")

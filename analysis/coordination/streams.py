@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 from functools import partial
 
+from bloomish import ir
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.attempt import Analysed, Attempt, Request, analysed
 from bloomish.analysis.coordination.plan import Insertion, Proposal, Refusal
@@ -22,6 +23,7 @@ from bloomish.analysis.coordination.splice import new_rules
 from bloomish.analysis.graph import System
 from bloomish.analysis.streams.checked_keys import with_checked_keys
 from bloomish.analysis.streams.earliest import with_earliest_rows
+from bloomish.analysis.streams.expressions import choice_names
 from bloomish.analysis.streams.flow import Flow, Name
 from bloomish.analysis.streams.guards import Guarded
 from bloomish.analysis.streams.ordered import ordering_rules
@@ -284,7 +286,7 @@ def _after(
     if waiting.mechanism == "watermark":
         flow = Flow(start.deployed.deployment)
         live = (one for view in waiting.live_views for one in flow.makers[view])
-        endless = (one.stated for one in waiting.waits if one.is_endless)
+        endless = dict.fromkeys(rule for one in waiting.waits for rule in one.endless_reads)
         best.proposals += (Proposal("", one.rule.name, LIVE) for one in live)
         best.proposals += (Proposal("", one.rule.name, ENDLESS) for one in endless)
     return best
@@ -330,7 +332,7 @@ def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion
     def named(names: Iterable[Name]) -> tuple[str, ...]:
         return tuple(flow.ids[name] for name in names)
 
-    windows = map(_window, waiting.waits if waiting.mechanism == "watermark" else ())
+    windows = map(partial(_window, flow), waiting.waits if waiting.mechanism == "watermark" else ())
     nodes = sum(system.sizes[role] for role in {one.role for one in waiting.feeding})
     if waiting.mechanism == "rest":
         what = f"{who} until no node has work and no row is on its way"
@@ -361,8 +363,16 @@ def _insertion(start: Analysed, waiting: Waiting, keys: list[Name]) -> Insertion
     )
 
 
-def _window(wait: Wait) -> str:
-    return f"{wait.stated.rule.name} by `{expr_text(wait.window)}`"
+def _window(flow: Flow, wait: Wait) -> str:
+    """Return a rule's window.  For a mere variable, add how it follows from a table."""
+    text = f"{wait.stated.rule.name} by `{expr_text(wait.window)}`"
+    if not (isinstance(wait.window, ir.Var) and wait.paths):
+        return text
+    (table, place), rise = min(
+        wait.paths, key=lambda one: (one.rise.is_endless, len(one.rise.choices))
+    )
+    column = ir.Var(f"{table.name}.{flow.declared[table].columns[place].name}")
+    return f"{text}, from `{expr_text(rise.at(column, choice_names()).value)}`"
 
 
 def _pairs(system: System, flow: Flow, channel: Name) -> int:

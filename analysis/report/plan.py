@@ -28,6 +28,13 @@ UNORDERED = (
     "channels with `fifo=True`"
 )
 UNEQUAL = "replicas with equal logs are not proved to be equal in these"
+PRICED_BY = {
+    "watermark": "mark",
+    "time order": "mark",
+    "rounds": "round",
+    "rest": "wave of reports",
+}
+"""What the messages of a mechanism are counted for, if not for an operation."""
 
 
 def render(coordinated: Coordinated) -> str:
@@ -186,7 +193,8 @@ def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
         yield from _field("warning", insertion.warning)
     price = insertion.price
     trips = "1 round trip" if price.round_trips == 1 else f"{price.round_trips:g} round trips"
-    cost = f"{price.messages:g} messages per operation ({price.formula}), {trips}"
+    unit = PRICED_BY.get(insertion.mechanism, "operation")
+    cost = f"{price.messages:g} messages per {unit} ({price.formula}), {trips}"
     yield from _field("price", cost if price.messages else "no message; a write to the node's disk")
     yield from _field("stops", price.stops)
     if insertion.only_sender:

@@ -95,14 +95,17 @@ class Wait:
         return self.trace.paths if self.trace else ()
 
     @property
-    def is_endless(self) -> bool:
-        """Whether some rows matter to all later windows."""
-        return bool(self.trace and _endless_reads(self.trace))
+    def endless_reads(self) -> list[Unit]:
+        """The rule of each atom on the way whose rows matter to all later windows."""
+        return [*_endless_reads(self.trace)] if self.trace else []
 
 
-def _endless_reads(trace: Trace) -> int:
-    below = (maker for read in trace.reads for maker in read.makers)
-    return sum(read.rise.is_endless for read in trace.reads) + sum(map(_endless_reads, below))
+def _endless_reads(trace: Trace) -> Iterator[Unit]:
+    for read in trace.reads:
+        if read.rise.is_endless:
+            yield trace.stated
+        for maker in read.makers:
+            yield from _endless_reads(maker)
 
 
 @dataclass(frozen=True)
@@ -241,8 +244,7 @@ class Survey:
             return False
 
     def _cost(self, wait: Wait) -> tuple[int, float]:
-        endless = _endless_reads(wait.trace) if wait.trace else 0
-        return endless, delay([self._scale(path, ()) for path in wait.paths])
+        return len(wait.endless_reads), delay([self._scale(path, ()) for path in wait.paths])
 
     def scale(self, column: Column) -> Scale:
         """Return how a timed column follows the time of the inputs."""

@@ -3,6 +3,7 @@
 import pytest
 
 from bloomish import coordinate
+from bloomish.analysis.report.plan import render
 from tests.analysis.streams.test_windows import written
 
 NEAR = "rows(i, k, t) & rows(_, k, u) & (t < u) & (u <= t + 9)"
@@ -43,3 +44,15 @@ def test_the_advice_works_at_the_first_try(name, tmp_path):
     (folder := tmp_path / "second").mkdir()
     made = coordinate(written(folder, second))
     assert made.after.status == 0 and made.plan.insertions[0].mechanism == "watermark"
+
+
+@pytest.mark.slow
+def test_the_plan_names_the_view_that_grows_and_where_a_window_comes_from(tmp_path):
+    rules = (
+        "sums = scratch(window=int, n=int); sums(t // 10, sum_(k)) <= rows(_, k, t); "
+        "total = scratch(window=int, n=int); result(w, n) <= total(w, n); "
+        "total(w, sum_(n)) <= sums(w, _) & sums(u, n) & (u <= w)"
+    )
+    text = " ".join(render(coordinate(written(tmp_path, rules))).split())
+    assert "total_1: it reads all earlier rows" in text and "result_1: it reads" not in text
+    assert "result_1 by `w`, from `rows.time // 10`" in text
