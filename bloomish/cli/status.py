@@ -148,7 +148,8 @@ def _frontiers(statuses: Statuses) -> Iterator[str]:
         for stream in () if isinstance(one, str) else one.get("frontiers", ()):
             reached = f"has reached {stream['time']}" if stream["time"] else "has no frontier yet"
             holders = ", ".join(stream["held_by"]) or "its clients"
-            yield f"{name}: {stream['stream']} {reached}, held by {holders}"
+            state = "has ended" if stream.get("has_ended") else f"{reached}, held by {holders}"
+            yield f"{name}: {stream['stream']} {state}"
 
 
 def _pipes(statuses: Statuses) -> Iterator[str]:

@@ -4,7 +4,8 @@ One time in milliseconds among times in seconds would move the watermark, and ma
 late.  So a row that jumps ahead by more than a bound is *held*, and the next rows decide:
 
 - If `FOLLOWERS` more rows in a row jump, too, the gap is real, and the rows pass.
-- If `WITNESSES` rows stay behind it, the row is *implausible*.
+- If `WITNESSES` rows stay behind it, the row is *implausible*.  At the end of the input, all rows
+  that are left take their place, if there is one.
 
 The first row has nothing to be compared with, so it is held until the second one.  Only the order
 of the rows matters, never their batches or their timing.
@@ -18,8 +19,9 @@ from datetime import date, timedelta
 from decimal import Decimal
 from typing import Any, NamedTuple
 
+from bloomish.ir.errors import counted
+
 FOLLOWERS, WITNESSES = 2, 100
-IMPLAUSIBLE = f"the next {WITNESSES} rows have stayed far behind its time"
 LONGEST = 10**11
 """A span of more seconds than this is cut to it, so that it fits a `timedelta`."""
 
@@ -43,6 +45,11 @@ class Held(NamedTuple):
     behind: int = 0
     """How many later rows have stayed behind it."""
 
+    @property
+    def doubt(self) -> str:
+        """Why the row is implausible, if it is."""
+        return f"{counted(self.behind, 'later row')} stayed far behind its time"
+
 
 class Jumps:
     """Holds the rows that are more than `bound` ahead of the time that others have `reached`."""
@@ -59,10 +66,10 @@ class Jumps:
             for one in waiting:
                 if one.time <= self.reached:
                     yield one, True
-                elif one.behind + 1 >= WITNESSES:
+                elif (one := one._replace(behind=one.behind + 1)).behind >= WITNESSES:
                     yield one, False
                 else:
-                    self.held.append(one._replace(behind=one.behind + 1))
+                    self.held.append(one)
             return
         self.held.append(Held(time, item))
         in_a_row = [one.time for one in self.held if not one.behind]
@@ -77,6 +84,11 @@ class Jumps:
                 yield self._passing(one)
             else:
                 self.held.append(one)
+
+    def end(self) -> Iterator[tuple[Held, bool]]:
+        """Decide the held rows, because no more come.  One passes unless a later row was behind."""
+        waiting, self.held = self.held, []
+        yield from ((one, not one.behind) for one in waiting)
 
     def _is_near(self, time: Any) -> bool:
         if self.reached is None:

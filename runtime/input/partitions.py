@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-OUTDATED = "the node has another position for this source"
-"""How the refusal begins after which a source must ask for its position again."""
+MOVED_ON = "another reader has moved the position, so this one goes on from there"
+PASSED = "the watermark has passed some of these rows"
+"""The two refusals after which a source asks for its position and the watermark again."""
 
 
 class Partition(NamedTuple):

@@ -7,10 +7,11 @@ fails, they are read one by one, which finds the reason.
 
 from __future__ import annotations
 
+import json
+from array import array
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
-from functools import partial
 from itertools import repeat
 from operator import itemgetter
 from typing import Any, NamedTuple
@@ -111,17 +112,20 @@ class RecordReader:
         if not all(lines):
             raise ValueError("a line is blank")
         cells = text.split(separator)
-        return [self._csv_column(at, cells[place::width]) for at, place in enumerate(self._order)]
+        if _has_padding(text, separator):
+            cells = [*map(str.strip, cells, repeat(_PADDING))]
+        columns = (cells[place::width] for place in self._order)
+        return [self._csv_column(at, one, text.isascii()) for at, one in enumerate(columns)]
 
-    def _csv_column(self, at: int, cells: Sequence[str]) -> Sequence[Any]:
-        column, conform = self._columns[at], self._reader.conform[at]
-        simple = _SIMPLE.get(column.type)
-        stripped = partial(map, str.strip, cells, repeat(_PADDING))
-        if simple and not may_be_empty(column):
-            with suppress(ValueError):
-                values = [*map(int, cells)] if simple is int else [*stripped()]
-                return values if are_simple(values) else [*map(conform, values)]
-        return [*map(conform, map(self._parsers[at], stripped()))]
+    def _csv_column(self, at: int, cells: Sequence[str], is_ascii: bool) -> Sequence[Any]:
+        column = self._columns[at]
+        simple = None if may_be_empty(column) else _SIMPLE.get(column.type)
+        if simple is str and is_ascii:
+            return cells
+        if simple is int:
+            with suppress(ValueError, OverflowError):
+                return _integers(cells)
+        return [*map(self._reader.conform[at], map(self._parsers[at], cells))]
 
     # -- one by one
 
@@ -160,3 +164,21 @@ def _texts(records: Sequence[Any]) -> Sequence[Any]:
     if kinds <= {str, bytes} and max(map(len, records), default=0) > LONGEST:
         raise ValueError(f"it is longer than {LONGEST:,} bytes")
     return [*map(bytes.decode, records)] if kinds == {bytes} else records
+
+
+def _has_padding(text: str, separator: str) -> bool:
+    """Return whether some of the cells in a text may begin or end with a space."""
+    if text != text.strip(_PADDING) or f" {separator}" in text or f"{separator} " in text:
+        return True
+    return any(one in text for one in _PADDING if one not in (" ", separator))
+
+
+def _integers(cells: Sequence[str]) -> list[int]:
+    """Return cells that are plain ints of 64 bits.  The JSON parser is twice as fast as `int`."""
+    text = ",".join(cells)
+    if text.encode().translate(None, b"-0123456789,"):
+        raise ValueError("a cell has other characters")
+    values: list[int] = json.loads(f"[{text}]")
+    if len(array("q", values)) != len(cells):
+        raise ValueError("a cell has a comma, or is empty")
+    return values

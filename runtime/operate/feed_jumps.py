@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from bloomish.checks.watermarks import watermarks
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.jumps import Jumps
+from bloomish.runtime.input.jumps import Held, Jumps
 from bloomish.targets.roles import Roles
+
+Sorted = tuple[Sequence[Row], Sequence[tuple[Row, str]]]
+"""The rows that pass, and those that are implausible, each with the reason."""
 
 
 class FeedJumps:
@@ -19,15 +22,18 @@ class FeedJumps:
         self._place = None if bound is None else place
         self._jumps = Jumps(bound or 0)
 
-    def sort_out(self, rows: Sequence[Row]) -> tuple[Sequence[Row], Sequence[Row]]:
-        """Take the next rows.  Return the rows that pass now, and those that are implausible."""
+    def sort_out(self, rows: Sequence[Row]) -> Sorted:
+        """Take the next rows, and return those that are decided now."""
         if self._place is None:
             return rows, ()
-        decided = [one for row in rows for one in self._jumps.take(row[self._place], row)]
-        passing = [one.item for one, is_plausible in decided if is_plausible]
-        return passing, [one.item for one, is_plausible in decided if not is_plausible]
+        return _sorted(one for row in rows for one in self._jumps.take(row[self._place], row))
 
-    @property
-    def undecided(self) -> list[Row]:
-        """The rows that are still held.  They pass at the feed's end, but move no watermark."""
-        return [one.item for one in self._jumps.held]
+    def end(self) -> Sorted:
+        """Return the rows that are still held at the end of the feed."""
+        return _sorted(self._jumps.end())
+
+
+def _sorted(decided: Iterable[tuple[Held, bool]]) -> Sorted:
+    rows = [*decided]
+    passing = [one.item for one, is_plausible in rows if is_plausible]
+    return passing, [(one.item, one.doubt) for one, is_plausible in rows if not is_plausible]

@@ -30,10 +30,9 @@ from bloomish.readers.text import STANDARD_INPUT, lines
 from bloomish.runtime.client.client import RemoteNode, RowsRejected
 from bloomish.runtime.evaluate.evaluator import MIB, Row
 from bloomish.runtime.input.end_of_input import EndOfInput
-from bloomish.runtime.input.jumps import IMPLAUSIBLE
 from bloomish.runtime.input.row_text import RowReader
 from bloomish.runtime.input.times import Times
-from bloomish.runtime.operate.feed_jumps import FeedJumps
+from bloomish.runtime.operate.feed_jumps import FeedJumps, Sorted
 from bloomish.targets.roles import Role, Roles
 
 BATCH = 256
@@ -188,25 +187,25 @@ async def feed(
     turns = cycle([selection.nodes] if selection.every_node else zip(selection.nodes))
     first = selection.nodes[0]
 
-    async def share(rows: Sequence[Row], is_held: Callable[[Row, Sequence[str]], bool]) -> None:
+    async def share(decided: Sorted, is_held: Callable[[Row, Sequence[str]], bool]) -> None:
+        passing, implausible = decided
+        for row, why in implausible:
+            reason = f"implausible: {option.name}: {why}"
+            report(f"{reason}\n  {row_text(selection.collection, row)}")
+            if PUT_ASIDE in nodes[first].collections:
+                await nodes[first].insert(PUT_ASIDE, [((0, selection.collection, row, reason),)])
         shares: Inserts = {}
-        for row, names in zip(rows, turns, strict=False):
+        for row, names in zip(passing, turns, strict=False):
             for name in () if is_held(row, names) else names:
                 shares.setdefault((name, selection.collection), []).append(row)
-        for (name, collection), own in shares.items():
-            ends.record(name, collection, own)
+        for (name, collection), rows in shares.items():
+            ends.record(name, collection, rows)
         await insert(shares, nodes, report)
 
     async for batch in _batches(option, report):
-        passing, implausible = jumps.sort_out(batch)
-        for row in implausible:
-            reason = f"implausible: {option.name}: {IMPLAUSIBLE}"
-            report(f"{reason}\n  {row_text(selection.collection, row)}")
-            if PUT_ASIDE in nodes[first].collections:
-                await nodes[first].insert(PUT_ASIDE, [((selection.collection, row, reason),)])
-        await share(passing, holds_back)
+        await share(jumps.sort_out(batch), holds_back)
         yield batch
-    await share(jumps.undecided, lambda row, names: False)
+    await share(jumps.end(), lambda row, names: False)  # these rows move no watermark
 
 
 async def insert(

@@ -33,6 +33,7 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.pipes.rules import with_pipes
 from bloomish.runtime.node.reloading import is_reloading
 from bloomish.runtime.node.replica.versions import OURS, Version, version_of, with_digest
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -163,8 +164,11 @@ def preview(target: TargetSpec, old: str) -> Preview:
 
 
 def _versions(spec: TargetSpec) -> dict[str, Version]:
-    declared = roles(load_target(spec)).roles
-    return {role.name: version_of(role.program, role.externals) for role in declared}
+    declared = roles(load_target(spec))
+    return {
+        role.name: version_of(with_pipes(role.program, declared), role.externals)
+        for role in declared.roles
+    }
 
 
 def _successor(role: str, new: Mapping[str, Version], old: str) -> Version:

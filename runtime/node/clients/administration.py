@@ -91,6 +91,7 @@ class Administration:
         context, evaluator = transport.context, core.evaluator
         credentials, service = context.credentials, self._program.service
         usage = self._node.memory.usage
+        pipes = {key: found for key, describe in self.pipes.items() if (found := describe())}
         of_logs = sum(row.collection in core.logs.repeated for row in core.rejected_rows.rows)
         peers = [one for one in transport.outbound.items() if one[0] not in context.departed]
         if self._recorder is not None:
@@ -117,11 +118,11 @@ class Administration:
             "why_not_ready": self._node.why_not_ready(),
             "logs": [asdict(log) for log in core.logs.states()],
             "undecided_seconds": core.logs.waited(self._loop.now()),
-            "frontiers": frontiers(self._program, evaluator),
+            "frontiers": frontiers(self._program, evaluator, pipes.get("sources", ())),
             **({"kept_plan": context.kept_plan} if context.kept_plan else {}),
             **voice_status(self._program, evaluator),
             "late_rows": late_rows(self._program, evaluator),
-            **{key: found for key, describe in self.pipes.items() if (found := describe())},
+            **pipes,
             "snapshot": core.snapshots.status(),
             "suspended": sorted(core.suspended.views),
             "checksums": core.checksums.sums,

@@ -22,7 +22,7 @@ from bloomish.ir.waits import PREFIX, flat
 from bloomish.ir.walk import atoms_of
 from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused
 from bloomish.runtime.input.end_of_input import EndInput, beyond, end_inputs
-from bloomish.runtime.input.partitions import OUTDATED, Partition, partition_name
+from bloomish.runtime.input.partitions import MOVED_ON, PASSED, Partition, partition_name
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.reading import RequestError
@@ -142,11 +142,11 @@ class Sources:
         self._require_tables()
         input, (old, new), positions = source.partition(":")[0], versions, self._positions()
         if positions.get(source, (0,))[0] != old or new <= old:
-            raise RequestError(f"{OUTDATED}, because another reader has moved it")
+            raise RequestError(MOVED_ON)
         if earliest is not None and (floor := self._floor(input)) is not None and earliest < floor:
-            raise RequestError(f"{OUTDATED}: the watermark has passed it while it was idle")
+            raise RequestError(PASSED)
         feeders = self._feeders(positions | {source: (new, state)}, self._rows(IDLE, DECLARE_IDLE))
-        entries = [(entry,) for entry in aside]
+        entries = [((order, *entry),) for order, entry in enumerate(aside)]
         own = (MOVED, [(source, new, state)]), (PUT_ASIDE, entries), (input, rows)
         self._put([*own, *self._marks(feeders, input)])
         self._clients.expect_insert(session, request, input, rows)
@@ -198,8 +198,11 @@ class Sources:
         state = one.state
         source = one.name.removesuffix(f"/{state.name}") if state.name else one.name
         heard, unit, lags = self._heard.get(source, (None, "", {}))
+        marks = (end for end, inputs in self._ends if end.watermark and one.input in inputs)
         return {
             "name": one.name,
+            "source": source,
+            "watermark": next((flat(end.collection.name) for end in marks), None),
             "input": one.input,
             "records": state.records,
             "time": None if state.newest is None else time_text(state.newest),

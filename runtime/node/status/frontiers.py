@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from datetime import UTC, date, datetime, time, timedelta
 from typing import Any
 
@@ -13,17 +14,23 @@ INPUT, MARKS, ROUNDS = "stream_input_", "stream_marks_", "stream_rounds."
 LATE = "stream_late.rows_in_all"
 
 
-def frontiers(program: ir.Program, evaluator: Evaluator) -> list[dict[str, Any]]:
+def frontiers(
+    program: ir.Program, evaluator: Evaluator, sources: Sequence[Mapping[str, Any]] = ()
+) -> list[dict[str, Any]]:
     """Return each frontier with its time, and with the producers that hold it back.
 
-    The time is given as text and as a number, or is None.  A watermark input lists no producers,
-    because only the node's own clients can hold it back.
+    The time is given as text and as a number, or is None.  A watermark input lists the partitions
+    of its `sources` that hold it back.  Without sources, only the node's clients can do that.
     """
     found = []
     for name in (one.name for one in program.collections if is_inserted(program, one.name)):
         path, _, own = name.rpartition(".")
         if path.startswith(INPUT) and own == "passed":
-            found.append(_frontier(path[len(INPUT) :], _column(evaluator, name, 1), []))
+            feeding = [one for one in sources if one["watermark"] == path[len(INPUT) :]]
+            holders = [one["name"] for one in feeding if one["holds_back"]]
+            found.append(_frontier(path[len(INPUT) :], _column(evaluator, name, 1), holders))
+            if feeding and all(one["state"] == "ended" for one in feeding):
+                found[-1]["has_ended"] = True
         elif path.startswith(MARKS) and own == "holders":
             times = _column(evaluator, f"{path}.frontier")
             found.append(_frontier(path[len(MARKS) :], times, _column(evaluator, name)))

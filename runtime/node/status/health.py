@@ -419,7 +419,8 @@ def _of_node(name: str, status: Status | str) -> Iterator[tuple[str, str]]:
     if isinstance(status, str):
         restart = (
             "start it again; its log says why it has stopped. If its disk is lost, start it with "
-            f"an empty one, then `bloomish members replace {name}`"
+            f"an empty one, then `bloomish members replace {name}`. A node without a log then "
+            "lacks its rows for good, such as those of open windows"
         )
         yield str(status), (isinstance(status, NoAnswer) and status.cure) or restart
         return

@@ -25,9 +25,9 @@ def source_text(one: Entry) -> str:
     else:
         parts = [f"source {one['name']} has read {counted(one['records'], 'record')}"]
         parts += [f"up to {one['time']}"] if one["time"] else []
-        if one["lag"] is not None:
+        if not _is_stopped(one) and one["lag"] is not None:
             parts.append(f"lag {one['lag']:,} {one['lag_unit']}")
-        if _is_stopped(one) and one["state"] != "ended":
+        elif _is_stopped(one) and one["state"] != "ended":
             parts.append("not running")
     parts += [f"{counted(one['held'], 'row')} held"] if one["held"] else []
     parts += [one["state"]] if one["state"] != "open" else []
@@ -55,6 +55,12 @@ def pipe_warnings(status: Entry) -> Iterator[tuple[str, str]]:
                 f"has set aside records of {one['name']}: {', '.join(counts)}",
                 "`bloomish rejected` prints the latest ones",
             )
+    awaited = (one for one in sources if one["state"] == "open" and one["name"] != one["input"])
+    for name in dict.fromkeys(one["source"] for one in awaited if _is_stopped(one)):
+        yield (
+            f"does not hear from the source {name}, so its lag is unknown",
+            "start it with `bloomish source`. If it runs, its output says what it waits for",
+        )
     for one in status.get("sinks", ()):
         if one["lag"] and _is_stopped(one):
             yield (

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import accumulate, count
@@ -19,11 +19,11 @@ from zlib import crc32
 from bloomish import ir
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
-from bloomish.runtime.input.jumps import IMPLAUSIBLE, Held, Jumps, span_like
-from bloomish.runtime.input.partitions import Partition, partition_name
-from bloomish.runtime.input.stream_records import RecordReader, Unreadable
+from bloomish.runtime.input.jumps import Held, Jumps, span_like
+from bloomish.runtime.input.partitions import Partition, partition_name, source_name
+from bloomish.runtime.input.stream_records import FEW, RecordReader, Unreadable
 from bloomish.runtime.input.times import Times
-from bloomish.runtime.operate.pipes.interface import Chunk
+from bloomish.runtime.operate.pipes.interface import Chunk, Source
 
 SHOWN = 1_000
 """How many characters of an unreadable record are kept."""
@@ -54,15 +54,18 @@ class Batch:
     """The input, the row and the reason."""
     counts: Counter[str] = field(default_factory=Counter)
     """How many records were late, implausible and unreadable."""
+    firsts: dict[tuple[str, str], tuple[Row, str]] = field(default_factory=dict)
+    """For each of these kinds and each partition: the first such row, and the reason."""
 
 
 class Admission:
     """Admits the records of one source.  `time` is the column that a watermark covers, if any."""
 
     def __init__(
-        self, source: str, place_name: str, input: ir.Collection, time: int | None, reading: Reading
+        self, source: Source, input: ir.Collection, time: int | None, reading: Reading
     ) -> None:
-        self._source, self._place_name, self._input = source, place_name, input
+        self._source, self._input = source_name(input.name, source.name), input
+        self._place_name, self._skips_blanks = source.place_name, source.skips_blanks
         self._time, self._reading = time, reading
         self._readers: dict[str, RecordReader] = {}
         self.floor: Any = None
@@ -73,34 +76,52 @@ class Admission:
         before = batch.counts.copy()
         rows, are_rows = self._rows(state, chunk)
         places = chunk.places or range(state.records + 1, state.records + len(rows) + 1)
-        if are_rows and (plain := self._if_all_pass(state, rows)):
-            state = plain
+        if are_rows and (passed := self._if_all_pass(state, rows)):
+            state = passed
             batch.rows += rows
-        else:
-            jumps = Jumps(self._reading.jump, state.newest, state.held)
-            for record, row, place in zip(chunk.records, rows, places, strict=True):
-                if isinstance(row, Unreadable):
-                    self._set_aside(batch, state, (_text(record),), place, "unreadable", row.reason)
-                elif row is not None and self._time is None:
-                    batch.rows.append(row)
-                elif row is not None:
-                    decided = jumps.take(row[self._time], (row, str(place)))
-                    state = self._with_decided(state, decided, batch)
-            state = state._replace(held=tuple(map(tuple, jumps.held)))
+        else:  # most parts of the chunk still pass as a whole
+            for part in (slice(start, start + FEW) for start in range(0, len(rows), FEW)):
+                state = self._with_some(state, chunk.records[part], rows[part], places[part], batch)
         state = state._replace(position=json.dumps(chunk.position), has_ended=False)
         return _counted(state._replace(records=state.records + len(rows)), batch.counts - before)
 
+    def _with_some(
+        self,
+        state: Partition,
+        records: Sequence[Any],
+        rows: Sequence[Any],
+        places: Sequence[object],
+        batch: Batch,
+    ) -> Partition:
+        if {*map(type, rows)} == {tuple} and (passed := self._if_all_pass(state, rows)):
+            batch.rows += rows
+            return passed
+        jumps = Jumps(self._reading.jump, state.newest, state.held)
+        for record, row, place in zip(records, rows, places, strict=True):
+            row = Unreadable("it is empty") if row is None and not self._skips_blanks else row
+            if isinstance(row, Unreadable):
+                self._set_aside(batch, state, (_text(record),), place, "unreadable", row.reason)
+            elif row is not None and self._time is None:
+                batch.rows.append(row)
+            elif row is not None:
+                decided = jumps.take(row[self._time], (row, str(place)))
+                state = self._with_decided(state, decided, batch)
+        return state._replace(held=tuple(map(tuple, jumps.held)))
+
     def release(self, state: Partition, time: Any, batch: Batch) -> Partition:
         """Let the held rows pass that are near a time, because something else vouches for it."""
-        before, jumps = batch.counts.copy(), Jumps(self._reading.jump, state.newest, state.held)
-        state = self._with_decided(state, jumps.go_on_from(time), batch)
-        return _counted(state._replace(held=tuple(map(tuple, jumps.held))), batch.counts - before)
+        return self._with_held(state, lambda jumps: jumps.go_on_from(time), batch)
 
     def end(self, state: Partition, batch: Batch) -> Partition:
-        """End a partition.  Its held rows pass, because too few rows have spoken against them."""
-        while state.held:
-            state = self.release(state, min(time for time, _, _ in state.held), batch)
-        return state._replace(has_ended=True)
+        """End a partition, and decide its held rows."""
+        return self._with_held(state, Jumps.end, batch)._replace(has_ended=True)
+
+    def _with_held(
+        self, state: Partition, decide: Callable[[Jumps], Iterable[tuple[Held, bool]]], batch: Batch
+    ) -> Partition:
+        before, jumps = batch.counts.copy(), Jumps(self._reading.jump, state.newest, state.held)
+        state = self._with_decided(state, decide(jumps), batch)
+        return _counted(state._replace(held=tuple(map(tuple, jumps.held))), batch.counts - before)
 
     def _rows(self, state: Partition, chunk: Chunk) -> tuple[list[Any], bool]:
         if not chunk.records:
@@ -142,9 +163,10 @@ class Admission:
     def _with_decided(
         self, state: Partition, decided: Iterable[tuple[Held, bool]], batch: Batch
     ) -> Partition:
-        for (time, (row, place), _), is_plausible in decided:
+        for one, is_plausible in decided:
+            time, (row, place) = one.time, one.item
             if not is_plausible:
-                self._set_aside(batch, state, row, place, "implausible", IMPLAUSIBLE)
+                self._set_aside(batch, state, row, place, "implausible", one.doubt)
             elif state.mark is not None and time < state.mark:
                 why = f"an earlier row has the time {value_text(state.newest)}"
                 self._set_aside(batch, state, row, place, "late", why)
@@ -172,6 +194,7 @@ class Admission:
         where = f"{partition_name(self._source, state.name)}, {self._place_name} {place}"
         batch.aside.append((self._input.name, row, _text(f"{kind}: {where}: {why}")))
         batch.counts[kind] += 1
+        batch.firsts.setdefault((kind, state.name), batch.aside[-1][1:])
 
 
 def _counted(state: Partition, more: Counter[str]) -> Partition:
@@ -186,4 +209,4 @@ def _text(record: object) -> str:
     """Return the beginning of a record as a text that a node can store."""
     if isinstance(record, bytes):
         return record[:SHOWN].decode(errors="backslashreplace")
-    return str(record)[:SHOWN].encode(errors="backslashreplace").decode()
+    return str("" if record is None else record)[:SHOWN].encode(errors="backslashreplace").decode()

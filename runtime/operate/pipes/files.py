@@ -22,6 +22,8 @@ from bloomish.runtime.operate.pipes.interface import Chunk, Cursor, Results, Sin
 BLOCK, TAIL = 1 << 18, 1 << 10
 """How many bytes one read takes, and by how many bytes before its position a file is recognised."""
 START = 0, 0, blake2b(digest_size=8).hexdigest()
+UNSAVED = 1 << 22
+"""After so many bytes of lines, the sink saves its cursors again."""
 OWN = ("_node", "_identity", "_number")
 """The keys that the sink adds to each line."""
 
@@ -33,7 +35,7 @@ class FileSource(Source):
     line without a line break may be half written.  It counts only if the file `is_whole`.
     """
 
-    place_name, lag_unit = "line", "bytes"
+    place_name, lag_unit, skips_blanks = "line", "bytes", True
 
     def __init__(self, path: str, is_whole: bool = False) -> None:
         if path.lower().endswith(".gz") or not os.path.isfile(path):
@@ -118,6 +120,7 @@ class FileSink(Sink):
 
     def __init__(self, path: str) -> None:
         self._path, self._cursor_file = Path(path), Path(f"{path}.cursors")
+        self._next_saving = 0
 
     def open(self, output: str, columns: Sequence[ir.Column]) -> Sequence[Cursor]:
         self._columns, self._file = columns, self._path.open("a+b")
@@ -171,8 +174,15 @@ class FileSink(Sink):
         self._file.flush()
         os.fsync(self._file.fileno())
         length = self._file.seek(0, os.SEEK_END)
-        saved = {"length": length, "hash": _hash(_before(self._file, length)), "cursors": cursors}
-        _replace(self._cursor_file, json.dumps(saved))
+        is_in_a_line = any(
+            (one.node, one.number) == (results.node, number)
+            for one in cursors
+            for number in results.numbers[-1:]
+        )
+        if not is_in_a_line or length >= self._next_saving:
+            saved = {"length": length, "hash": _hash(_before(self._file, length))}
+            _replace(self._cursor_file, json.dumps(saved | {"cursors": cursors}))
+            self._next_saving = length + UNSAVED
 
     def close(self) -> None:
         self._file.close()

@@ -22,17 +22,21 @@ class Notes:
     """Tells the user why something waits, without repeating itself."""
 
     def __init__(self, say: Say) -> None:
-        self.say, self._said = say, dict[str, str]()
+        self.say, self._said = say, set[object]()
 
-    def waits(self, subject: str, why: object) -> None:
-        """Say the first line of a reason, unless the subject has waited since the last one."""
+    def once(self, subject: object, text: str) -> None:
+        """Say something, unless that was done for this subject since it last went on."""
         if subject not in self._said:
-            self._said[subject] = text = f"waiting: {str(why).splitlines()[0]}"
+            self._said.add(subject)
             self.say(text)
 
-    def goes_on(self, subject: str) -> None:
+    def waits(self, subject: object, why: object) -> None:
+        """Say the first line of the reason why a subject waits, once."""
+        self.once(subject, f"waiting: {str(why).splitlines()[0]}")
+
+    def goes_on(self, subject: object) -> None:
         """Note that a subject no longer waits."""
-        self._said.pop(subject, None)
+        self._said.discard(subject)
 
 
 class Thread:

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from operator import itemgetter
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.checks.watermarks import watermarks
@@ -22,7 +22,13 @@ from bloomish.ir.json import from_json
 from bloomish.ir.text import row_text
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, RequestFailed
 from bloomish.runtime.input.jumps import FOLLOWERS
-from bloomish.runtime.input.partitions import OUTDATED, Partition, partition_name, source_name
+from bloomish.runtime.input.partitions import (
+    MOVED_ON,
+    PASSED,
+    Partition,
+    partition_name,
+    source_name,
+)
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.admission import Admission, Batch, Reading
 from bloomish.runtime.operate.pipes.interface import Chunk, Source, Unreachable
@@ -126,7 +132,7 @@ class _Reader:
         input = next(one for one in program.collections if one.name == name)
         self._time = next((x.covered[name] for x in watermarks(program) if name in x.covered), None)
         _check(reading, input, self._time is not None, self._stop)
-        self._admission = Admission(self.name, self._source.place_name, input, self._time, reading)
+        self._admission = Admission(self._source, input, self._time, reading)
 
     async def introduce(self) -> None:
         """Open the source, and let the node know that it exists."""
@@ -135,7 +141,7 @@ class _Reader:
             try:
                 await self._commit({}, Batch())
             except RequestFailed as fault:
-                if not str(fault).startswith(OUTDATED):
+                if str(fault) != MOVED_ON:
                     raise
                 await self._open()
 
@@ -164,12 +170,14 @@ class _Reader:
                     self._notes.goes_on(self.name)
                 return
             except (RequestFailed, Unreachable) as fault:
-                may_pass = isinstance(fault, NodeUnavailable | Unreachable)
-                if not (may_pass or str(fault).startswith(OUTDATED)):
+                if isinstance(fault, NodeUnavailable | Unreachable):
+                    self._notes.waits(self.name, f"{self.name}: {fault}")
+                elif str(fault) == MOVED_ON:
+                    self._notes.once((self.name, MOVED_ON), f"NOTE: {self.name}: {fault}")
+                elif str(fault) != PASSED:
                     raise
-                self._notes.waits(self.name, f"{self.name}: {fault}")
                 is_in_doubt = True
-                await asyncio.sleep(RETRY)
+                await asyncio.sleep(0 if str(fault) == PASSED else RETRY)
 
     async def _step(self) -> bool:
         """Move the next records to the node.  Return whether the source goes on."""
@@ -216,8 +224,11 @@ class _Reader:
             if one.held and one.newest is not None:
                 _, (row, place), _ = one.held[0]
                 what = f"{self._source.place_name} {place}: {row_text(self._feeding.input, row)}"
-                why = f"jumps ahead by more than --max-jump. It passes if {FOLLOWERS} more follow"
-                self._notes.waits(f"held {name}", f"{name}, {what} {why}")
+                self._notes.once(
+                    f"held {name}",
+                    f"NOTE: {name}, {what} is held, because it jumps ahead by more than "
+                    f"--max-jump. It passes if {FOLLOWERS} later rows in a row jump, too",
+                )
             else:
                 self._notes.goes_on(f"held {name}")
 
@@ -233,13 +244,11 @@ class _Reader:
         )
         self._version, self._partitions = versions[1], partitions
         self._rows_since += len(batch.rows)
-        news: dict[str, tuple[Any, str]] = {}
-        for _, row, reason in batch.aside:
-            news.setdefault(reason.partition(":")[0], (row, reason))
         for row, reason in reasons[:1]:
-            news["rejected"] = row, f"rejected: {' '.join(reason.split())}"
-        for row, reason in (one for kind, one in news.items() if not self._counts[kind]):
-            self._notes.say(f"{reason}\n  {row_text(self._feeding.input, row)}")
+            batch.firsts["rejected", ""] = row, f"rejected: {' '.join(reason.split())}"
+        for subject, (row, reason) in batch.firsts.items():
+            text = f"{reason}\n  {row_text(self._feeding.input, row)}"
+            self._notes.once((self.name, *subject), text)
         self._counts.update(batch.counts, inserted=len(batch.rows) - rejected, rejected=rejected)
 
     async def _tell_lag(self) -> None:

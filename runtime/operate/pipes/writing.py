@@ -25,8 +25,10 @@ from bloomish.runtime.operate.cluster.rest import Rest
 from bloomish.runtime.operate.pipes.interface import Cursor, Results, Sink, Unreachable
 from bloomish.runtime.operate.pipes.nodes import RETRY, Nodes, Notes, Say, Thread
 
-NAP, QUIET = 0.1, 0.5
-"""Seconds of sleep after a round without results, and without news for a cluster at rest."""
+NAP, FEW = 0.25, 1_000
+"""A sink sleeps for NAP seconds if no node has had FEW results, so that more share a commit."""
+QUIET = 0.5
+"""Seconds without news after which a cluster is at rest."""
 
 
 class OtherHistory(BloomishError):
@@ -147,25 +149,25 @@ class _Writer:
                 await asyncio.sleep(RETRY)
                 continue
             self._notes.goes_on("sink")
-            if not any(moved):
-                if until_quiet and await self._is_done(rest):
-                    return
+            if until_quiet and not any(moved) and await self._is_done(rest):
+                return
+            if max(moved) < FEW:
                 await asyncio.sleep(NAP)
 
-    async def _move(self, name: str) -> bool:
-        """Store the next results of a node.  Return whether it had some."""
+    async def _move(self, name: str) -> int:
+        """Store the next results of a node.  Return how many it had."""
         cursor = self._cursor(name)
         try:
             found = await self._fetch(cursor)
         except NodeUnavailable as fault:
             self._notes.waits(name, fault)
-            return False
+            return 0
         self._notes.goes_on(name)
         if found is None:
             raise self._refusal(_other_history(cursor))
         identity, rows = found
         if not rows:
-            return False
+            return 0
         numbers: Sequence[int] = range(cursor.number + 1, cursor.number + len(rows) + 1)
         moved = cursor._replace(identity=identity, number=numbers[-1])
         if is_wanted := _is_wanted(cursor.since, self._columns):
@@ -173,7 +175,7 @@ class _Writer:
             rows = [*filter(is_wanted, rows)]
         await self._write(Results(name, identity, numbers, rows), self._cursors | {name: moved})
         self.counts.update(stored=len(rows), skipped=moved.number - cursor.number - len(rows))
-        return True
+        return moved.number - cursor.number
 
     async def _is_done(self, rest: Rest) -> bool:
         """Return whether the cluster is at rest, and has no result left for this sink."""

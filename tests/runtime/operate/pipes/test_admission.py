@@ -2,6 +2,7 @@
 
 import json
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,6 +14,7 @@ from bloomish.runtime.operate.pipes.interface import Chunk
 
 INT = ir.Plain("int")
 INPUT = ir.Collection("click", "input", (ir.Column("id", INT), ir.Column("time", INT)))
+SOURCE = SimpleNamespace(name="clicks", place_name="offset", skips_blanks=False)
 READING = Reading(lateness=5, max_jump=50, id_column="id")
 
 
@@ -21,7 +23,7 @@ def admitted(records, sizes):
     state, batch, start = Partition("0"), Batch(), 0
     while some := records[start : start + next(sizes)]:
         start += len(some)
-        admission = Admission("click:clicks", "offset", INPUT, 1, READING)
+        admission = Admission(SOURCE, INPUT, 1, READING)
         state = Partition(*unpack_value(pack(admission.admit(state, Chunk(some, start), batch))))
     return state, batch
 
@@ -47,8 +49,15 @@ def test_batches_and_restarts_change_nothing(seed):
     assert any(why.startswith("implausible: click:clicks/0, offset 251") for *_, why in batch.aside)
 
 
-def test_held_rows_pass_at_the_end():
-    state, batch = admitted(["[1]", "[2]", "[9000]", "[3]"], iter(lambda: 2, 0))
+def test_a_held_row_passes_at_the_end_unless_a_later_row_is_behind_it():
+    state, batch = admitted(["[1]", "[2]", "[9000]", "[3]", "[7000]"], iter(lambda: 2, 0))
     assert [time for _, time in batch.rows] == [1, 2, 3] and state.mark == -2
-    state = Admission("click:clicks", "offset", INPUT, 1, READING).end(state, batch)
-    assert batch.rows[-1][1] == 9000 and state.has_ended and not state.held
+    state = Admission(SOURCE, INPUT, 1, READING).end(state, batch)
+    assert [time for _, time in batch.rows] == [1, 2, 3, 7000]
+    assert (state.implausible, state.has_ended, state.held) == (1, True, ())
+    assert batch.aside[0][2].endswith("offset 3: 1 later row stayed far behind its time")
+
+
+def test_an_empty_record_is_unreadable():
+    state, batch = admitted([b"", b" \n", None], iter(lambda: 3, 0))
+    assert state.unreadable == 3 and [row for _, row, _ in batch.aside] == [("",), (" \n",), ("",)]

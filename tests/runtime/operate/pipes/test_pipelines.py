@@ -1,6 +1,7 @@
 """Sources and sinks on real processes, with files at both ends."""
 
 import json
+import re
 import shutil
 import sqlite3
 from contextlib import closing
@@ -10,6 +11,7 @@ import pytest
 
 from bloomish import connect
 from bloomish.cli.main import run
+from tests.analysis.streams import test_rest
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
 from tests.runtime.operate.pipes.pipeline import NODES, Pipeline, block, busiest, clicks, wait_until
@@ -67,6 +69,7 @@ def test_each_process_is_killed_and_a_second_reader_adds_nothing(tmp_path):
         pipeline.run(*SOURCE, "--end")
         pipeline.run("sink", "busiest=out.jsonl", "--until-quiet")
         assert pipeline.stored("out.jsonl") == busiest(records)
+        assert node_status(pipeline, "entry-0")["frontiers"][0]["has_ended"]
         with connect("ranker-0", cluster=pipeline.file) as node:
             tables = [name for name, one in node.collections.items() if one.kind == "table"]
             assert max(len(node.contents(name)) for name in tables) <= 2
@@ -104,7 +107,8 @@ def test_bad_rows_and_silent_inputs_are_named(tmp_path):
         pipeline.append("given.jsonl", [*rows([0, 1, 10**12, *range(2, 150), 7]), "{"])
         said = pipeline.run(*GIVEN, status=1)
         assert "150 rows inserted, 1 late, 1 implausible, 1 unreadable" in said
-        assert "`bloomish idle other`" in pipeline.run("status")
+        status = pipeline.run("status")
+        assert "`bloomish idle other`" in status and "no frontier yet, held by other" in status
         assert node_status(pipeline)["sinks"][0]["lag"] == 0
         pipeline.run("idle", "other")
         with connect("node-0", cluster=pipeline.file) as node:
@@ -118,7 +122,9 @@ def test_bad_rows_and_silent_inputs_are_named(tmp_path):
         pipeline.append("other.jsonl", rows([100, 101, 160]))
         said = pipeline.run("source", "other=other.jsonl", *GIVEN[2:], status=1)
         assert "1 row inserted, 2 late" in said
+        assert "does not hear from the source given:given.jsonl" in pipeline.run("status")
         listed = pipeline.run("rejected")
+        assert re.findall(r"given.jsonl, line (\d+)", listed) == ["3", "152", "153"]
         for reason in (
             "implausible: given:given.jsonl, line 3",
             "late: given:given.jsonl, line 152",
@@ -150,6 +156,16 @@ def test_a_slow_sink_slows_the_source(tmp_path):
         for output, first in (("events", 0), ("totals", 1)):
             wait_until(lambda output=output: len(pipeline.stored(f"{output}.jsonl")) >= 2_000)
             assert pipeline.stored(f"{output}.jsonl") == [(first + n,) for n in range(2_000)]
+
+
+def test_a_source_ends_a_batch_that_waits_for_rest(tmp_path):
+    shard, master = test_rest.PROGRAMS[test_rest.components]
+    program = test_rest.HEAD.format(shard=shard, master=master).replace("final=", "sink=")
+    with Pipeline(tmp_path, program, ["loader-0", "shard-0", "shard-1", "master-0"]) as pipeline:
+        pipeline.append("pairs.csv", ["b,a", "1,2", "3,2", "7,8"])
+        pipeline.run("source", "pair=pairs.csv", "--end")
+        pipeline.run("sink", "result=out.jsonl", "--until-quiet")
+        assert pipeline.stored("out.jsonl") == [(1, 3), (7, 2)]
 
 
 WITHOUT_TIME = """
