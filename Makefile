@@ -26,6 +26,10 @@ SELECTION := --tier quick tests/releases/test_surface.py tests/releases/test_for
 DEPENDENCIES = $(BIN)/python -c 'import tomllib; \
 	print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")'
 
+# Fetches what the pom.xml of a target lists, into a folder beside the target.
+JARS = mvn --quiet --batch-mode --file $< -DoutputDirectory=$(CURDIR)/$@.new \
+	org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies
+
 # Wheels are linked against this version of glibc by zig, so they also run on old systems.
 GLIBC := 2.17
 RELEASED := build/release
@@ -70,8 +74,7 @@ build/hosts: | $(BIN)/python
 # The jars of a Kafka broker. This needs Maven, and the broker needs Java 17.
 build/kafka: tests/runtime/operate/pipes/pom.xml
 	rm -rf $@ $@.new
-	mvn --quiet --batch-mode --file $< -DoutputDirectory=$(CURDIR)/$@.new \
-		org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies && mv $@.new $@
+	$(JARS) && mv $@.new $@
 
 test-hosted: .venv/for-test build/hosts build/kafka
 	PYTHONPATH=$(CURDIR)/build/hosts $(BIN)/python -m pytest --tier hosted \
@@ -121,7 +124,12 @@ build/released:
 	mkdir -p $@
 	git archive a1085a38 | tar -x -C $@ && $(MAKE) -C $@ .venv/for-demo || { rm -rf $@; exit 1; }
 
-bench: .venv/for-bench build/stream-peers build/released
+build/flink: benchmarks/peers/flink/pom.xml benchmarks/peers/flink/Job.java
+	rm -rf $@ $@.new
+	$(JARS)
+	javac -proc:none -cp '$@.new/*' -d $@.new benchmarks/peers/flink/Job.java && mv $@.new $@
+
+bench: .venv/for-bench build/stream-peers build/released build/flink build/kafka
 	$(BIN)/python -m benchmarks
 
 check: .venv/for-check

@@ -3,7 +3,8 @@
 Ours run on two processes, with durable channels and tables.  A third one, this one, is the client.
 It waits until each batch is on disk, and its processor time counts, too.  The peers run in one
 process each, from an environment of their own: `make build/stream-peers`.  Release 0.7.0 runs from
-a checkout: `make build/released`.  A peer that is missing is left out.
+a checkout: `make build/released`.  `pipelines.py` compares with Flink.  A peer that is missing is
+left out.
 
 All figures are events per processor second, without the start.  The systems take turns, and each
 figure is the best of its turns.  Each run must have the results that plain Python computes.
@@ -27,7 +28,8 @@ from tempfile import TemporaryDirectory
 
 import psutil
 
-from benchmarks import nexmark
+from benchmarks import nexmark, pipelines
+from benchmarks.peers import with_flink
 from benchmarks.row import Row, beside
 from bloomish import launch
 from bloomish.runtime.client.client import RemoteNode
@@ -55,6 +57,10 @@ def run(quick: bool) -> Iterable[Row]:
         yield _beside_the_release(events, turns)
     yield from asyncio.run(_memory(20 * events))
     yield from _in_time_order(events // 5)
+    if _is_there(with_flink.JARS, "build/flink"):
+        yield from pipelines.beside_flink(20 * events)
+    if _is_there(ROOT / "build" / "kafka", "build/kafka"):
+        yield from pipelines.from_kafka(4 * events)
 
 
 def _is_there(peer: Path, target: str) -> bool:
