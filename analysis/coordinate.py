@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 
 from bloomish.analysis.checking import Checkable, deployed_of
 from bloomish.analysis.coordination.attempt import Request, analysed
-from bloomish.analysis.coordination.guesses import broken, guesses, warnings
+from bloomish.analysis.coordination.guesses import broken, guesses, in_one_tick, warnings
 from bloomish.analysis.coordination.log.order import with_unproved_tables
 from bloomish.analysis.coordination.mechanisms import FORCED, planned
 from bloomish.analysis.coordination.plan import LogKind, Plan, Unproved
@@ -118,6 +118,7 @@ def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
     gaps = (one for one in after.verdicts if one.collection in after.only_unproved)
+    broken_by = [*best.ladder.gaps(best.insertions), *in_one_tick(best.interfering, option)]
     plan = Plan(
         start.report.name,
         tuple(with_warnings(best)),
@@ -125,8 +126,8 @@ def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
         tuple(best.proposals),
         tuple(Unproved(one.collection, one.proof) for one in gaps),
         guesses=() if option else tuple(guesses(best.ladder, best.insertions)),
-        breaks_a_guarantee=any(best.ladder.gaps(best.insertions)),
-        warnings=tuple(dict.fromkeys(warnings(best.ladder, best.insertions))),
+        breaks_a_guarantee=bool(broken_by),
+        warnings=tuple(dict.fromkeys((*broken_by, *warnings(best.ladder, best.insertions)))),
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
     return Coordinated(plan, with_marks(start.deployed, deployed), start.report, after)

@@ -17,6 +17,7 @@ from bloomish.analysis.coordination.plan import (
     Refusal,
 )
 from bloomish.analysis.coordination.splice import without_unused_channels
+from bloomish.analysis.findings import PointKind
 from bloomish.analysis.graph import System
 from bloomish.analysis.inference import Inference, infer
 from bloomish.analysis.modes import NONDET
@@ -26,6 +27,8 @@ from bloomish.analysis.verdicts.verdict import Judge
 from bloomish.notation.cluster import CompiledCluster
 
 IN_A_STREAM = "its rows wait for their window, so no log can order them"
+LOSSES = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
+"""Kinds of points at which a crash loses a row."""
 Place = tuple[str, str]
 """A role, and the name of one of its rules."""
 
@@ -59,6 +62,8 @@ class Analysed:
     report: Report
     """The report with only those verdicts that count for the plan."""
     whole: Report
+    agreed: Sequence[Point] = ()
+    """The points of order that no verdict flags, because all replicas learn the result."""
 
 
 def analysed(deployed: CompiledCluster, proved: bool = True) -> Analysed:
@@ -66,7 +71,8 @@ def analysed(deployed: CompiledCluster, proved: bool = True) -> Analysed:
     system = System(deployed.deployment)
     judge = Judge(infer(system), Evidence(system, system.sizes))
     report = judge.report()
-    return Analysed(deployed, judge.inference, report if proved else report.races, report)
+    counted, agreed = report if proved else report.races, judge.agreed_points(report)
+    return Analysed(deployed, judge.inference, counted, report, agreed)
 
 
 def place_of(point: Point) -> Place:
@@ -135,6 +141,11 @@ class Attempt:
         """Return those of the `unguarded` points for which something may still be inserted."""
         return [point for point in self.unguarded if place_of(point) not in self.given_up]
 
+    @property
+    def interfering(self) -> list[Point]:
+        """Return the points that are not flagged, but need their rows one at a time."""
+        return [one for one in self.result.agreed if self.ladder.interferes(*place_of(one))]
+
     def refuse(self, point: Point, why: str) -> None:
         """Insert nothing for a point.  Of several reasons, the plan gives the first."""
         self.refusals.setdefault(place_of(point), Refusal(point.id, point.rule, point.span, why))
@@ -200,8 +211,16 @@ def _helps(before: Analysed, after: Analysed, points: Sequence[Point]) -> bool:
         for one in before.inference.conclusions
         if one.mode is NONDET
     }
+    # A rule may both lose rows and depend on order, and one step settles only one of the two.
+    left = {(*place_of(one), one.kind in LOSSES) for one in after.report.unguarded}
+    agreed = set(map(place_of, after.agreed))
+
+    def is_left(point: Point) -> bool:
+        is_agreed = point in before.agreed and place_of(point) in agreed
+        return is_agreed or (*place_of(point), point.kind in LOSSES) in left
+
     return (
-        any(place_of(point) not in flagged for point in points)
+        not all(map(is_left, points))
         and len(flagged - (hidden - known)) <= len(known)
         and _affected(after.report) <= _affected(before.report)
     )

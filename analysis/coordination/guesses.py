@@ -11,6 +11,7 @@ from bloomish.analysis.coordination.ladder import Ladder, logs_of
 from bloomish.analysis.coordination.plan import Answer, Guess, Insertion, Refusal
 from bloomish.analysis.coordination.ways.ways import Logs
 from bloomish.analysis.graph import System
+from bloomish.analysis.result import Point
 
 TOGETHER = "two-phase commit: they take effect at all nodes or at none, and wait for these nodes"
 APART = "no commit: one may take effect although another is refused"
@@ -105,9 +106,15 @@ def broken(ladder: Ladder, insertions: Sequence[Insertion], forced: str) -> Iter
             yield Refusal("", sender.rule.name, sender.rule.span, why)
 
 
+def in_one_tick(points: Sequence[Point], forced: str) -> Iterator[str]:
+    """Yield a warning for each rule that should get its rows one at a time, and does not."""
+    cure = "leave out `--with`" if forced else "store the rows in a table with a key"
+    for point in points:
+        yield f"two rows that reach {point.rule} in one tick do not see each other: {cure}"
+
+
 def warnings(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
-    """Yield the guarantees that a plan cannot give."""
-    yield from ladder.gaps(insertions)
+    """Yield what the author may not expect of a plan."""
     yield from dict.fromkeys(_copies_without_rows(ladder, logs_of(insertions)))
     for commit in (one for one in insertions if one.mechanism == "atomic commit"):
         for role in sorted(Transactions(ladder).claim.roles):

@@ -194,6 +194,22 @@ class Ladder:
                 climb(visit, "once", f"{next(visit.writes()).table} would miss a lost row")
         return [*needs.values()]
 
+    def interferes(self, role: str, rule: str) -> bool:
+        """Return whether two rows of one tick can both pass a test that lets only the first pass.
+
+        An example is a rule that passes a ballot on unless its voter is known.  That needs a table
+        which the row both reads and writes.  A row of an input counts only if it names the key,
+        because a client's operation on a CRDT may act on all that its node has seen.
+        """
+        for visit in (one for one in self.ways.visits if one.role == role and rule in one.rules):
+            is_message = self.system.nodes[visit.arrival].kind == "channel"
+            written = {touch.table for touch in visit.writes()}
+            for read in (t for t in visit.touches if t.how == "answer" and t.table in written):
+                is_named = not any(term.has("stored", *SEVERAL) for term in read.key.values())
+                if is_message or (read.key and is_named):
+                    return True
+        return False
+
     def torn(self, role: str, entries: Collection[str]) -> set[str]:
         """Return the FIFO entries on which one row causes several rows for the same node."""
         nodes = self.system.nodes

@@ -172,7 +172,7 @@ class Plan:
     warnings: tuple[str, ...] = ()
     """The guarantees that the plan cannot give, and those that cost more than one may expect."""
     breaks_a_guarantee: bool = False
-    """Whether a row may be counted twice or overtaken.  One of the `warnings` then says which."""
+    """Whether rows may be counted twice, overtaken, or taken at once.  `warnings` says which."""
 
     def __repr__(self) -> str:
         """Return a line for each insertion, refusal and warning."""

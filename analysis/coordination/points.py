@@ -10,6 +10,8 @@ The mechanism depends on what the rule asks:
   log could take back rows that the output has shown.
 - Which of two competing messages comes first, if more may always come?  An order.  If one trigger
   sends messages to several nodes, and a node may refuse its message: atomic commit.
+- Does a rule pass on only the first of several messages?  An order, even if all replicas agree
+  without one: two messages of one tick would both be the first.
 - Do two messages meet in one tick?  Nothing is inserted: the author must say how long one waits
   for the other.
 """
@@ -18,7 +20,7 @@ from __future__ import annotations
 
 from collections.abc import Set
 
-from bloomish.analysis.coordination.attempt import Attempt, place_of
+from bloomish.analysis.coordination.attempt import LOSSES, Attempt, place_of
 from bloomish.analysis.coordination.commit.commit import insert_transactions
 from bloomish.analysis.coordination.cut import is_private, placement
 from bloomish.analysis.coordination.delivery import insert_deliveries
@@ -34,8 +36,6 @@ from bloomish.analysis.result import Point
 
 QUESTIONS = (PointKind.LATCH.value, PointKind.EXPORT.value, PointKind.FINAL_OUTPUT.value)
 """Kinds of points that ask whether all rows have come."""
-LOSSES = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
-"""Kinds of points at which a crash loses a row."""
 
 
 # ------------------------------------------------------------------ delivery
@@ -190,7 +190,11 @@ def for_orders(attempt: Attempt) -> list[Point]:
     """Return the points that get a queue or a log.  The ladder says which of the two."""
     if forced := attempt.request.mechanism:
         return attempt.open if forced in ("local order", "consensus") else []
-    return [point for point in attempt.open if not attempt.transactions.needed_by(point)]
+    points = [
+        *attempt.open,
+        *(p for p in attempt.interfering if place_of(p) not in attempt.given_up),
+    ]
+    return [point for point in points if not attempt.transactions.needed_by(point)]
 
 
 def with_orders(attempt: Attempt) -> Attempt:

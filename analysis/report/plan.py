@@ -22,7 +22,7 @@ ONLY_UNPROVED = (
     "race may still exist"
 )
 WAITS_TOO = ": the result is final only when all its rows have come"
-FOLLOWS = ": depends on the rows that the other rules write"
+FOLLOWS = ": depends on the order in which rows arrive"
 UNORDERED = (
     "a sender's later row may overtake its earlier one. To keep their order, declare these "
     "channels with `fifo=True`"

@@ -139,6 +139,17 @@ class Judge:
         own = (id for id in self.system.sinks if not _inside(self.system, id))
         return [id for id in own if self._suspects(id) and self._is_flagged(id)]
 
+    def agreed_points(self, report: Report) -> list[Point]:
+        """Return the points of order behind the `convergent` verdicts of a report.
+
+        All replicas learn what such a rule has decided, so they agree.  It still depends on order.
+        """
+        ids = (one.collection for one in report.verdicts if one.word == "convergent")
+        decided = (id for id in ids if self.inference.modes[id] is NONDET)
+        findings = dict.fromkeys(one for id in decided for one in self.blame.findings(id))
+        own = (one for one in findings if not self._guards(one.unit))
+        return [self._described(f"C{n}", one, self.blame) for n, one in enumerate(own, 1)]
+
     def _is_flagged(self, id: str) -> bool:
         return self.verdict(id).word == FLAGGED
 

@@ -112,6 +112,28 @@ def test_equal_rows_of_different_commands_all_count(servers):
     count()
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("clerks", [1, 2])
+def test_only_the_first_of_two_rows_in_one_tick_is_passed_on(clerks):
+    """Two clerks would agree even without a queue, but on both rows."""
+    text = f"""  server:
+    seen(k, 0) <+ a(_, k, _)
+    b(x, k, v) <~ a(_, k, v) & notin(seen(k, _)) & clerks(x)
+  clerk * {clerks}:
+    noted(k, v) <= b(_, k, v)
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+
+    @simulate(cluster(text), coordinate=True, seeds=2, faults=FAULTS)
+    def ballots(run):
+        run.insert("client-0", "put", (1, 1), (1, 2))
+        run.quiet()
+        assert len(run.rows("clerk-0", "noted")) == 1
+
+    ballots()
+
+
 TWO_LOGS = """  server * 3:
     assume("copies", value)
     value(k, v) <+- a(_, k, v)
