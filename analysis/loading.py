@@ -51,4 +51,17 @@ def loaded(target: Checkable) -> Loaded:
 def _roles(cluster: CompiledCluster, warnings: tuple[str, ...] = ()) -> Loaded:
     roles = cluster.deployment.roles
     pairs = tuple((role.program, cluster.externals[role.name]) for role in roles)
-    return Loaded(cluster.deployment, pairs, warnings)
+    return Loaded(cluster.deployment, pairs, (*warnings, *filter(None, map(_forgets, roles))))
+
+
+def _forgets(role: ir.Role) -> str:
+    """Return a warning if a replicated role has tables of the user that a failover empties."""
+    program = role.program
+    derived = {rule.head for rule in program.rules}
+    tables = (one for one in program.collections if one.kind == "table" and one.name in derived)
+    lost = ", ".join(one.name for one in tables if not (one.durable or one.inserted_by))
+    return (
+        f"the role {role.name} is replicated, but a failover empties its tables that are not "
+        f"durable: {lost}\n  help: declare them with `durable=True`, unless the rules can do "
+        "without their rows after a restart"
+    ) * bool(role.members and lost)

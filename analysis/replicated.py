@@ -47,7 +47,7 @@ def replicated(target: Target) -> Target:
                     f"{target.spec.text}: `{name}` names both a role and a group of a service\n"
                     "  help: rename a role; the groups of `bank` are `bank0`, `bank1`, and so on"
                 )
-            roles.append(ir.Role(name, one.program, role.size))
+            roles.append(replace(role, name=name, program=one.program))
             python[name] = one.externals
     return target_of(target.spec, CompiledCluster(replace(deployment, roles=tuple(roles)), python))
 

@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from benchmarks import orders
+from benchmarks import groups, orders
 from benchmarks.row import Row, at_least, at_most
 from benchmarks.shopping import (
     OPERATIONS,
@@ -80,6 +80,7 @@ def run(quick: bool) -> Iterable[Row]:
         yield from asyncio.run(_cut_in_two(variant))
     for compared in (orders.fifo_beside_durable, orders.shards_beside_uncoordinated):
         yield from asyncio.run(compared(3 if quick else 9, seconds / 8))
+    yield from asyncio.run(groups.groups_beside_single_nodes(quick))
 
 
 async def _under_load(variant: Variant, seconds: float) -> list[Row]:

@@ -124,6 +124,7 @@ __all__ = [
     "random",
     "reference",
     "remember",
+    "replicated",
     "retire_migrations",
     "roster",
     "scratch",
@@ -172,7 +173,7 @@ if TYPE_CHECKING:
         variables,
     )
     from bloomish.notation.claims import Claims, across, assumption
-    from bloomish.notation.cluster import Cluster
+    from bloomish.notation.cluster import Cluster, replicated
     from bloomish.notation.columns import Address, Default, Key, Renamed
     from bloomish.notation.declarations import (
         channel,
@@ -300,7 +301,7 @@ _WORDS = {
     ),
     "bloomish.notation.claims": "Claims across assumption",
     "bloomish.notation.guidance": "arbitrary calls contract lemma opaque",
-    "bloomish.notation.cluster": "Cluster",
+    "bloomish.notation.cluster": "Cluster replicated",
     "bloomish.notation.columns": "Address Default Key Renamed",
     "bloomish.notation.declarations": (
         "channel const eventually input invariant output periodic roster scratch table"

@@ -11,7 +11,12 @@ from bloomish.analysis.services.bounds import asked_for, bounds_of
 from bloomish.analysis.services.explanation import Explanation
 from bloomish.analysis.services.plan import decision
 from bloomish.analysis.services.prover import Prover
-from bloomish.analysis.services.stale import stale_reads, stale_writes
+from bloomish.analysis.services.stale import (
+    stale_reads,
+    stale_writes,
+    unbounded_permissions,
+    writes,
+)
 from bloomish.checks.service import of_missing_row
 from bloomish.ir.binding import is_positive
 from bloomish.ir.service import Written
@@ -43,9 +48,19 @@ class Fixes:
                 steps += (*changes, *_late_text(name, marks))
                 has_clauses = any(";" in one for one in steps[:-1])
                 cost = self._cost(prover.with_late(marks)) if changes or marks else ""
+                cost += self._delayed_access(name) * (name in marks)
                 if steps:
                     yield (". Also " if has_clauses else ", and ").join(steps) + cost
                 return
+
+    def _delayed_access(self, name: str) -> str:
+        """Return the sentences that warn of `late=True` if an operation changes permissions."""
+        granting = unbounded_permissions(self.written)
+        tables = ", ".join(one for one in granting if writes(self.written, name, one))
+        return (
+            f". That also delays a revocation, because {tables} grants access. Once that is stale, "
+            "this operation is ordered in any case"
+        ) * bool(tables)
 
     def _cost(self, changed: Prover) -> str:
         """Return the end of a sentence that names the operations which a fix would make ordered."""

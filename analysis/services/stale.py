@@ -7,7 +7,7 @@ it.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Set
 
 from bloomish import ir
 from bloomish.checks.caller import CALLER
@@ -37,35 +37,40 @@ def stale_reads(service: Written, operation: str) -> dict[str, float]:
     return {table: seconds for table, seconds in service.service.stale if table in read}
 
 
-def revocation_warnings(service: Written) -> Iterator[str]:
-    """Yield a warning for each table of permissions that a query may read at any age."""
-    if service.service.partition is not None:  # there, each query goes through a log
-        return
-    queries: dict[str, list[str]] = {}
-    for name, operation in service.operations.items():
-        if operation.kind == "query" and operation.has_caller:
-            for table in sorted(_permissions(service, name) - {*dict(service.service.stale)}):
-                queries.setdefault(table, []).append(name)
-    for table, names in queries.items():
+def revocation_warnings(service: Written, early: Set[str]) -> Iterator[str]:
+    """Yield a warning for each table of permissions that a query may read at any age.
+
+    `early` has the operations that are not ordered now.
+    """
+    for table, names in unbounded_permissions(service).items():
+        writers = ", ".join(
+            name for name in service.operations if name in early and writes(service, name, table)
+        )
         yield (
             f"the refusals of {', '.join(names)} depend on caller() and on the table {table}, "
             "which is not stale. A replica that is cut off answers a revoked user without any "
-            f"bound\n  help: declare `{table} = table(...).stale(seconds=10)`"
-            + _price(service, table)
+            f"bound\n  help: declare `{table} = table(...).stale(seconds=10)`. A replica that is "
+            "cut off then stops answering these queries after 10 s"
+            + f", and all calls of {writers} are then ordered"
+            * bool(writers)
         )
 
 
-def _price(service: Written, table: str) -> str:
-    """Return the end of a sentence that names the operations which a stale table would order."""
-    writers = [
-        name
-        for name, one in service.operations.items()
-        if one.kind == "operation" and not one.ordered and not stale_writes(service, name)
-        if any(
-            write and write[0] == table for write in map(service.write_of, service.rules_of(name))
-        )
-    ]
-    return f"; all calls of {', '.join(writers)} are then ordered" if writers else ""
+def unbounded_permissions(service: Written) -> dict[str, list[str]]:
+    """Return the tables that grant access to queries and are not stale, each with its queries."""
+    queries: dict[str, list[str]] = {}
+    for name, operation in service.operations.items():
+        # With partitions, each query goes through a log.
+        if operation.kind == "query" and operation.has_caller and not service.service.partition:
+            for table in sorted(_permissions(service, name) - {*dict(service.service.stale)}):
+                queries.setdefault(table, []).append(name)
+    return queries
+
+
+def writes(service: Written, operation: str, table: str) -> bool:
+    """Return whether an operation writes a table."""
+    written = map(service.write_of, service.rules_of(operation))
+    return any(write and write[0] == table for write in written)
 
 
 def _permissions(service: Written, query: str) -> set[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import signal
+from collections.abc import Sequence
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any
@@ -12,18 +13,22 @@ from typing import Any
 import click
 from rich.filesize import decimal
 
+from bloomish.analysis.load import load_target
 from bloomish.cli.options import CLUSTER_FILE
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.operate.backup import Replicas, take_backup
+from bloomish.runtime.node.guards.needs import needs_its_disk
+from bloomish.runtime.operate.backup import Replicas, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.continuous.folder import require_unlisted
 from bloomish.runtime.operate.continuous.following import follow
 from bloomish.runtime.operate.replacing import require_replaceable
+from bloomish.runtime.operate.whole_backup import take_whole_backup
 from bloomish.runtime.store.errors import StoreError
+from bloomish.targets.roles import Roles, roles
 
 EVERY, KEEP = "1h", "3d"
 
@@ -57,6 +62,12 @@ class Duration(click.ParamType[float]):
     help="Copy this replica, if replicas differ. Repeat it for several groups.",
 )
 @click.option(
+    "--all-nodes",
+    is_flag=True,
+    help="Copy the stores of all nodes, although the program has one log. For any other program, "
+    "that is the default.",
+)
+@click.option(
     "--follow",
     "folder",
     metavar="FOLDER",
@@ -79,6 +90,7 @@ def backup(
     target: Path | None,
     cluster_file: str,
     chosen: tuple[str, ...],
+    all_nodes: bool,
     folder: Path | None,
     every: float,
     keep: float,
@@ -96,6 +108,11 @@ def backup(
     A partitioned service turns away new calls for a moment, so that all groups show one state.
     `bloomish restore` makes a new cluster from it.
 
+    For a program with no log, with several, or with `replicated` nodes, the backup has the stores
+    of all nodes, in one state that a power failure could have left. The nodes hold back their
+    messages for at most two seconds. Each node with a store must answer, or a majority of its
+    group.
+
     With --follow, a restore can go back to any moment of a service. The command goes on at another
     replica if one fails, and waits while the cluster is down. With groups, and for a program that
     is no service, it writes only full copies.
@@ -104,6 +121,8 @@ def backup(
     or comes from one of several replicas that differ.
     """
     if folder is not None:
+        if all_nodes:
+            raise click.UsageError("--follow cannot be combined with --all-nodes.")
         if target is not None or chosen:
             raise click.UsageError("--follow cannot be combined with BACKUP or --node.")
         return asyncio.run(_follow(cluster_file, folder, every, keep))
@@ -115,6 +134,9 @@ def backup(
     require_replaceable(target, "backup", is_backup)
     require_unlisted(target)
     file = ClusterFile.read(cluster_file)
+    declared = roles(load_target(file.spec), tuple(file.nodes))
+    if all_nodes or not has_one_log(declared):
+        return _of_all_nodes(file, declared, target, chosen)
     replicas = Replicas.of(file)
     doubts: list[str] = []
     try:
@@ -127,9 +149,31 @@ def backup(
     click.echo(f"{target}: {taken.rows:,} rows from {taken.sources}, {size}")
     if replicas.left_out:
         click.echo(f"not included: the own tables of {', '.join(replicas.left_out)}", err=True)
+        if any(needs_its_disk(declared.of(name).program) for name in replicas.left_out):
+            click.echo("  help: `--all-nodes` includes them", err=True)
     for doubt in doubts:
         print_warning(doubt)
     return 1 if doubts else 0
+
+
+def _of_all_nodes(file: ClusterFile, declared: Roles, target: Path, chosen: Sequence[str]) -> int:
+    if chosen:
+        raise BloomishError("this backup copies all nodes\n  help: leave out `--node`")
+    if any(role.program.service for role in declared.roles):
+        raise BloomishError(
+            "a service is backed up from its log, and so needs a cluster with no other log or group"
+            "\n  help: leave out `--all-nodes`, and run each service in a cluster of its own"
+        )
+    try:
+        with ProgressLine() as line:
+            taken = asyncio.run(take_whole_backup(file, declared, target, line))
+    except (StoreError, RequestFailed) as fault:
+        raise BloomishError(str(fault)) from fault
+    size = decimal(target.stat().st_size)
+    click.echo(f"{target}: {taken.rows:,} rows from {', '.join(taken.nodes)}, {size}")
+    if taken.absent:
+        click.echo(f"not included: the replicas {', '.join(taken.absent)}", err=True)
+    return 0
 
 
 async def _follow(cluster_file: str, folder: Path, every: float, keep: float) -> int:

@@ -63,7 +63,7 @@ def _nodes_of(cluster: str) -> Sequence[str]:
     from bloomish.analysis.load import load_target  # takes long to import
     from bloomish.targets.roles import roles
 
-    return roles(load_target(file.spec)).nodes
+    return roles(load_target(file.spec)).processes
 
 
 def _check_expiry(folder: Path, names: Sequence[str]) -> None:

@@ -16,6 +16,7 @@ from bloomish.ir.visible import visible
 from bloomish.readers.text import input_lines
 from bloomish.runtime.input.records import json_records
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.group.single import is_of_a_member
 from bloomish.runtime.node.replica.versions import Version, adopt
 from bloomish.runtime.node.start import node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
@@ -55,6 +56,12 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
     them starts again.
     """
     try:
+        if is_of_a_member(store):
+            raise BloomishError(
+                f"{store} is the store of a member of a group, which keeps its rows packed\n"
+                "  help: take a `bloomish backup`, and restore it into a new folder. That has the "
+                "store NODE.sqlite of each node, for `export` and `import`"
+            )
         if action == "export":
             running = None
             if cluster_file is not None and is_format_2(store):

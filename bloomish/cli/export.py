@@ -18,6 +18,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_text
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
 from bloomish.runtime.network.directory import host_port_text
+from bloomish.runtime.node.group.keeper import on_processes
 from bloomish.runtime.operate.export.kubernetes import (
     APPLY,
     ApiOptions,
@@ -186,7 +187,7 @@ def _units(cluster: Path, file: ClusterFile, machines: str | None) -> dict[str, 
             f"{cluster} lists nodes already, and a node that moved would lose its data\n"
             "  help: leave out `--machines`; for a new cluster, delete the lines below `[nodes]`"
         )
-    declared = roles(load_target(file.spec), tuple(file.nodes))
+    declared = on_processes(roles(load_target(file.spec), tuple(file.nodes)))
     if machines is not None:
         file = replace(file, nodes=placed(declared, [one.strip() for one in machines.split(",")]))
     units = systemd_units(cluster, file)

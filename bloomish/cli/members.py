@@ -11,6 +11,7 @@ import click
 from bloomish.cli.options import CLUSTER_FILE, PATIENCE_FOR_A_CHANGE
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.operate.members import accept_loss, add_member, find_logs, remove_member
 
 
@@ -62,7 +63,12 @@ def members(
     if empty and action != "replace":
         raise BloomishError("`--empty` is only for `replace`\n  help: leave it out")
     file = ClusterFile.read(cluster_file)
-    if name and action != "remove" and name not in file.nodes:
+    members = [one for one in file.nodes if role_name(one) == name and "-" in name]
+    if members and not empty:
+        raise BloomishError(
+            f"{name} is a group\n  help: name one of its members, such as {members[0]}"
+        )
+    if name and action != "remove" and name not in file.nodes and not members:
         raise BloomishError(
             f"{cluster_file} has no node {name}\n"
             f'  help: write `{name} = "HOST:PORT"` into it, on all machines'

@@ -110,6 +110,8 @@ class _Reloader:
         if self.ended.is_set():
             return
         if not problem:
+            if self.child is not None:
+                _say("the new version starts, and keeps the data")
             self._stop()
             # This file signals that a version is ready.
             require_of_a_run(Path(self.cluster_file))

@@ -13,6 +13,7 @@ from tempfile import TemporaryDirectory
 import click
 from rich.filesize import decimal
 
+from bloomish.analysis.load import load_target
 from bloomish.cli.options import Number
 from bloomish.cli.printing import print_warning
 from bloomish.cli.progress import ProgressLine
@@ -22,12 +23,15 @@ from bloomish.ir.visible import visible
 from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.backup import Replicas
+from bloomish.runtime.operate.backup_files import is_whole
 from bloomish.runtime.operate.backup_restore import restore_backup
 from bloomish.runtime.operate.beginning import require_waiting, running_replicas, send_stores
 from bloomish.runtime.operate.continuous.folder import INDEX, Folder
 from bloomish.runtime.operate.continuous.moments import Moment, listed_events, spans, time_text
 from bloomish.runtime.operate.continuous.salvage import restorable, whole_part
+from bloomish.runtime.operate.whole_backup import restore_whole
 from bloomish.runtime.store.errors import StoreError
+from bloomish.targets.roles import roles
 
 PATIENCE = 600.0
 """Seconds that replicas may take to start, and to load their stores."""
@@ -131,6 +135,9 @@ def restore(
     folder of `bloomish backup --follow`. A folder gives its newest moment, unless you choose one.
     A copy of a folder that was taken while the backup ran gives its last whole change.
 
+    A backup of all nodes needs a cluster file with the same nodes. Each of them may be `replicated`
+    or not, whatever it was before.
+
     The groups of a partitioned service are only restored together, from a backup. If the program
     has another number of groups than the backup, each row goes to the group of its key.
 
@@ -144,6 +151,13 @@ def restore(
     if cluster_file is None:
         raise click.UsageError("Missing option '--cluster'.")
     source, file = _chosen_source(backup, until, before), ClusterFile.read(cluster_file)
+    if isinstance(source, Path) and is_whole(source):
+        if send or new_salt or data is None:
+            raise BloomishError(
+                f"{source} has the stores of all nodes, which are only written into folders\n"
+                "  help: give `--data DIR`, and neither `--send` nor `--new-salt`"
+            )
+        return _of_all_nodes(source, file, data)
     replicas = Replicas.of(file)
     with _destination(file, replicas, data, send) as (stores, deliver):
         try:
@@ -159,6 +173,24 @@ def restore(
         print_warning(
             f"old replicas still answer: {', '.join(old)}. The new cluster lacks all calls that "
             "they take\n  help: stop them before you start the new cluster"
+        )
+    return 0
+
+
+def _of_all_nodes(backup: Path, file: ClusterFile, data: str) -> int:
+    declared = roles(load_target(file.spec), tuple(file.nodes))
+    try:
+        with ProgressLine() as line:
+            restored = restore_whole(backup, declared, data, line)
+    except StoreError as fault:
+        raise BloomishError(str(fault)) from fault
+    for name, folder in restored.folders.items():
+        click.echo(f"{name}: {folder}")
+    click.echo(f"restored as the new cluster {restored.identity}")
+    for name in restored.absent:
+        print_warning(
+            f"the backup lacks the replica {name}\n  help: start it with an empty data folder, and "
+            f"then run `bloomish members replace {name}`"
         )
     return 0
 

@@ -51,7 +51,7 @@ from bloomish.runtime.operate.feeds import (
     parse_feed,
     select,
 )
-from bloomish.targets.roles import Roles, unfilled_rosters
+from bloomish.targets.roles import Roles, service_roles, unfilled_rosters
 from bloomish.targets.spec import TargetSpec
 
 if TYPE_CHECKING:
@@ -123,6 +123,11 @@ class _Command(click.Command):
     help="Start the new version whenever a file of the program is saved, and keep the data.",
 )
 @FORMAT
+@click.option(
+    "--log-rows",
+    is_flag=True,
+    help="Let the errors of a service's calls and tasks show rows. By default, they show none.",
+)
 @click.option("--trace", metavar="FILE", help="Write a trace of all ticks to this file.")
 @EVALUATOR
 @SEED
@@ -186,6 +191,7 @@ def run(
     until_quiet: bool,
     reload: bool,
     form: str,
+    log_rows: bool,
     trace: str | None,
     evaluator: str,
     seed: int,
@@ -251,7 +257,8 @@ def run(
         tls=tls,
         restart=restart,
         report=output.message,
-        log_rows=True,  # the developer may see their own rows
+        # The rows of a service are those of its users.  A program's are what this command feeds.
+        log_rows=log_rows or not service_roles(declared),
         launcher=launcher,
     )
     session = _Session(declared, parsed, marks, watched, seconds, until_quiet, output, web)

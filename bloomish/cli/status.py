@@ -21,6 +21,7 @@ from bloomish.ir.visible import visible
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.node.status.clocks import duration
+from bloomish.runtime.node.status.groups import hosted_nodes, members_of, primaries
 from bloomish.runtime.node.status.health import Statuses, health, newest_backup
 from bloomish.runtime.node.status.pipes import sink_text, source_text
 from bloomish.runtime.operate.cluster.statuses import (
@@ -107,8 +108,9 @@ def status(
     console.print(_table(statuses))
     for held in (
         *_rights(statuses),
-        *_frontiers(statuses),
-        *_pipes(statuses),
+        *_primaries(statuses),
+        *_frontiers(everybody := {**statuses, **hosted_nodes(statuses)}),
+        *_pipes(everybody),
         *_commits(statuses),
         *_scheduled(statuses),
         *_backup(statuses),
@@ -141,6 +143,14 @@ def _rights(statuses: Statuses) -> Iterator[str]:
         if more := held["keys"] - len(keys):
             keys.append(f"and {counted(more, 'more key')}: {held['amount']} in all")
         yield f"rights: {held['replica']} holds {', '.join(keys)}"
+
+
+def _primaries(statuses: Statuses) -> Iterator[str]:
+    hosted, members = hosted_nodes(statuses), members_of(statuses)
+    for node, name in primaries(statuses).items():
+        line = f"{node}: the primary is {name}, in reign {members[node][name]['reign']:,}"
+        rejected = hosted[node]["rejected_rows"]
+        yield line + f"; {counted(rejected, 'rejected row')}" * bool(rejected)
 
 
 def _frontiers(statuses: Statuses) -> Iterator[str]:

@@ -688,6 +688,11 @@ class Role:
     name: str
     program: Program
     size: int = 1
+    members: int = field(default=0, repr=False, kw_only=True)
+    """If the role is `replicated`: how many processes form the group of each node.  Otherwise 0.
+
+    The rules see only the nodes.  A group goes on while a majority of its members is up.
+    """
 
 
 @frozen

@@ -308,3 +308,9 @@ def aligned(rows: Sequence[Sequence[str]], underlined: bool = False) -> list[str
     if underlined:
         rows = [rows[0], ["-" * width for width in widths], *rows[1:]]
     return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+
+
+def role_text(program: str, size: int, members: int) -> str:
+    """Return a role as `Cluster` takes it: `replicated(Shard, 3) * 4`."""
+    each = f"replicated({program}, {members})" if members else program
+    return f"{each} * {size}" if size != 1 else each

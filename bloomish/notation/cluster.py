@@ -5,18 +5,18 @@ from __future__ import annotations
 import copy
 import keyword
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, NoReturn
 
 from bloomish import ir
 from bloomish.ir.displayed import Displayed
 from bloomish.ir.errors import ProgramError
 from bloomish.ir.externals import Externals
-from bloomish.ir.text import type_text
+from bloomish.ir.text import role_text, type_text
 from bloomish.notation.claims import Claims, CompiledClaims, claims_about
 from bloomish.notation.elaborate import compiled
-from bloomish.notation.program import ProgramMeta, Replicated
-from bloomish.notation.source import span_at, user_frame
+from bloomish.notation.program import Nodes, ProgramMeta
+from bloomish.notation.source import fail, span_at, user_frame
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -33,6 +33,29 @@ class CompiledCluster:
             for role in self.deployment.roles
         )
         return f"<compiled cluster: {'; '.join(roles)}>"
+
+
+def replicated(program: Any, members: int = 3) -> Nodes:
+    """Run each node of a role as a group of processes: `Cluster(shard=replicated(Shard, 3) * 4)`.
+
+    The rules still see single nodes.  A group goes on while a majority of its members is up, and a
+    failover is a restart of its node.
+    """
+    nodes = Nodes(program, 1) if isinstance(program, ProgramMeta) else program  # type: ignore[arg-type]
+    if not isinstance(nodes, Nodes) or nodes.members or type(members) is not int or members < 1:
+        fail(
+            "NET06",
+            "`replicated` takes a program, and the number of processes for each of its nodes",
+            "write `replicated(Shard, 3)`, or `replicated(Shard, 3) * 4` for four such nodes",
+        )
+    if hasattr(nodes.program, "_bloomish_service"):
+        name = nodes.program.__name__
+        fail(
+            "NET06",
+            f"{name} is a service, so its nodes are replicas already",
+            f"write `{name} * {members}`",
+        )
+    return replace(nodes, members=members)
 
 
 class Cluster(Displayed):
@@ -56,7 +79,7 @@ class Cluster(Displayed):
 
     def __repr__(self) -> str:
         inside = ", ".join(
-            f"{name}={role.program.__name__}" + (f" * {role.size}" if role.size != 1 else "")
+            f"{name}={role_text(role.program.__name__, role.size, role.members)}"
             for name, role in self.roles.items()
         )
         return f"Cluster({inside})"
@@ -74,7 +97,8 @@ class Cluster(Displayed):
         """Return the deployment as data."""
         programs = {name: compiled(role.program) for name, role in self.roles.items()}
         roles = tuple(
-            ir.Role(name, programs[name].program, role.size) for name, role in self.roles.items()
+            ir.Role(name, programs[name].program, role.size, members=role.members)
+            for name, role in self.roles.items()
         )
         externals = {name: program.externals for name, program in programs.items()}
         return CompiledCluster(ir.Deployment(name, roles), externals, self.claims)
@@ -82,10 +106,10 @@ class Cluster(Displayed):
     def _refuse(self, code: str, what: str, fix: str) -> NoReturn:
         raise ProgramError(self.span, what, fix, code=code)
 
-    def _role(self, name: str, program: Any) -> Replicated:
+    def _role(self, name: str, program: Any) -> Nodes:
         if keyword.iskeyword(name) or name.startswith("_") or not name.isidentifier():
             self._refuse("NET05", f"`{name}` cannot name a role", "use a plain Python name")
-        run = program.program if isinstance(program, Replicated) else program
+        run = program.program if isinstance(program, Nodes) else program
         if isinstance(run, ProgramMeta) and issubclass(run, Claims):
             self._refuse(
                 "CLA01",
@@ -93,8 +117,8 @@ class Cluster(Displayed):
                 f"write `Cluster(...).claiming({run.__name__})`",
             )
         if isinstance(program, ProgramMeta):
-            return Replicated(program, 1)  # type: ignore[arg-type]
-        if not isinstance(program, Replicated):
+            return Nodes(program, 1)  # type: ignore[arg-type]
+        if not isinstance(program, Nodes):
             self._refuse(
                 "NET05",
                 f"the role `{name}` is {program!r}, not a program",

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 
 from bloomish import ir
-from bloomish.ir.text import value_text
+from bloomish.ir.text import role_text, value_text
 from bloomish.notation.layout import (
     INSERTED,
     Item,
@@ -39,8 +39,10 @@ def deployment_text(deployment: ir.Deployment) -> str:
     file = _File([role.program for role in deployment.roles])
     roles = []
     for role in deployment.roles:
-        size = f" * {role.size}" if role.size != 1 else ""
-        roles.append(f"{role.name}={file.add(role.program)}{size}")
+        text = role_text(file.add(role.program), role.size, role.members)
+        if role.members:
+            text = file.word("replicated") + text.removeprefix("replicated")
+        roles.append(f"{role.name}={text}")
     file.blocks.append(f"{deployment.name} = {file.word('Cluster')}({', '.join(roles)})")
     return file.text()
 

@@ -168,11 +168,18 @@ _RESERVED = frozenset({"ir", "mro"})  # attributes that only the metaclass adds
 
 
 @dataclass(frozen=True, slots=True)
-class Replicated:
+class Nodes:
     """`Client * 2`: a program, and the number of nodes that run it."""
 
     program: type[Program]
     size: int
+    members: int = 0
+    """How many processes run each node, if it is `replicated`."""
+
+    def __mul__(self, size: int) -> Nodes:
+        return Nodes(self.program, self.size * Nodes(self.program, size).size, self.members)
+
+    __rmul__ = __mul__
 
     def __post_init__(self) -> None:
         if isinstance(self.size, bool) or not isinstance(self.size, int) or self.size < 1:
@@ -258,8 +265,8 @@ class ProgramMeta(type):
                 fail("USE04", f"`{cls.__name__}` has no collection `{name}`", f"it has {known}")
             raise AttributeError(f"program {cls.__name__!r} has no attribute {name!r}", name=name)
 
-    def __mul__(cls, size: int) -> Replicated:
-        return Replicated(cls, size)  # type: ignore[arg-type]
+    def __mul__(cls, size: int) -> Nodes:
+        return Nodes(cls, size)  # type: ignore[arg-type]
 
     __rmul__ = __mul__
 

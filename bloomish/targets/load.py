@@ -20,7 +20,7 @@ from bloomish.ir.limits import EXPRESSION
 from bloomish.notation.cluster import Cluster, CompiledCluster
 from bloomish.notation.elaborate import Compiled, compiled, scope_of
 from bloomish.notation.embedding import Embedding
-from bloomish.notation.program import Program, ProgramMeta, Replicated
+from bloomish.notation.program import Nodes, Program, ProgramMeta
 from bloomish.readers.text import read_text
 from bloomish.targets.modules import import_module, run_file
 from bloomish.targets.spec import TargetSpec
@@ -135,7 +135,7 @@ def _choose(target: str, module: types.ModuleType, name: str) -> Target:
             value = getattr(value, part, None)
         if isinstance(value, Cluster):
             return _cluster(target, name, value)
-        if isinstance(value, Replicated):
+        if isinstance(value, Nodes):
             return _cluster(target, name, Cluster(**{value.program.__name__.lower(): value}))
         if isinstance(value, ProgramMeta):
             return Target(TargetSpec(target), (compiled(value),))

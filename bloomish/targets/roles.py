@@ -7,7 +7,7 @@ role that the program has a roster of.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError, where
@@ -29,6 +29,13 @@ class Role:
     program: ir.Program
     externals: Externals
     nodes: tuple[str, ...]
+    groups: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """If the role is `replicated`: the members of each node, such as `shard-0-1` for `shard-0`."""
+
+    @property
+    def processes(self) -> tuple[str, ...]:
+        """The names under which a cluster file lists the role's nodes, or their members."""
+        return tuple(one for node in self.nodes for one in self.groups.get(node, (node,)))
 
     @property
     def durable(self) -> bool:
@@ -70,12 +77,27 @@ class Roles:
         """All addresses, role by role."""
         return tuple(node for role in self.roles for node in role.nodes)
 
+    @property
+    def processes(self) -> tuple[str, ...]:
+        """The names under which a cluster file lists all nodes, or their members."""
+        return tuple(one for role in self.roles for one in role.processes)
+
+    @property
+    def groups(self) -> dict[str, tuple[str, ...]]:
+        """The members of each replicated node."""
+        return {node: members for role in self.roles for node, members in role.groups.items()}
+
+    def node_of(self, process: str) -> str:
+        """Return the node that a process runs, alone or as a member of its group."""
+        return next((node for node, some in self.groups.items() if process in some), process)
+
 
 def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
     """Return the roles of a loaded target.
 
     `nodes` replaces the nodes that the target declares, for example by those of a cluster file. A
-    node belongs to the role that its name begins with: `replica-3` is a `replica`.
+    node belongs to the role that its name begins with: `replica-3` is a `replica`. In a
+    replicated role, `nodes` has the members: `shard-3-0` is one of the node `shard-3`.
     """
     if target.cluster is not None:
         deployment = target.cluster.deployment
@@ -87,17 +109,14 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
                 for role in deployment.roles
             }
         )
-        externals = target.cluster.externals
         programs = with_durable_ways({role.name: role.program for role in deployment.roles})
-        return Roles(
-            deployment.name,
-            target,
-            tuple(
-                Role(role.name, programs[role.name], externals[role.name], rosters[role.name])
-                for role in deployment.roles
-            ),
-            rosters,
-        )
+        found = []
+        for role in deployment.roles:
+            groups = _groups(role, rosters[role.name], bool(nodes)) if role.members else {}
+            rosters[role.name] = tuple(groups) or rosters[role.name]
+            program, externals = programs[role.name], target.cluster.externals[role.name]
+            found.append(Role(role.name, program, externals, rosters[role.name], groups))
+        return Roles(deployment.name, target, tuple(found), rosters)
     if len(target.programs) != 1:
         names = ", ".join(one.program.name for one in target.programs)
         raise BloomishError(f"{target.spec} has several programs ({names}) and no Cluster")
@@ -111,8 +130,25 @@ def roles(target: Target, nodes: Sequence[str] = ()) -> Roles:
     name = program.name.lower()
     running = tuple(nodes) or (f"{name}-0",)
     rosters = {one.role: running for one in program.collections if one.kind == "roster"}
-    role = Role(name, with_durable_ways({name: program})[name], compiled.externals, running)
-    return Roles(program.name, target, (role,), rosters | {name: running})
+    only = Role(name, with_durable_ways({name: program})[name], compiled.externals, running)
+    return Roles(program.name, target, (only,), rosters | {name: running})
+
+
+def _groups(role: ir.Role, names: Sequence[str], are_members: bool) -> dict[str, tuple[str, ...]]:
+    """Return the members of each node of a replicated role, given its nodes or their members."""
+    if not are_members:
+        return {node: tuple(f"{node}-{n}" for n in range(role.members)) for node in names}
+    groups: dict[str, tuple[str, ...]] = {}
+    for name in names:
+        node = name.rpartition("-")[0]
+        if not node.startswith(f"{role.name}-"):
+            members = ", ".join(f"{name}-{n}" for n in range(role.members))
+            raise NoSuchRole(
+                f"the role {role.name} is replicated, so {name} is a group of processes\n"
+                f"  help: in the cluster file, give an address to each of them instead: {members}"
+            )
+        groups[node] = (*groups.get(node, ()), name)
+    return groups
 
 
 def _by_role(

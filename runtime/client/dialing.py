@@ -95,7 +95,12 @@ class Dialer:
         return self._file.directory
 
     def _names(self, directory: Directory | None) -> list[str]:
-        """Return the nodes that the address names: a node, a role, or a partitioned service."""
+        """Return the nodes that the address names: a node, a role, or a partitioned service.
+
+        For a replicated node or role, return the members of its groups.
+        """
+        if directory is not None and self._address in directory.groups:
+            return directory.processes(self._address)
         if directory is None or directory.knows(self._address):
             return [self._address]
         roles = declared_roles(directory.nodes)
@@ -104,7 +109,9 @@ class Dialer:
         wanted = roles.get(self._address or min(roles, default=""), [])
         self.has_groups = len(wanted) > 1
         wanted = wanted or [self._address, f"{self._address}0"]  # a service may have one group
-        return [name for name in directory.nodes if role_name(name) in wanted] or [self._address]
+        named = [name for name in directory.nodes if role_name(name) in wanted]
+        members = [name for name in directory.nodes if role_name(role_name(name)) in wanted]
+        return named or members or [self._address]
 
     async def _open_any(
         self, directory: Directory, names: list[str], receiver: Receiver
@@ -144,6 +151,9 @@ class Dialer:
     ) -> NodeConnection:
         connection: NodeConnection | None = None
         cluster, name = (directory.cluster, address) if directory is not None else ("", "")
+        options = self.hello_options
+        if address != self._address and "-" in role_name(address):  # it may be a member of a group
+            options = options | {"hosted": True}
         try:
             host, port = parse_host_port(address) if directory is None else directory.find(address)
             credentials = self._tls
@@ -152,9 +162,7 @@ class Dialer:
             tls = None if credentials is None else contexts_of(credentials).dialing(native=False)
             async with asyncio.timeout(seconds):
                 connecting = asyncio.get_running_loop().create_connection(
-                    lambda: NodeConnection(
-                        cluster, name, tls is not None, receiver, self.hello_options
-                    ),
+                    lambda: NodeConnection(cluster, name, tls is not None, receiver, options),
                     host,
                     port,
                     ssl=tls,
@@ -181,7 +189,13 @@ def declared_roles(nodes: Iterable[str]) -> dict[str, list[str]]:
     left = set(named)
     for role in sorted(named):
         stem = role.removesuffix("0")
-        if role in left and f"{stem}1" in left and stem != role and stem not in named:
+        if (
+            role in left
+            and f"{stem}1" in left
+            and stem != role
+            and stem not in named
+            and stem[-1:] != "-"
+        ):
             found[stem] = [*takewhile(left.__contains__, (f"{stem}{n}" for n in count()))]
             left -= {*found[stem]}
     return dict(sorted((found | {role: [role] for role in left}).items()))

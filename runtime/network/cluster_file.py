@@ -139,7 +139,7 @@ class LiveDirectory(Directory):
 
     def knows(self, address: str) -> bool:
         """Return whether the cluster has this node, even if it was just added to the file."""
-        if address not in self.nodes:
+        if not super().knows(address):
             self._refresh()
         return super().knows(address)
 

@@ -6,9 +6,9 @@ A node has one `Context`, which `transport.py` passes to all connections.
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping, Sequence, Sized
+from collections.abc import Callable, Mapping, Sequence, Sized
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 from bloomish.runtime.network.counters import Counters, ThrottledLog
 from bloomish.runtime.network.directory import Directory
@@ -45,6 +45,13 @@ class Limits:
     """Wait before a standing send is repeated.  It doubles with each further repetition."""
     resend_last: float = 5.0
     """Longest wait between two repetitions."""
+
+
+class Primary(NamedTuple):
+    """The member of a group that runs its node in some reign.  Later reigns count higher."""
+
+    reign: int
+    member: str
 
 
 class ClientConnection(Protocol):
@@ -145,6 +152,15 @@ class Context:
     departed: set[str] = field(default_factory=set)
     """Nodes that have left the log.  Nobody keeps trying to reach them."""
     greeter: Greeter | None = None
+    primary: Primary | None = None
+    """If this node is replicated: who runs it here."""
+    primaries: dict[str, Primary] = field(default_factory=dict)
+    """The latest primary that this node has heard of, for each replicated peer."""
+    gate: Callable[[Callable[[], None]], None] | None = None
+    """If this node is replicated: takes a function that writes to a client, and calls it when the
+    group has confirmed the reign."""
+    hosted: Callable[[], object] | None = None
+    """At a keeper: returns the `Inbound` of the hosted node, or why there is none."""
     loop: LoopCallbacks = field(init=False)
     clients: ClientCallbacks = field(init=False)
     """The node sets `loop` and `clients` when it is created."""

@@ -41,10 +41,24 @@ class Directory:
 
     cluster: str = ""
     nodes: dict[str, HostPort] = field(default_factory=dict)
+    groups: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The replicated nodes.  `nodes` has their members in their place, such as `shard-0-1`."""
+
+    @property
+    def addresses(self) -> list[str]:
+        """The nodes as the rules see them: each group once, in place of its members."""
+        named = (role_name(one) if role_name(one) in self.groups else one for one in self.nodes)
+        return [*dict.fromkeys(named)]
+
+    def processes(self, address: str) -> list[str]:
+        """Return the names in `nodes` at which a node may be found."""
+        if address not in self.groups:
+            return [address]
+        return [one for one in self.nodes if role_name(one) == address]
 
     def knows(self, address: str) -> bool:
         """Return whether the cluster has this node."""
-        return address in self.nodes
+        return address in self.nodes or address in self.groups
 
     def __contains__(self, address: object) -> bool:
         return isinstance(address, str) and self.knows(address)

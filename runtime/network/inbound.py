@@ -15,11 +15,13 @@ from __future__ import annotations
 import asyncio
 import resource
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.framing import (
     PEER_BUFFER,
     PROTOCOL,
@@ -123,6 +125,8 @@ class InboundConnection(FramedConnection):
         self._timer: asyncio.TimerHandle | None = None
         self._sent = 0
         """How many bytes have been written to this connection."""
+        self._gate: Callable[[Callable[[], None]], None] | None = None
+        """`Context.gate`, once a client has been welcomed."""
         self._batch: Iterator[tuple[Any, ...]] | None = None
         """The questions of the last message that the node has not taken yet."""
 
@@ -288,6 +292,9 @@ class InboundConnection(FramedConnection):
         if message[0] != Kind.HELLO or len(message) != 2 or not isinstance(message[1], dict):
             raise Malformed("expected a HELLO message")
         hello = message[1]
+        if hello.get("hosted") is True and self.context.hosted is not None:
+            if hello["to"] == self.context.address:
+                return self._pass_on(self.context.hosted(), hello, body)
         context, directory = self.context, self.context.directory
         if hello.get("checksums") is True and self.records is None:
             self._checked_hello = body
@@ -304,7 +311,7 @@ class InboundConnection(FramedConnection):
             self._refuse(f"it belongs to another cluster ({hello['cluster']!r})")
         elif claimed and not directory.knows(claimed):
             self._refuse(f"this cluster has no node {claimed!r}")
-        elif claimed and (wrong := self._wrong_certificate(claimed)):
+        elif claimed and (wrong := self._wrong_certificate(claimed, hello.get("member"))):
             self._refuse(f"it claims to be {claimed}, but {wrong}")
         elif self.is_foreign:
             self._refuse(
@@ -319,14 +326,30 @@ class InboundConnection(FramedConnection):
             self.reads_batches = hello.get("batches") is True
             self._welcome_client(hello.get("brief") is True, hello.get("operator") is True)
 
+    def _pass_on(self, hosted: object, hello: dict[str, Any], body: bytes) -> None:
+        """Give this connection to the node that a keeper hosts, or say why that is impossible."""
+        self.inbound.unidentified.pop(self, None)
+        if not isinstance(hosted, Inbound):  # that is usual, so it is not counted
+            self.send(pack([Kind.REFUSED, hosted, True]))
+            self.close()
+            return
+        self.inbound.connections.remove(self)
+        self.inbound, self.context = hosted, hosted.context
+        hosted.connections.add(self)
+        self._hello((Kind.HELLO, hello | {"to": ""}), body)
+
     @property
     def is_foreign(self) -> bool:
         """Whether the peer is a replica of another cluster."""
         return self.origin.is_foreign_to(self.context.origin)
 
-    def _wrong_certificate(self, claimed: str) -> str:
+    def _wrong_certificate(self, claimed: str, member: object) -> str:
         if self.context.credentials is None:
             return ""
+        if claimed in self.context.directory.groups:  # any of its members may speak for a group
+            if role_name(str(member)) != claimed or not self.context.directory.knows(str(member)):
+                return f"{member!r} is no member of that group"
+            claimed = str(member)
         return wrong_name(self.transport.get_extra_info("peercert"), claimed)
 
     def _welcome(self, **more: object) -> None:
@@ -391,6 +414,7 @@ class InboundConnection(FramedConnection):
         self.name = f"client {self.name}"
         about = self.context.clients.connected(self)
         self._welcome(batches=True, **about | ({"collections": {}} if brief else {}))
+        self._gate = self.context.gate
 
     # -- writing
 
@@ -435,11 +459,21 @@ class InboundConnection(FramedConnection):
 
         A peer asks again when it reconnects, and a client notices the disconnect.
         """
-        super().send(body)
-        self.has_sent(len(body) + 4)
+        if self._gate is not None and body[1] != Kind.REFUSED:
+            self.send_all([body])
+        else:
+            super().send(body)
+            self.has_sent(len(body) + 4)
 
     def send_all(self, bodies: Sequence[bytes]) -> None:
         """Write several frames."""
+        if self._gate is None:
+            self._write_all(bodies, 0)
+        else:
+            self._gate(partial(self._write_all, bodies, self.initial_bytes))
+
+    def _write_all(self, bodies: Sequence[bytes], initial_bytes: int) -> None:
+        self.initial_bytes = max(self.initial_bytes, initial_bytes)
         super().send_all(bodies)
         self.has_sent(sum(map(len, bodies)) + 4 * len(bodies))
 

@@ -39,6 +39,8 @@ from bloomish.runtime.network.tls import wrong_name
 PING = pack([Kind.PING])
 ROOM_WHILE_SILENT = 4
 """How many times longer the queue may be while a peer is silent, but perhaps only busy."""
+ONE_MEMBER = 2.0
+"""Seconds that a member of a group may take to answer, before the next one is tried."""
 
 
 class OutboundConnection(FramedConnection):
@@ -70,15 +72,19 @@ class OutboundConnection(FramedConnection):
         # Frames that the kernel does not take wait in the queue, whose size is known and bounded.
         self.transport.set_write_buffer_limits(high=1)
         give_up_early(self.transport.get_extra_info("socket"))
-        context, peer = self.outbound.context, self.outbound.peer
+        context, peer, process = self.outbound.context, self.outbound.peer, self.outbound.process
         if context.credentials is not None:
-            wrong = wrong_name(self.transport.get_extra_info("peercert"), peer)
+            wrong = wrong_name(self.transport.get_extra_info("peercert"), process)
             if wrong:
                 self._fail(wrong)
                 return
         cluster, more = context.directory.cluster, context.origin._asdict() | {"checksums": True}
         more["greeting"] = context.greeting(peer)
-        self._hello = hello(cluster, context.address, peer, context.incarnation, **more)
+        if process != peer:
+            more["hosted"] = True
+        if context.primary is not None:
+            more["member"] = context.primary.member
+        self._hello = hello(cluster, context.address, process, context.incarnation, **more)
         self.send(self._hello)
 
     def frame_received(self, body: bytes) -> None:
@@ -143,6 +149,13 @@ class Outbound:
     def __init__(self, context: Context, peer: str) -> None:
         self.context = context
         self.peer = peer
+        self.process = peer
+        """Whom the connection leads to: the peer itself, or a member of its group."""
+        if peer in context.directory.groups:
+            known = context.primaries.get(peer)
+            self.process = known.member if known else context.directory.processes(peer)[0]
+        self._is_resting = False
+        """Whether the task that dials waits between two attempts."""
         self.last_number = 0
         """Number of the newest frame."""
         self.queue: deque[bytes] = deque()
@@ -246,10 +259,8 @@ class Outbound:
         else:  # the last connection broke soon, so reconnecting at once would not help
             await self._back_off()
         while True:
-            connection = OutboundConnection(self)
             try:
-                async with asyncio.timeout(limits.handshake):
-                    position = await self._open(connection)
+                connection, position = await self._open_any()
                 break
             except (OSError, ssl.SSLError, UnknownNode, TimeoutError) as fault:
                 failures += 1
@@ -288,15 +299,46 @@ class Outbound:
 
     async def _back_off(self) -> None:
         """Wait before the next attempt to connect, longer each time."""
+        self._is_resting = True
         await asyncio.sleep(self._backoff * random.uniform(0.8, 1.2))
+        self._is_resting = False
         self._backoff = min(self._backoff * 2, self.context.limits.backoff_last)
+
+    async def _open_any(self) -> tuple[OutboundConnection, int]:
+        """Open a connection to the peer.  In a group, only the primary accepts it."""
+        seconds, first = self.context.limits.handshake, self.process
+        others = [one for one in self.context.directory.processes(self.peer) if one != first]
+        while True:
+            connection = OutboundConnection(self)
+            try:
+                async with asyncio.timeout(seconds if first == self.peer else ONE_MEMBER):
+                    return connection, await self._open(connection)
+            except (OSError, UnknownNode):  # also time-outs and faults of TLS
+                self.process = others[0] if others else first
+                if not others:
+                    raise
+                del others[0]
+
+    def turn_to(self, member: str) -> None:
+        """Give up the connection or the attempt that is under way, unless it leads to `member`."""
+        if member == self.process and not self._is_resting:
+            return
+        self.process, self._connected_at, self._is_resting = (
+            member,
+            self._connected_at and 0.0,
+            False,
+        )
+        if self._dialing is not None and self._dialing.cancel():
+            self._dialing = None
+            self._dial()
+        self.disconnect()
 
     async def _open(self, connection: OutboundConnection) -> int:
         """Open the connection.  Return the number of the last frame that the peer has received."""
         context = self.context
         loop = asyncio.get_running_loop()
         try:
-            host, port = context.directory.find(self.peer)
+            host, port = context.directory.find(self.process)
             own = context.credentials
             tls = None if own is None else contexts_of(own).dialing(self._tries_native)
             started = loop.time()

@@ -9,7 +9,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 
-from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.context import Context, Primary
+from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.forks import not_inherited
 from bloomish.runtime.network.framing import FramedConnection
 from bloomish.runtime.network.inbound import Inbound, InboundConnection, most_unidentified
@@ -171,6 +172,15 @@ class Transport:
                 connection.abort()
         for outbound in self.outbound.values():
             outbound.disconnect()
+
+    def follow(self, peer: str, primary: Primary) -> None:
+        """Send to the new primary of a replicated peer, even if the old one stays connected."""
+        context = self.context
+        is_member = role_name(primary.member) == peer and context.directory.knows(primary.member)
+        if is_member and primary > context.primaries.get(peer, (0,)):
+            context.primaries[peer] = primary
+            if (outbound := self.outbound.get(peer)) is not None:
+                outbound.turn_to(primary.member)
 
     def connection_with(self, socket: int) -> FramedConnection | None:
         """Return the connection that has a socket, if it is past its handshake."""

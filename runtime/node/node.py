@@ -13,6 +13,7 @@ import time
 from collections.abc import Callable
 from functools import partial
 from secrets import token_hex
+from typing import cast
 
 from bloomish import ir
 from bloomish.checks.ephemeral import has_standing_sends
@@ -22,7 +23,10 @@ from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.network.context import NodeTransport
 from bloomish.runtime.node.clients.administration import Administration
 from bloomish.runtime.node.clients.copies import Copies
+from bloomish.runtime.node.clients.holds import Holds
 from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.group.commits import GroupCommits
+from bloomish.runtime.node.group.disk import GroupDisk
 from bloomish.runtime.node.guards.greetings import Greetings
 from bloomish.runtime.node.pipes.sinks import Sinks
 from bloomish.runtime.node.pipes.sources import Sources
@@ -63,7 +67,7 @@ class Node:
         transport: NodeTransport,
         *,
         values: Values,
-        store: Store | None = None,
+        store: Store | GroupDisk | None = None,
         founding: Founding | None = None,
         greetings: Greetings | None = None,
         suspended: SuspendedViews | None = None,
@@ -72,6 +76,8 @@ class Node:
         on_stop: Callable[[str], None] = lambda reason: None,
     ) -> None:
         context = transport.context
+        disk = store if isinstance(store, GroupDisk) else None
+        store = cast("Store | None", store)  # a `GroupDisk` has all that the parts use of a store
         self.program, self.evaluator, self.transport = program, evaluator, transport
         self.address, self.log, self.counters = context.address, context.log, context.counters
         self.founding, self.greetings = founding, greetings
@@ -111,7 +117,13 @@ class Node:
         recorder = Recorder(trace, program, evaluator, context) if trace is not None else None
         repair_files = RepairFiles(context.address, store.path if store else None)
         traffic = Traffic(program, latencies)
-        commits = Commits(core, store, context.counters, latencies.commit, on_synced)
+        if disk is None:
+            commits = Commits(core, store, context.counters, latencies.commit, on_synced)
+        else:
+            commits = GroupCommits(disk, core, context.counters, latencies.commit, on_synced)
+            context.gate = commits.leave
+        self.gate = commits
+        """Holds back what the node says until it may leave."""
         sender = Sender(transport, commits, traffic, recorder, to_self)
         self.upkeep = upkeep = Upkeep(self, store, program.service, core.erasures)
         self.commits = schedule = CommitSchedule(
@@ -133,7 +145,10 @@ class Node:
         clients.verbs |= sources.verbs | sinks.verbs
         self.copies = Copies(context.address, self, upkeep, clients.replies)
         self.memory = MemoryWatch(program, self, core, context, loop.wake)
-        clients.verbs |= self.administration.verbs | self.copies.verbs | self.memory.verbs
+        self.holds = Holds(self)
+        clients.verbs |= self.administration.verbs | self.memory.verbs
+        if disk is None:  # otherwise the keeper has the store
+            clients.verbs |= self.copies.verbs | self.holds.verbs
         context.loop = loop
         context.clients = loop.audience = clients
         self._periodics = [

@@ -22,7 +22,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from secrets import token_hex
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from bloomish import ir
 from bloomish.analysis.load import CannotBeCoordinated, load_target
@@ -43,10 +43,21 @@ from bloomish.runtime.evaluate.evaluators import make_evaluator, why_slow
 from bloomish.runtime.evaluate.garbage import collect_regularly
 from bloomish.runtime.evaluate.plan.shared import SharedPlans
 from bloomish.runtime.network.cluster_file import ClusterFile
-from bloomish.runtime.network.context import Context, Limits
+from bloomish.runtime.network.context import Context, Limits, Primary
 from bloomish.runtime.network.directory import HostPort
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.group.disk import GroupDisk
+from bloomish.runtime.node.group.keeper import (
+    ROLE,
+    hosted_by,
+    hosted_text,
+    hosted_version,
+    keeper_of,
+    require_replicable,
+)
+from bloomish.runtime.node.group.member import Hosting, Member, require_fitting_rows
+from bloomish.runtime.node.group.seeds import require_no_group
 from bloomish.runtime.node.guards.greetings import Greetings, Needs
 from bloomish.runtime.node.guards.needs import fixed_rosters, needs_its_disk
 from bloomish.runtime.node.guards.rosters import check_rosters
@@ -138,6 +149,8 @@ class Handover:
     """The log entries that the previous version has kept for a backup."""
     has_installed: bool = False
     """Whether the previous node of this process stopped to install a snapshot."""
+    running: Version | None = None
+    """The version that the newest node of this process runs."""
 
 
 def make_node(
@@ -149,30 +162,37 @@ def make_node(
     logs: Sequence[tuple[str, ...]] = (),
     handover: Handover | None = None,
     needs: Needs | None = None,
+    disk: GroupDisk | None = None,
 ) -> Node:
     """Return a node of a cluster, ready to begin.  Raise BloomishError if that is impossible.
 
     `logs` has the replicas of each role that keeps a log.  `handover` brings what the previous node
     of this process has prepared, and receives what this node prepares for the next one.  With
-    `needs`, the node compares its disk and its rosters with those of its peers.
+    `needs`, the node compares its disk and its rosters with those of its peers.  A replicated node
+    runs on the `disk` of its group.
     """
     declared, newest = loaded
     restarts = handover is not None
     handover, prepared = handover or Handover(), None
-    if handover.store is None:
+    if disk is not None:
+        version, store = newest, cast("Store | None", disk)
+    elif handover.store is None:
         version, store = _open_store(newest, name, options, file.spec.coordinate)
     else:
         version, prepared, store = newest, handover.evaluator, _take_store(handover, newest)
-    program = version.program
+    program, handover.running = version.program, version
+    process = name if disk is None else disk.path.stem
     context = Context(
         name,
-        file.directory,
+        replace(file.directory, groups=needs.groups if needs else frozenset()),
         time.time_ns() // 1_000_000,
         Limits(**file.limits),  # type: ignore[arg-type]
-        Credentials.of(file.tls, name) if file.tls else None,
+        Credentials.of(file.tls, process) if file.tls else None,
         log_rows=options.log_rows,
     )
     context.kept_plan = newest.remark
+    if disk is not None:
+        context.primary = Primary(disk.reign, process)
 
     def evaluator_of(one: Version) -> tuple[Evaluator, SuspendedViews]:
         rules, suspended = _shared_rules(one.program)
@@ -193,7 +213,8 @@ def make_node(
         handover.old, handover.store = (program, evaluator), store
         handover.evaluator = evaluator_of(newest)
     # A service keeps reporting its changes even without a store, because watched queries need them.
-    if store is None and program.service is None:
+    # So does a keeper, whose member waits for its commits.
+    if store is None and program.service is None and not hosted_text(program):
         evaluator.keep_to_itself()
     is_empty = store is None or store.is_new
     insert_start(program, evaluator, time.time(), token_hex(8) if is_empty else "")
@@ -217,7 +238,7 @@ def make_node(
     transport = Transport(context)
     if needs is not None:
         context.greeter = greetings = Greetings(context, store, needs, founding is not None, waits)
-        greetings.on_loss = transport.disconnect_peers
+        greetings.on_loss, greetings.on_primary = transport.disconnect_peers, transport.follow
     node = Node(
         program,
         evaluator,
@@ -256,15 +277,24 @@ _shared_rules = once_per_program(rules_of_node)
 
 
 def node_program(file: ClusterFile, name: str, data: Path | None = None) -> tuple[Roles, Version]:
-    """Load all roles, and the program of one node.  `data` is the folder of its store."""
+    """Load all roles, and the program of one node.  `data` is the folder of its store.
+
+    For a member of a group, the program is the keeper.
+    """
     refusal = None
     try:
         target = unrefuted(load_target(file.spec))
     except CannotBeCoordinated as error:  # an earlier release may have found a plan
         target, refusal = load(file.spec.text), error
     declared = roles(target, tuple(file.nodes))
-    role = declared.of(name)
+    role = declared.of(declared.node_of(name))
     newest = version_of(role.program, role.externals)
+    for one in declared.roles:
+        require_replicable(one)
+    if role.groups:
+        if refusal is not None:
+            raise refusal
+        return declared, keeper_of(hosted_version(declared, role))
     try:
         version = with_kept_windows(newest, file, name, data)
         version = with_kept_plan(version, file, name, data, refusal is not None)
@@ -473,22 +503,37 @@ async def keep_running(
     declared, newest = program or node_program(file, name, options.data)
     loaded = dict(declared.rosters), newest
     logs = [tuple(one.nodes) for one in declared.roles if one.nodes and log_prefixes(one.program)]
-    role = declared.of(name)
-    needs = Needs(needs_its_disk(role.program), fixed_rosters(declared, role))
+    role = declared.of(group := declared.node_of(name))
+    needs = Needs(
+        needs_its_disk(role.program), fixed_rosters(declared, role), frozenset(declared.groups)
+    )
+    if role.groups:
+        loaded, logs = ({ROLE: role.groups[group]}, newest), [role.groups[group]]
     if options.data is not None:
-        check_rosters(options.data / f"{name}.sqlite", needs.rosters)
+        check_rosters(store := options.data / f"{name}.sqlite", needs.rosters)
+        if role.groups:
+            check_rosters(options.data / f"{group}.sqlite", needs.rosters)
+            require_fitting_rows(store, hosted_version(declared, role))
+        else:
+            require_no_group(options.data, name, declared.processes)
     handover, stopped = Handover(), asyncio.Event()
     begun: Callable[[], object] = tuple
     with closing(_Watching(options.http)) as watching:
         while True:
             stopped.clear()
+            own = replace(options, trace=None) if role.groups else options  # a keeper is not traced
             node = make_node(
-                file, name, options, loaded, lambda _: stopped.set(), logs, handover, needs
+                file, name, own, loaded, lambda _: stopped.set(), logs, handover, needs
             )
             empty = node.evaluator.snapshot()
             starts(node)
+            member = None
+            if role.groups and handover.running:
+                hosting = _hosting(file, declared, group, options, handover.running, needs)
+                member = Member(node, hosting)
             with watching.of(node):
-                await _run(node, declared, newest, options, listener, told_to_stop, stopped, begun)
+                ends = (told_to_stop, stopped)
+                await _run(node, declared, newest, options, listener, ends, begun, member)
             if (transfers := handover.transfers) is not None:
                 transfers.cancel()
             if node.founding and node.founding.waiting.restored and not told_to_stop.is_set():
@@ -524,48 +569,79 @@ async def keep_running(
             begun = partial(node.evaluator.restore, empty)
 
 
+def _hosting(
+    file: ClusterFile,
+    declared: Roles,
+    name: str,
+    options: NodeOptions,
+    keeper: Version,
+    needs: Needs,
+) -> Hosting:
+    """Return how a member that runs `keeper` runs the replicated node `name`."""
+    role = declared.of(name)
+    version = hosted_by(keeper, hosted_version(declared, role))
+    loaded = dict(declared.rosters), version
+
+    def make(disk: GroupDisk, on_stop: Callable[[str], None]) -> Node:
+        return make_node(file, name, options, loaded, on_stop, needs=needs, disk=disk)
+
+    async def run(node: Node, ended: asyncio.Event, begun: Callable[[], None]) -> None:
+        await _run(node, declared, version, options, None, (ended,), begun)
+
+    return Hosting(name, role.groups[name], version, options.data, make, run)
+
+
 async def _run(
     node: Node,
     declared: Roles,
     newest: Version,
     options: NodeOptions,
-    listener: socket.socket,
-    told_to_stop: asyncio.Event,
-    stopped: asyncio.Event,
+    listener: socket.socket | None,
+    events: Sequence[asyncio.Event],
     begun: Callable[[], object],
+    member: Member | None = None,
 ) -> None:
-    """Run a node until it stops.  The listener stays open, so a restart refuses no client."""
+    """Run a node until one of the `events` is set.
+
+    The listener stays open, so a restart refuses no client.  A hosted node has none, and gets its
+    connections from the keeper.  A keeper has a `member`.
+    """
     loop = asyncio.get_running_loop()
     assert isinstance(node.transport, Transport)
-    await node.transport.listen(listener.dup())
-    ends = [loop.create_task(event.wait()) for event in (told_to_stop, stopped)]
-    clocks = ClockWatch(node, timekeepers(declared, node.address))
+    if listener is not None:
+        await node.transport.listen(listener.dup())
+    ends = [loop.create_task(event.wait()) for event in events]
+    clocks = ClockWatch(node, [] if member else timekeepers(declared, node.address))
     working = [loop.create_task(clocks.run()), loop.create_task(node.memory.run())]
     beginning = loop.create_task(begin(node, clocks))
-    await asyncio.wait([beginning, *ends], return_when=asyncio.FIRST_COMPLETED)
-    if beginning.done():
-        beginning.result()  # raises what went wrong
-        begun()
-        if why := why_slow(options.evaluator):
-            node.log.info("%s", why)
-        node.log.info("ready on %s:%s", *listener.getsockname()[:2])
-    else:
-        beginning.cancel()
-    working += [
-        *_start_tasks(node, newest, options.task_loop),
-        loop.create_task(_adopt_identity(node)),
-    ]
-    working.append(loop.create_task(compare_for_ever(node)))
-    if node.greetings is not None:
-        working.append(loop.create_task(node.greetings.greet_the_rest()))
     try:
-        with _native_steps(node):
-            await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
-    except Exception:  # under `join`, the node would go on, and nobody would see the error
-        node.stop(f"the native loop ended in a bug of bloomish:\n{traceback.format_exc()}")
-    for task in (*ends, *working):
-        task.cancel()
-    await asyncio.gather(*working, return_exceptions=True)
+        await asyncio.wait([beginning, *ends], return_when=asyncio.FIRST_COMPLETED)
+        if beginning.done():
+            beginning.result()  # raises what went wrong
+            begun()
+            if listener is not None:
+                if why := why_slow(options.evaluator):
+                    node.log.info("%s", why)
+                node.log.info("ready on %s:%s", *listener.getsockname()[:2])
+            working += [loop.create_task(member.run())] if member else []
+        else:
+            beginning.cancel()
+        working += [
+            *_start_tasks(node, newest, options.task_loop),
+            loop.create_task(_adopt_identity(node)),
+        ]
+        working.append(loop.create_task(compare_for_ever(node)))
+        if node.greetings is not None:
+            working.append(loop.create_task(node.greetings.greet_the_rest()))
+        try:
+            with nullcontext() if listener is None else _native_steps(node):
+                await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+        except Exception:  # under `join`, the node would go on, and nobody would see the error
+            node.stop(f"the native loop ended in a bug of bloomish:\n{traceback.format_exc()}")
+    finally:
+        for task in (beginning, *ends, *working):
+            task.cancel()
+        await asyncio.gather(*working, return_exceptions=True)
 
 
 def _native_steps(node: Node) -> AbstractContextManager[None]:

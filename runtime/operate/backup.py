@@ -6,6 +6,8 @@ version of the program opens it like any other store.
 
 For a partitioned service, a backup is a zip file with a copy for each group.  The groups refuse new
 calls until all copies are open, so that the copies show the same moment.
+
+A program without such a log is copied node by node: see `whole_backup.py`.
 """
 
 from __future__ import annotations
@@ -47,7 +49,7 @@ from bloomish.runtime.operate.regrouping import SETBACKS
 from bloomish.runtime.store.copies import require_whole, sync_file
 from bloomish.runtime.store.disk import sync_folder
 from bloomish.runtime.store.upgrade import TIME
-from bloomish.targets.roles import roles
+from bloomish.targets.roles import Roles, roles
 
 ANSWER = 3.0
 """Seconds that a replica may take to answer."""
@@ -92,12 +94,13 @@ class Replicas:
         """
         declared = roles(load_target(file.spec), tuple(file.nodes))
         keeping = [role for role in declared.roles if log_prefixes(role.program)]
-        service = keeping[0].program.service if keeping else None
-        if len(keeping) != (service.partition.groups if service and service.partition else 1):
+        if not has_one_log(declared):
+            why = "several roles keep logs" if keeping else "no role keeps a replicated log"
             raise BloomishError(
-                f"{'several roles keep logs' if keeping else 'no role keeps a replicated log'}, so "
+                f"{'a role is replicated' if declared.groups else why}, so "
                 "no single node has a consistent state of this cluster\n"
-                "  help: stop all nodes, and copy all their data folders. If their stores have a "
+                "  help: `bloomish backup FILE` copies all its nodes, and `restore` takes only "
+                "such a file; `--follow` is not offered. If their stores have a "
                 'log that a new cluster would not get, write `with = "paxos"` into the cluster file'
             )
         if empty := [role.name for role in keeping if not role.nodes]:
@@ -110,6 +113,14 @@ class Replicas:
         )
         others = (role for role in declared.roles if role.durable and role not in keeping)
         return Replicas(tuple(groups), tuple(node for role in others for node in role.nodes))
+
+
+def has_one_log(declared: Roles) -> bool:
+    """Return whether one role, or one partitioned service, has logs, and no role is replicated."""
+    keeping = [role for role in declared.roles if log_prefixes(role.program)]
+    service = keeping[0].program.service if keeping else None
+    logs = service.partition.groups if service and service.partition else 1
+    return len(keeping) == logs and not declared.groups
 
 
 class Position(NamedTuple):
@@ -167,17 +178,17 @@ async def take_backup(
             async with nullcontext() if pause is None else _paused(roles_, pause):
                 copies = await asyncio.gather(*(_opened(node, stack) for node in nodes))
                 opened = time.time()
-            await _fetch_all(nodes, copies, paths, progress)
+            await fetch_all(nodes, copies, paths, progress)
         progress("checking the rows")
-        rows, position = await _in_thread(_check, replicas, paths, target, pause)
-        draft = await _in_thread(_as_one_file, paths)
+        rows, position = await in_thread(_check, replicas, paths, target, pause)
+        draft = await in_thread(_as_one_file, paths)
         draft.replace(target)
         sync_folder(target.absolute().parent)
     sources = ", ".join(node.address for node in nodes)
     return Taken(sources, rows, nodes[0].origin.name or "", opened, position)
 
 
-async def _in_thread(work: Callable[..., Any], *arguments: object) -> Any:
+async def in_thread(work: Callable[..., Any], *arguments: object) -> Any:
     """Run `work` in another thread.
 
     If this task is cancelled, still wait for the thread, because it uses the unfinished backup
@@ -202,7 +213,7 @@ async def _opened(node: RemoteNode, stack: AsyncExitStack) -> OpenCopy | bytes:
     return copy
 
 
-async def _fetch_all(
+async def fetch_all(
     nodes: Sequence[RemoteNode],
     copies: Sequence[OpenCopy | bytes],
     paths: Sequence[Path],

@@ -27,6 +27,8 @@ from bloomish.runtime.store.upgrade import open_store, saved_note, saved_program
 
 SQLITE, ZIP = b"SQLite format 3\0", b"PK\3\4"
 """The first bytes of a store, and of a backup of several groups."""
+NODES = "nodes.json"
+"""Only a backup of all nodes has this file: see `whole_backup.py`."""
 
 
 class OpenedBackup(NamedTuple):
@@ -54,10 +56,17 @@ def is_backup(path: Path) -> bool:
     with suppress(BadZipFile, sqlite3.Error):
         if start.startswith(ZIP):
             with ZipFile(path) as archive:
-                return member(0) in archive.namelist()
+                return not {member(0), NODES}.isdisjoint(archive.namelist())
         with closing(sqlite3.connect(f"{path.absolute().as_uri()}?immutable=1", uri=True)) as db:
             db.execute(f"SELECT 1 FROM {quoted(META)}")
             return True
+    return False
+
+
+def is_whole(path: Path) -> bool:
+    """Return whether a file is a backup of all nodes."""
+    with suppress(BadZipFile, OSError), ZipFile(path) as archive:
+        return NODES in archive.namelist()
     return False
 
 
@@ -137,8 +146,8 @@ def copied_store(store: Path, folder: Path) -> Path:
 def without_warnings() -> Iterator[None]:
     """Keep a store from warning that its commit marker is missing.  A backup has none."""
     log = logging.getLogger("bloomish.store")
-    log.disabled = True
+    before, log.disabled = log.disabled, True
     try:
         yield
     finally:
-        log.disabled = False
+        log.disabled = before

@@ -37,11 +37,7 @@ def restore_backup(
 ) -> str:
     """Write the store of each replica of a new cluster.  Return the cluster's identity."""
     for path in stores.values():
-        if there := sorted(path.parent.glob(f"{path.stem}.*")):
-            raise BloomishError(
-                f"{there[0]} exists, and a restore overwrites nothing\n"
-                "  help: stop the old nodes and move their data away, or name another folder"
-            )
+        require_no_store(path)
     backup = source if isinstance(source, Path) else source.folder.require_there(source.copy)
     identity, salt = token_hex(8), token_hex(8) if new_salt else None
     # Work on the disk of the new stores, because the usual temporary folder may be in memory.
@@ -59,8 +55,17 @@ def restore_backup(
         for name, draft in drafts.items():
             require_whole(draft, stores[name])
         for name, draft in drafts.items():
-            _move(draft, stores[name])
+            move_store(draft, stores[name])
     return identity
+
+
+def require_no_store(path: Path) -> None:
+    """Raise BloomishError if a store has any file at a path."""
+    if there := sorted(path.parent.glob(f"{path.stem}.*")):
+        raise BloomishError(
+            f"{there[0]} exists, and a restore overwrites nothing\n"
+            "  help: stop the old nodes and move their data away, or name another folder"
+        )
 
 
 def _sources(
@@ -130,7 +135,7 @@ def _new_stores(
     return drafts
 
 
-def _move(draft: Path, path: Path) -> None:
+def move_store(draft: Path, path: Path) -> None:
     """Move a closed store to `path`, which may be on another disk."""
     fresh = path.with_name(f".{path.name}")
     make_private(fresh)

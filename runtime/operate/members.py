@@ -25,6 +25,7 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import HostPort, role_name
 from bloomish.runtime.network.reachability import accepts
+from bloomish.runtime.node.group.keeper import PROGRAM as HOSTED_PROGRAM
 from bloomish.runtime.node.replica.learners import INVITE
 from bloomish.runtime.node.status.health import foreign_disk_cure, snapshot_text, stale_disk_cure
 from bloomish.runtime.operate.cluster.statuses import as_operator
@@ -137,9 +138,12 @@ async def _logs_at(
     file: ClusterFile, nodes: Mapping[str, RemoteNode], leave_out: str, say: Callable[[str], None]
 ) -> list[RunningLog]:
     found: dict[tuple[str, str, str], RunningLog] = {}
+    fellows = (one for name, one in nodes.items() if role_name(name) == role_name(leave_out))
+    is_of_group = any(HOSTED_PROGRAM in one.collections for one in fellows)
     for name, node in [(name, nodes[name]) for name in file.nodes if name in nodes]:
-        group = role_name(name) if f"{SERVING}.groups" in node.collections else ""
-        if group and leave_out and group != role_name(leave_out):
+        has_groups = not node.collections.keys().isdisjoint((f"{SERVING}.groups", HOSTED_PROGRAM))
+        group = role_name(name) if has_groups else ""
+        if (group or is_of_group) and leave_out and role_name(name) != role_name(leave_out):
             continue
         for collection in node.collections:
             if collection == NEW_DISK or collection.endswith(f".{NEW_DISK}"):

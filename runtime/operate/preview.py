@@ -33,12 +33,13 @@ from bloomish.runtime.evaluate.evaluator import Evaluator, Row, TickFailed
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.group.single import as_single, is_of_a_member
 from bloomish.runtime.node.pipes.rules import with_pipes
 from bloomish.runtime.node.reloading import is_reloading
 from bloomish.runtime.node.replica.versions import OURS, Version, version_of, with_digest
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import ANSWER
-from bloomish.runtime.operate.backup_files import SQLITE, ZIP, copied_store, without_warnings
+from bloomish.runtime.operate.backup_files import NODES, SQLITE, ZIP, copied_store, without_warnings
 from bloomish.runtime.operate.task_keys import rekeyed_tasks
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.history import misread_rows, missing_migrations
@@ -145,7 +146,8 @@ def preview(target: TargetSpec, old: str) -> Preview:
         if stores is None:
             for role, version in _versions(replace(target, text=old)).items():
                 _compare(found, version.program, _successor(role, new, old), None)
-        for store in stores or ():
+        for copy in stores or ():
+            store = as_single(copy, Path(folder)) if is_of_a_member(copy) else copy
             program = saved_program(store)
             if program is None:
                 raise BloomishError(f"{old} is damaged, or too old to name its program")
@@ -191,7 +193,11 @@ def _stores(path: Path, folder: Path) -> list[Path] | None:
     if start.startswith(ZIP):
         try:
             with ZipFile(path) as archive:
-                return [Path(archive.extract(name, folder)) for name in archive.namelist()]
+                return [
+                    Path(archive.extract(name, folder))
+                    for name in archive.namelist()
+                    if name != NODES
+                ]
         except (BadZipFile, EOFError) as fault:
             raise BloomishError(f"{path} is damaged: {fault}") from fault
     return [copied_store(path, folder)] if start == SQLITE else None

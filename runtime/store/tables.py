@@ -182,7 +182,7 @@ def quoted(name: str) -> str:
 
 def stored_table(collection: ir.Collection, sql_name: str, values: Values | None) -> StoredTable:
     """Return the SQL table of a durable collection.  Without `values`, rows cannot be read back."""
-    keys = _keys(collection)
+    keys = key_places(collection)
     columns = tuple(
         _column(column.type, values, place in keys)
         for place, column in enumerate(collection.columns)
@@ -214,7 +214,7 @@ def stored_table(collection: ir.Collection, sql_name: str, values: Values | None
     )
 
 
-def _keys(collection: ir.Collection) -> list[int]:
+def key_places(collection: ir.Collection) -> list[int]:
     """Return the places of the columns that tell the rows of a collection apart."""
     keys = [place for place, column in enumerate(collection.columns) if column.key]
     if not keys and not any(isinstance(c.type, ir.Lattice) for c in collection.columns):
@@ -224,7 +224,7 @@ def _keys(collection: ir.Collection) -> list[int]:
 
 def row_key(collection: ir.Collection) -> Callable[[Row], object]:
     """Return the function that returns the key of a row."""
-    keys = _keys(collection)
+    keys = key_places(collection)
     if not keys:
         return lambda row: ()  # a table of only lattices has one row
     of_row = itemgetter(*keys)

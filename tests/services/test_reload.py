@@ -92,7 +92,7 @@ def test_each_saved_version_runs_with_the_rows_or_says_why_not(tmp_path):
         assert ask("all") == [(7, 10)]
 
         app.write_text(NOTES.replace("n * FACTOR", "n + FACTOR"))
-        said("the console: ")
+        assert "keeps the data" in said("the console: ")
         assert ask("all") == [(7, 11)]
         for edit, shown in (("-k", -7), ("2 * k", 14)):
             app.write_text(NOTES.replace("return k", f"return {edit}"))

@@ -28,7 +28,11 @@ from bloomish.runtime.simulation.torture.run import (
     resized,
     run_torture,
 )
-from bloomish.runtime.simulation.world.fault_schedule import format_schedule, parse_schedule
+from bloomish.runtime.simulation.world.fault_schedule import (
+    LinkFault,
+    format_schedule,
+    parse_schedule,
+)
 from bloomish.targets.roles import roles
 from bloomish.targets.spec import TargetSpec
 from tests.programs.planted.multipaxos import BUGS
@@ -160,6 +164,17 @@ def killed_server(kind: str, folder: Path) -> TortureSettings:
         "restart server-0 0.7-0.8; restart server-0 2-2.1", what.declared.nodes
     )
     return replace(what, schedule=planned, keys=40)
+
+
+@pytest.mark.slow
+def test_a_group_stays_linearizable_while_its_primaries_are_killed_cut_off_and_paused(
+    tmp_path: Path,
+) -> None:
+    what = settings(f"{ONE_PLACE}:group", CLUSTERS / "one_place.ops", tmp_path)
+    faults = parse_schedule("restart server-0 0.5-2; pause server-0 6-7.5", what.declared.nodes)
+    cut = LinkFault("partition", ("server-0",), (), 3_500_000, 5_000_000)
+    outcome = run(replace(what, seconds=8.0, schedule=(*faults, cut), clients=3, keys=3), 0)
+    assert not outcome.problems and outcome.judgements["register"].verdict != "no"
 
 
 @pytest.mark.campaign

@@ -169,7 +169,10 @@ class _Runner:
         with suppress(RequestFailed):  # the node has stopped
             if error:
                 told = error if self._log_rows else f"{kind} (`bloomish status` shows the error)"
-                self._log.warning("the task %s has failed: %s", name, told)
+                limit = ", until its attempts are used up" * counts
+                self._log.warning(
+                    "the task %s has failed: %s; its row is tried again%s", name, told, limit
+                )
                 # The rules of release 0.5.0 lack this input.
                 if TASK_ERROR in self._node.collections:
                     await self._node.insert(TASK_ERROR, [(name, error[:SHOWN])])

@@ -52,6 +52,8 @@ class Administration:
         """The processor time that the node has spent on checksums."""
         self.pipes: Mapping[str, Callable[[], list[dict[str, Any]]]] = {}
         """The functions that describe the node's sources and sinks, by their keys in a status."""
+        self.group: Callable[[], dict[str, Any]] | None = None
+        """At a member of a group: returns what it knows of the replicated node."""
         self._program, self._node, self._loop, self._clients = program, node, loop, clients
         self._upkeep, self._repair_files, self._recorder = upkeep, repair_files, recorder
         self.followers = Followers(node, upkeep.store.path if upkeep.store else None)
@@ -136,6 +138,7 @@ class Administration:
             "identity": context.origin.name,
             **({"adopted": True} if context.adopted else {}),
             "guards": self._node.greetings.status() if self._node.greetings else None,
+            **({"group": self.group()} if self.group else {}),
             "clock": clock_status(self._program, evaluator, time.time()),
             "memory_bytes": psutil.Process().memory_info().rss,
             "memory_usage": usage and usage._asdict(),

@@ -69,6 +69,8 @@ STANDING = 10_000
 """One connection may have this many watches of outputs, and this many `decided` requests."""
 BEFORE_FIRST_TICK = (("introduce",), ("greet",), ("beginning",), ("why_not_ready",))
 """The requests that a node answers before it has begun."""
+DURING_A_HOLD = ("hold", "release", "status", "why_not_ready", "confirm")
+"""The requests that a node answers while a backup holds back all else."""
 EARLY = 1 << 20
 """A client that has sent this many bytes of requests before the first tick must wait."""
 REMEMBERED = 60.0
@@ -361,7 +363,12 @@ class ClientRequests:
                 self._throttled.append((session, client))
 
     def _must_wait(self, verb: str) -> bool:
-        """Return whether a request must wait, because its rows would take too much memory now."""
+        """Return whether a request must wait, because its rows would take too much memory now.
+
+        While a backup holds back the node's answers, nearly all requests wait.
+        """
+        if self._commits.is_paused:
+            return verb not in DURING_A_HOLD
         if verb in ("watch", "contents", "select", "program", "copy_of_store"):
             return sum(client.initial_bytes for client in self._clients) > UNREAD_CONTENTS
         return verb in ("insert", "insert_at") and self.congested

@@ -15,7 +15,9 @@ rows with peers and takes none from clients.  Any other node goes on, with a war
 
 A node that is guarded, or has rosters to compare, greets all peers when it starts: they may never
 send it a row.  With an empty disk, it does so before its first tick, but does not wait for peers
-that are down.
+that are down.  A replicated node greets all peers, too, so that they learn of its new primary.
+
+A restore gives all disks a new *history*.  Disks of different histories exchange no rows.
 """
 
 from __future__ import annotations
@@ -27,7 +29,7 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from bloomish.ir.errors import BloomishError
-from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.context import Context, Primary
 from bloomish.runtime.node.guards.needs import Rosters
 from bloomish.runtime.node.guards.rosters import SAME_NODES, difference, keep_rosters
 from bloomish.runtime.node.replica.peers import ask_all
@@ -41,6 +43,9 @@ NOTE = "greetings"
 """The name under which a store keeps its own name, and those of the peers' disks."""
 RETRY = 1.0
 """Seconds until a peer that has not answered is greeted again."""
+ONE_HISTORY = (
+    "stop the nodes of the old cluster, and start all nodes with the stores of one restore"
+)
 
 
 class Needs(NamedTuple):
@@ -48,12 +53,19 @@ class Needs(NamedTuple):
 
     is_guarded: bool
     rosters: Rosters
+    groups: frozenset[str] = frozenset()
+    """The replicated nodes of the cluster."""
 
 
 def loss_text(witnesses: Sequence[str], is_guarded: bool) -> str:
     """Return what is wrong with a node whose earlier disk is known to these peers."""
     effect = "so it takes no rows" if is_guarded else "so it may lack rows that it has acknowledged"
     return f"has lost its disk: it had another one when it met {', '.join(witnesses)}, {effect}"
+
+
+def history_text(one: str, other: str) -> str:
+    """Return what is wrong with two nodes whose disks have different histories."""
+    return f"the disks of {one} and {other} are not from the same restore, so they exchange no rows"
 
 
 def loss_cure(name: str) -> str:
@@ -76,6 +88,8 @@ class Greetings:
         self._context, self._store, self._rosters = context, store, needs.rosters
         self.on_loss: Callable[[], None] = lambda: None
         """Called when a guarded node learns that it has lost its disk."""
+        self.on_primary: Callable[[str, Primary], None] = lambda peer, primary: None
+        """Called when a replicated peer says which member runs it."""
         kept = json.loads(store.notes().get(NOTE, "{}")) if store else {}
         self._known: dict[str, str] = kept.get("known", {})
         """The disk of each peer."""
@@ -83,6 +97,9 @@ class Greetings:
         """For each peer that knows another disk of this node: the name of that disk."""
         self._replaces: list[str] = kept.get("replaces", [])
         self._disk: str = "" if has_log else kept.get("disk", "")
+        is_open = store is None or store.is_new or has_log
+        self._history: str | None = kept.get("history") or (None if is_open else "")
+        """The restore that this disk comes from, or "".  A new disk takes its first peer's."""
         if store is not None and not has_log and not self._disk:
             self._disk = token_hex(8)
             try:
@@ -95,20 +112,21 @@ class Greetings:
         self._is_empty = store is not None and store.is_new and not has_log
         self._waits = waits and self._is_empty
         greets = store is not None and not has_log and (self._is_guarded or bool(needs.rosters))
-        self._silent = self._peers if greets or self._waits else []
+        self._silent = self._peers if greets or self._waits or context.primary else []
         """The peers that this node has yet to greet."""
         self._other_rosters = ""
         """How the rosters of a peer have differed from this node's."""
 
     @property
     def _peers(self) -> list[str]:
-        return [one for one in self._context.directory.nodes if one != self._context.address]
+        return [one for one in self._context.directory.addresses if one != self._context.address]
 
     def _save(self) -> None:
         """Write down what the node knows.  Raise StoreError if that fails."""
         if self._store is not None:
             own = {"disk": self._disk, "lost": self._lost, "replaces": self._replaces}
-            self._store.set_note(NOTE, json.dumps(own | {"known": self._known}))
+            more = {"known": self._known, **({"history": self._history} if self._history else {})}
+            self._store.set_note(NOTE, json.dumps(own | more))
 
     # -- what others are told
 
@@ -141,13 +159,15 @@ class Greetings:
             "replaces": self._replaces,
             "guarded": self._is_guarded,
             "rosters": self._rosters,
+            "history": self._history,
         }
 
     # -- greetings
 
     def greeting(self, peer: str) -> dict[str, Any]:
         """Return this node's greeting for a peer."""
-        return self._own() | {"lost": bool(self._lost), "yours": self._known.get(peer, "")}
+        more = {"lost": bool(self._lost), "yours": self._known.get(peer, "")}
+        return self._own() | more | {"primary": self._context.primary}
 
     def greeted(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
         """Take note of a peer's greeting.  Return why no rows may flow between the two, or "".
@@ -158,10 +178,14 @@ class Greetings:
         if greeting is None:
             return self.refusal
         disk, yours = str(greeting["disk"]), str(greeting["yours"])
-        before = dict(self._known), dict(self._lost)
+        before = dict(self._known), dict(self._lost), self._history
+        if why := self._note_history(peer, greeting.get("history")):
+            return why
+        if primary := greeting.get("primary"):
+            self.on_primary(peer, Primary(int(primary[0]), str(primary[1])))
         self._note_own_disk(peer, yours)
         is_other = self._note_peers_disk(peer, disk, greeting["replaces"], greeting["lost"])
-        if before != (self._known, self._lost):
+        if before != (self._known, self._lost, self._history):
             try:
                 self._save()
             except StoreError as fault:  # the next commit stops the node, if the fault stays
@@ -176,6 +200,14 @@ class Greetings:
         if greeting["guarded"] and (is_other or greeting["lost"]):
             return f"{peer} has lost its disk, so it gets no rows\n  help: {loss_cure(peer)}"
         return self.refusal
+
+    def _note_history(self, peer: str, history: str | None) -> str:
+        """Take note of the history of a peer's disk.  Return why no rows may flow, or ""."""
+        if self._history is None and self._disk and history is not None:
+            self._history = str(history)
+        if None in (history, self._history) or history == self._history:
+            return ""
+        return f"{history_text(peer, self._context.address)}\n  help: {ONE_HISTORY}"
 
     def _note_own_disk(self, peer: str, known: str) -> None:
         """Take note of the disk that a peer knows for this node."""
@@ -231,11 +263,13 @@ class Greetings:
                 await self._greet(self._peers)
             if self._other_rosters:
                 raise BloomishError(self._other_rosters)
-        if self._store is not None:
+        if self._store is not None and not self._context.primary:  # the keeper has done that
             keep_rosters(self._store.path, self._rosters)
 
     async def greet_the_rest(self) -> None:
         """Greet the peers that have not answered yet, until all have."""
+        if self._context.primary:
+            self._silent = await self._greet(self._silent)
         while self._silent:
             await asyncio.sleep(RETRY)
             self._silent = await self._greet(self._silent)

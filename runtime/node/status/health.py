@@ -24,13 +24,14 @@ from bloomish.runtime.client.dialing import declared_roles
 from bloomish.runtime.network.directory import role_name
 from bloomish.runtime.network.origin import Origin
 from bloomish.runtime.network.tls import RENEW, expiry_warning
-from bloomish.runtime.node.guards.greetings import loss_cure, loss_text
+from bloomish.runtime.node.guards.greetings import ONE_HISTORY, history_text, loss_cure, loss_text
 from bloomish.runtime.node.guards.rosters import SAME_NODES, difference
 from bloomish.runtime.node.replica.checksums import differences_text
 from bloomish.runtime.node.replica.kept_commands import lost_rows_warning
 from bloomish.runtime.node.replica.logs import SAME_VERSION, STUCK
 from bloomish.runtime.node.status import memory
 from bloomish.runtime.node.status.clocks import CORRECT_CLOCK, duration, times_ahead, wrong_clocks
+from bloomish.runtime.node.status.groups import hosted_nodes, members_of
 from bloomish.runtime.node.status.pipes import pipe_warnings
 
 BEHIND = 100
@@ -53,6 +54,10 @@ Status = Mapping[str, Any]
 """The status of a node, or the state of one of its logs.  Older releases lack some keys."""
 Statuses = Mapping[str, Status | str]
 """For each node: its status, or the reason why it does not answer."""
+NO_PRIMARY = (
+    "a majority of its members must be up, and reach each other. They choose a primary within a "
+    "few seconds"
+)
 
 
 class NoAnswer(str):
@@ -107,7 +112,7 @@ class Health:
 
 def health(statuses: Statuses) -> Health:
     """Return what is wrong with a cluster."""
-    statuses = believed(statuses)
+    statuses = {**believed(statuses), **hosted_nodes(statuses)}
     up = {name: one for name, one in statuses.items() if not isinstance(one, str)}
     of_logs, spare = _of_logs(statuses)
     found = [
@@ -123,7 +128,15 @@ def health(statuses: Statuses) -> Health:
         if name in up:
             warnings = _warnings_of(up[name], statuses)
             found += (Finding(*one, name, is_warning=True) for one in warnings)
-    found += _of_identities({name: one for name, one in statuses.items() if name not in spare})
+    groups = members_of(statuses)
+    for group in ("", *groups):  # the log of each group has an identity of its own
+        names = (one for one in statuses if role_name(one) * (role_name(one) in groups) == group)
+        found += _of_identities({name: statuses[name] for name in names if name not in spare})
+    found += (
+        Finding("no member of this group runs the node", NO_PRIMARY, group)
+        for group in groups
+        if group not in statuses
+    )
     found += _of_guards({name: one["guards"] for name, one in up.items() if one.get("guards")})
     found += _of_gaps(up)
     found += (*_of_differences(up), *_of_skips(up, statuses), *of_logs, *_of_commits(up))
@@ -273,6 +286,10 @@ def _of_guards(guards: Mapping[str, Status]) -> Iterator[Finding]:
         if witnesses := sorted({*own["witnesses"], *(untold if own["disk"] else ())}):
             text = loss_text(witnesses, own["guarded"])
             yield Finding(text, loss_cure(name), name, is_warning=not own["guarded"])
+    histories = {one.get("history"): name for name, one in guards.items()}
+    histories.pop(None, None)
+    if len(histories) > 1:
+        yield Finding(history_text(*[*histories.values()][:2]), ONE_HISTORY)
     for one, other in combinations(guards, 2):
         if found := difference(guards[one]["rosters"], guards[other]["rosters"]):
             text = f"{one} runs with {found[0]}, but {other} with {found[1]}"

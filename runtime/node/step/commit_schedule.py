@@ -35,6 +35,11 @@ class CommitSchedule:
         same delay.
         """
 
+    @property
+    def is_paused(self) -> bool:
+        """Whether a backup holds back all that the node says."""
+        return self._commits.is_paused
+
     def now(self, wait: bool) -> None:
         """Commit, or raise StoreError.  Without `wait`, a slow disk syncs in the background."""
         before = self._counters.commits

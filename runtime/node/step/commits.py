@@ -46,6 +46,8 @@ class Commits:
         self._counters, self._latency = counters, latency
         self.is_holding = False
         """Whether outgoing messages now depend on a commit that is not on disk yet."""
+        self.is_paused = False
+        """Whether a backup holds back all outgoing messages."""
         self._needed = 0
         """The number of that commit."""
         self._held: deque[tuple[int, Callable[[], None]]] = deque()
@@ -98,6 +100,15 @@ class Commits:
         else:
             send()
 
+    def answer(self, tell: Callable[[], None]) -> None:
+        """Like `leave`, for a function that writes to clients."""
+        self.leave(tell)
+
+    def pause(self, is_paused: bool) -> None:
+        """Begin or end to hold back all that would leave, whatever the disk has."""
+        self.is_paused = is_paused
+        self._release()
+
     def close(self) -> None:
         """Stop all further work, because the node has failed or its store will be closed."""
         self._held.clear()
@@ -130,6 +141,6 @@ class Commits:
     def _release(self) -> None:
         """Send the held messages whose commits are on disk now."""
         synced = self._needed if self._store is None else self._store.number
-        while self._held and self._held[0][0] <= synced:
+        while self._held and self._held[0][0] <= synced and not self.is_paused:
             self._held.popleft()[1]()
-        self.is_holding = synced < self._needed
+        self.is_holding = synced < self._needed or self.is_paused

@@ -100,6 +100,9 @@ class Loop:
         self.is_lent = False
         """Whether the native loop takes the ticks.  That loop calls `tick_soon` for a tick that it
         cannot take."""
+        self.on_changes: Callable[[], Callable[[], None]] | None = None
+        """Called after ticks that have changed durable tables.  Its result is called when these are
+        committed.  While this is set, the native loop takes no step."""
         self._life, self._context, self._core = life, context, core
         self._commits, self._sender, self._repeats = commits, sender, repeats
         self._observer, self._latency = observer, latency
@@ -293,6 +296,8 @@ class Loop:
             self._sender.leave(tell)
         for packed in ready.changes:
             audience.tables_changed(packed)
+        if ready.changes and self.on_changes is not None:
+            self._sender.leave(self.on_changes())
         if done.rows_out or ready.rows_early:
             counters.rows_out += done.rows_out + ready.rows_early
             if frames:

@@ -171,6 +171,8 @@ class NativeLoop:
         core, store = node.core, node.upkeep.store
         if node.stopped is not None or not core.is_ordinary:
             return None
+        if node.gate.is_paused or node.loop.on_changes is not None:
+            return None
         if (awaited := node.clients.awaited()) is None or not (store is None or store.can_lend):
             return None
         now = node.loop.time_of_tick()

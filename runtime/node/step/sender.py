@@ -26,7 +26,7 @@ class Sender:
         recorder: Recorder | None,
         to_self: Callable[[bytes], None],
     ) -> None:
-        self.leave = commits.leave
+        self.leave = commits.answer
         """Lets an answer to clients wait in the same queue as the frames."""
         self._transport, self._commits = transport, commits
         self._traffic, self._recorder, self._to_self = traffic, recorder, to_self
@@ -34,7 +34,7 @@ class Sender:
     def send(self, frames: Frames, resend: bool = False) -> None:
         """Send frames now, or after the sync that is under way."""
         if self._commits.is_holding:
-            self.leave(partial(self._send_now, frames, resend))
+            self._commits.leave(partial(self._send_now, frames, resend))
         else:
             self._send_now(frames, resend)
 

@@ -36,8 +36,10 @@ from bloomish.runtime.client.client import RemoteNode, RequestFailed, connect
 from bloomish.runtime.network.cluster_file import ClusterFile, located
 from bloomish.runtime.network.directory import Directory
 from bloomish.runtime.network.tls import Credentials
+from bloomish.runtime.node.group.keeper import LOG
 from bloomish.runtime.node.refuted import unrefuted
 from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.status.groups import hosted_nodes, primaries
 from bloomish.runtime.operate.cluster.launcher import (
     Launcher,
     LocalProcesses,
@@ -138,10 +140,11 @@ class RunningCluster:
         try:
             async with asyncio.TaskGroup() as group:
                 for role in self.roles.roles:
-                    for name in role.nodes:
-                        keeps_data = data is not None and (role.durable or _has_store(data, name))
+                    is_durable = role.durable or bool(role.groups)
+                    for name in role.processes:
+                        keeps_data = data is not None and (is_durable or _has_store(data, name))
                         group.create_task(self._place(name, keeps_data))
-            for name in self.roles.nodes:
+            for name in self.roles.processes:
                 self.directory.nodes[name] = self.members[name].place.address
             self._tell_nodes()
             async with asyncio.TaskGroup() as group:
@@ -150,7 +153,7 @@ class RunningCluster:
                 # The check takes no longer than the processes take to start.
                 if self._settings.check:
                     group.create_task(self._report_missing_coordination())
-            if self._settings.data is not None:
+            if self._settings.data is not None or self.roles.groups:
                 await self._replicas_switched()
         except BaseExceptionGroup as faults:
             await self.stop()
@@ -163,16 +166,24 @@ class RunningCluster:
     async def _replicas_switched(self) -> None:
         """Wait until the replicas of logs run this version of the program.
 
-        They begin with the version that has written their data.
+        They begin with the version that has written their data.  Also wait until each group has a
+        primary.
         """
-        async with self._news(lambda: "the replicas still run the old version of the program"):
-            while not _run_newest(statuses := await self.status()) or len(statuses) < len(
-                self.running
-            ):
+        news = "the replicas still run the old version of the program"
+        async with self._news(
+            lambda: news + ", or a group has no primary" * bool(self.roles.groups)
+        ):
+            while not (_run_newest(statuses := await self.status()) and self._are_all(statuses)):
                 for member in self.members.values():
                     if member.state == "dead" and not member.returning:
                         raise StartFailed(f"{member.name} is gone: {member.reason}")
                 await asyncio.sleep(0.1)
+
+    def _are_all(self, statuses: Mapping[str, object]) -> bool:
+        """Return whether all running processes have answered, and each group that can run does."""
+        up, groups = {*self.running}, self.roles.groups.items()
+        able = (node for node, some in groups if 2 * len(up.intersection(some)) > len(some))
+        return statuses.keys() >= {*up, *able}
 
     @asynccontextmanager
     async def _news(self, news: Callable[[], str]) -> AsyncIterator[None]:
@@ -249,7 +260,7 @@ class RunningCluster:
 
     def _tell_nodes(self) -> None:
         """Tell every node where the others are."""
-        for name in self.roles.nodes:
+        for name in self.roles.processes:
             seen = self._settings.routes(name, self.directory)
             self.members[name].place.write(self._file(seen))
 
@@ -295,14 +306,16 @@ class RunningCluster:
 
     async def _take_in(self, member: Member, client: RemoteNode | None) -> None:
         """Let a replica that has moved vote again, as `bloomish members replace` does."""
-        role = self.roles.of(member.name)
+        role = self.roles.of(node := self.roles.node_of(member.name))
+        replicas = role.groups.get(node, role.nodes)
+        logs = [LOG] if role.groups else log_prefixes(role.program)
         while client and client is member.client and not self._closing.is_set():
             with suppress(RequestFailed, TimeoutError):
                 async with asyncio.timeout(NEWS_EVERY):
                     if all(log["votes"] for log in (await client.status())["logs"]):
                         return
-                    others = (self.members[one].client for one in role.nodes if one != member.name)
-                    for other, log in product(filter(None, others), log_prefixes(role.program)):
+                    others = (self.members[one].client for one in replicas if one != member.name)
+                    for other, log in product(filter(None, others), logs):
                         ((disk,),) = await client.contents(log + DISK)
                         await other.insert(log + ADD, [(member.name, disk)])
             await asyncio.sleep(ASK_AGAIN)
@@ -407,9 +420,16 @@ class RunningCluster:
                 raise StartFailed(f"{', '.join(names)}: not {state} within {timeout:g} s") from None
 
     async def runs(self, name: str) -> None:
-        """Wait until a node runs; if it is dead, until it has been restarted."""
+        """Wait until a node runs, or a member of its group; if it is dead, until its restart."""
+        processes = self.roles.groups.get(name, (name,))
         async with self._changed:
-            await self._changed.wait_for(lambda: self.members[name].state == "running")
+            await self._changed.wait_for(lambda: not {*self.running}.isdisjoint(processes))
+
+    async def primary_of(self, node: str) -> str:
+        """Return the member that runs a replicated node.  Wait until there is one."""
+        while node not in (found := primaries(await self.status(1.0))):
+            await asyncio.sleep(0.1)
+        return found[node]
 
     async def all_gone(self) -> None:
         """Wait until no node runs and none is being restarted."""
@@ -435,10 +455,14 @@ class RunningCluster:
         return connect(name, cluster=self.directory, tls=credentials, timeout=timeout, wait=wait)
 
     async def status(self, patience: float = 5.0) -> dict[str, dict[str, Any]]:
-        """Return the status of every running node that answers within `patience` seconds."""
+        """Return the status of every running node that answers within `patience` seconds.
+
+        A replicated node has a status beside those of its members, while it has a primary.
+        """
         names = self.running
         answers = await asyncio.gather(*(self.status_of(name, patience) for name in names))
-        return {name: one for name, one in zip(names, answers, strict=True) if one is not None}
+        found = {name: one for name, one in zip(names, answers, strict=True) if one is not None}
+        return found | hosted_nodes(found)
 
     async def status_of(self, name: str, patience: float = 5.0) -> dict[str, Any] | None:
         """Return the status of one node, or None if it does not answer in time."""
@@ -460,10 +484,11 @@ class RunningCluster:
         while True:
             before = loop.time()
             statuses = await self.status()
+            nodes = {name: one for name, one in statuses.items() if "group" not in one}
             if (
                 all(member.state != "starting" for member in self.members.values())
-                and len(statuses) == len(self.running)
-                and rest.is_reached(statuses, before, loop.time())
+                and self._are_all(statuses)
+                and rest.is_reached(nodes, before, loop.time())
             ):
                 return statuses
             await asyncio.sleep(poll)

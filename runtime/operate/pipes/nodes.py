@@ -11,6 +11,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import NodeUnavailable, RemoteNode, connect
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import role_name
+from bloomish.runtime.node.group.keeper import PROGRAM as HOSTED_PROGRAM
 
 T = TypeVar("T")
 Say = Callable[[str], None]
@@ -88,8 +89,23 @@ class Nodes:
                 self._notes.goes_on("nodes")
                 return found
 
+    async def _find_groups(self) -> None:
+        """Put each replicated node into `names`, in place of its members."""
+        for group in {role_name(name) for name in self.names if "-" in role_name(name)}:
+            members = [name for name in self.names if role_name(name) == group]
+            for name in members:
+                try:
+                    is_group = HOSTED_PROGRAM in (await self.get(name)).collections
+                    break
+                except NodeUnavailable:
+                    if name == members[-1]:
+                        raise
+            if is_group:
+                self.names = [*dict.fromkeys(group if n in members else n for n in self.names)]
+
     async def having(self, who: str, what: str, has: Callable[[RemoteNode], bool]) -> list[str]:
         """Return the nodes of the one role that `has` something.  `who` names a node or a role."""
+        await self.patiently(self._find_groups)
         names = [name for name in self.names if who in ("", name, role_name(name))]
         if not names:
             raise BloomishError(

@@ -21,7 +21,7 @@ from bloomish.analysis.services.fixes import COST, Fixes
 from bloomish.analysis.services.partitioned import explained
 from bloomish.analysis.services.plan import BREAKS, Plan, decision, plan_of
 from bloomish.analysis.services.prover import PairQuestion, Prover
-from bloomish.analysis.services.stale import stale_writes
+from bloomish.analysis.services.stale import revocation_warnings, stale_writes
 from bloomish.analysis.services.task_keys import unstable_keys
 from bloomish.checks.lattice_elements import Elements
 from bloomish.ir.service import REFUSE, Written, part
@@ -97,7 +97,11 @@ class Explainer:
         for name, one in found.items():
             notes = (*one.notes, *unstable_keys(written, one.operation))
             found[name] = replace(one, notes=notes)
-        return Explained(written.program, tuple(found.values()), self.plan.file, self._warnings)
+        warnings = (
+            *self._warnings,
+            *revocation_warnings(written, self.plan.free | self.plan.escrow),
+        )
+        return Explained(written.program, tuple(found.values()), self.plan.file, warnings)
 
     def whole(self, only: Container[str] | None = None) -> Explained:
         """Return the whole report.  With `only`, fixes are sought just for these operations."""

@@ -10,11 +10,10 @@ from bloomish import ir
 from bloomish.analysis.checking import Checkable, loaded
 from bloomish.analysis.result import Report
 from bloomish.analysis.services.explanation import Explained
-from bloomish.analysis.services.stale import revocation_warnings
 from bloomish.checks.impure import impure_warnings
 from bloomish.checks.lattice_laws import broken_laws
 from bloomish.ir.externals import Externals
-from bloomish.ir.service import Written, is_source
+from bloomish.ir.service import is_source
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.elaborate import Compiled
 from bloomish.targets.externals import find_externals
@@ -54,8 +53,7 @@ class Parts:
 
 
 def _warnings(service: Compiled) -> tuple[str, ...]:
-    impure = impure_warnings(service.program, service.externals, service.program.rules)
-    return (*impure, *revocation_warnings(Written(service.program)))
+    return (*impure_warnings(service.program, service.externals, service.program.rules),)
 
 
 def parts_of(target: Checkable) -> Parts | None:

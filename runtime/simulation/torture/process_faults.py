@@ -17,8 +17,8 @@ import asyncio
 import random
 import signal
 from collections.abc import AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
-from dataclasses import dataclass
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -50,11 +50,13 @@ def draw_process_faults(
     nodes: Sequence[str],
     seconds: float,
     kinds: Sequence[str] = KINDS,
+    has_groups: bool = False,
 ) -> FaultSchedule:
     """Draw faults that all end within `seconds`.
 
     Only the nodes in `attacked` are killed and paused; partitions separate all `nodes`.  Each kind
-    of fault comes once before any comes again.
+    of fault comes once before any comes again.  If the cluster `has_groups`, even one node can be
+    cut in two.
     """
     chance = random.Random(f"torture/{seed}")
     faults: list[ScheduledFault] = []
@@ -79,7 +81,7 @@ def draw_process_faults(
             cut |= {one for one in nodes if one not in attacked and chance.random() < 0.5}
             left = tuple(one for one in nodes if one in cut)
             right = tuple(one for one in nodes if one not in cut)
-            if left and right:
+            if left and (right or len(nodes) == 1 and has_groups):
                 faults.append(LinkFault("partition", left, right, *times))
         elif len(nodes) > 1:
             sender, receiver = chance.sample(list(nodes), 2)
@@ -132,6 +134,26 @@ class AttackedCluster:
             await self.processes.restart(fault.node)
             await self.processes.wait_for("running", fault.node)
 
+    async def process_of(self, node: str) -> str:
+        """Return the process that a fault of a node hits.  In a group, that is the primary."""
+        if node not in (groups := self.processes.roles.groups):
+            return node
+        with suppress(TimeoutError):
+            async with asyncio.timeout(LONGEST):
+                return await self.processes.primary_of(node)
+        return groups[node][0]
+
+    async def between_processes(self, fault: LinkFault) -> LinkFault:
+        """Return a cut between nodes as one between processes.
+
+        A group on the left has only its primary there, which so is cut off from its members, too.
+        """
+        groups = self.processes.roles.groups
+        left = await asyncio.gather(*map(self.process_of, fault.left))
+        sides = (*fault.right, *(node for node in fault.left if node in groups))
+        right = (one for node in sides for one in groups.get(node, (node,)) if one not in left)
+        return replace(fault, left=tuple(left), right=tuple(right))
+
     @property
     def unintended_deaths(self) -> list[str]:
         """The deaths of nodes that no fault has caused."""
@@ -145,7 +167,7 @@ async def launch_for_attack(
     """Start a cluster behind proxies.  The nodes print to `log`; `options` go to `launch`."""
     with log.open("wb") as file:
         async with (
-            ProxyNetwork(declared.nodes) as network,
+            ProxyNetwork(declared.processes) as network,
             launch(
                 declared,
                 report=lambda text: None,  # the caller reports `unintended_deaths`
@@ -174,6 +196,7 @@ async def inject_faults(
 
     async def on_links(fault: LinkFault) -> None:
         await until(fault.start)
+        fault = await cluster.between_processes(fault)
         await cluster.begin(fault)
         note(f"{fault.kind} {fault.groups} begins")
         await until(fault.end)
@@ -182,6 +205,7 @@ async def inject_faults(
 
     async def on_node(fault: NodeFault) -> None:
         await until(fault.start)
+        fault = replace(fault, node=await cluster.process_of(fault.node))
         async with turns[fault.node]:
             if fault.node not in cluster.processes.running:
                 return  # the node has crashed for good

@@ -39,7 +39,7 @@ from bloomish.runtime.simulation.torture.load_generator import LoadGenerator
 from bloomish.runtime.simulation.torture.operations import OperationsSection
 from bloomish.runtime.simulation.torture.process_faults import AttackedCluster, launch_for_attack
 from bloomish.runtime.simulation.world.fault_schedule import FaultSchedule, format_schedule
-from bloomish.targets.roles import NoSuchRole, Roles
+from bloomish.targets.roles import NoSuchRole, Role, Roles
 
 UNDER_FAULTS = 0.75
 """The share of a run in which faults happen."""
@@ -114,13 +114,14 @@ def resized(declared: Roles, sizes: Mapping[str, int]) -> Roles:
         if name not in declared.rosters:
             known = ", ".join(one.name for one in declared.roles)
             raise NoSuchRole(f"{declared.name} has no role {name!r}; it has: {known}")
-    made = tuple(
-        replace(
-            role,
-            nodes=tuple(f"{role.name}-{n}" for n in range(sizes.get(role.name, len(role.nodes)))),
-        )
-        for role in declared.roles
-    )
+
+    def with_size(role: Role) -> Role:
+        nodes = tuple(f"{role.name}-{n}" for n in range(sizes.get(role.name, len(role.nodes))))
+        members = range(max(map(len, role.groups.values()), default=0))
+        groups = {node: tuple(f"{node}-{n}" for n in members) for node in nodes if members}
+        return replace(role, nodes=nodes, groups=groups)
+
+    made = tuple(map(with_size, declared.roles))
     rosters = dict(declared.rosters) | {role.name: role.nodes for role in made}
     return replace(declared, roles=made, rosters=rosters)
 
@@ -128,9 +129,10 @@ def resized(declared: Roles, sizes: Mapping[str, int]) -> Roles:
 def attacked(settings: TortureSettings) -> tuple[str, ...]:
     """Return the nodes that may be killed and paused.
 
-    Prefer nodes that no client is connected to, so that clients can go on.
+    Prefer nodes that no client is connected to, so that clients can go on.  They also go on at a
+    replicated node.
     """
-    asked = {section.role.name for section in settings.sections}
+    asked = {section.role.name for section in settings.sections if not section.role.groups}
     others = [role for role in settings.declared.roles if role.name not in asked]
     return tuple(node for role in others or settings.declared.roles for node in role.nodes)
 
@@ -141,7 +143,12 @@ def planned(settings: TortureSettings, seed: int) -> FaultSchedule:
         return settings.schedule
     until = settings.seconds * UNDER_FAULTS
     return process_faults.draw_process_faults(
-        seed, attacked(settings), settings.declared.nodes, until, settings.kinds
+        seed,
+        attacked(settings),
+        settings.declared.nodes,
+        until,
+        settings.kinds,
+        bool(settings.declared.groups),
     )
 
 

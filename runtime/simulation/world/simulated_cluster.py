@@ -18,6 +18,7 @@ from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.shared import SharedPlans
+from bloomish.runtime.node.group.keeper import require_replicable
 from bloomish.runtime.node.replica.sessions import with_sessions
 from bloomish.runtime.node.step.added_rules import rules_of_node
 from bloomish.runtime.node.step.suspended import SuspendedViews
@@ -51,6 +52,8 @@ class ClusterMember:
     node: str
     program: ir.Program
     externals: Externals
+    group_size: int = 0
+    """How many processes run the node, if it is replicated."""
 
 
 @dataclass(frozen=True)
@@ -233,8 +236,10 @@ def cluster_of_target(
         raise BloomishError(
             f"{target.spec} is a cluster and names its nodes itself: {', '.join(declared.nodes)}"
         )
+    for role in declared.roles:
+        require_replicable(role)
     members = tuple(
-        ClusterMember(node, role.program, role.externals)
+        ClusterMember(node, role.program, role.externals, len(role.groups.get(node, ())))
         for role in declared.roles
         for node in role.nodes
     )

@@ -41,6 +41,8 @@ class SimulatedNode:
     nodes: Container[str]
     """All nodes of the cluster."""
     suspendable: SuspendedViews
+    group: SimulatedDisk | None = None
+    """The disk of a replicated node."""
     up: bool = True
     """False between a crash and the restart."""
     never_returns: bool = False
@@ -63,7 +65,7 @@ class SimulatedNode:
     def __post_init__(self) -> None:
         program = self.member.program
         self.name = self.member.node
-        self._disk = SimulatedDisk()
+        self._disk = self.group or SimulatedDisk()
         self._has_disk = any(collection.durable for collection in program.collections)
         self._early: Frames = []
         self._new_core()

@@ -81,7 +81,7 @@ class VirtualNetwork:
     def __post_init__(self) -> None:
         self._links: dict[tuple[str, str], VirtualLink] = {}
         self._draws_faults = self.rates.has_message_faults
-        self._partitions = [fault for fault in self.planned if isinstance(fault, LinkFault)]
+        self.partitions = [fault for fault in self.planned if isinstance(fault, LinkFault)]
         self._planned_for: dict[tuple[str, str, int], list[MessageFault]] = {}
         for fault in self.planned:
             if isinstance(fault, MessageFault):
@@ -161,9 +161,9 @@ class VirtualNetwork:
 
     def passes(self, sender: str, receiver: str, now: int) -> bool:
         """Return whether no partition separates the two nodes now."""
-        if self.healed or not self._partitions:
+        if self.healed or not self.partitions:
             return True
         return not any(
             fault.start <= now < fault.end and fault.blocks(sender, receiver)
-            for fault in self._partitions
+            for fault in self.partitions
         )

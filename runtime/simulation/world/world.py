@@ -50,6 +50,11 @@ from bloomish.runtime.simulation.world.fault_schedule import (
     ScheduledFault,
 )
 from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.simulated_group import (
+    FAILOVER,
+    SimulatedGroup,
+    survives_a_fault,
+)
 from bloomish.runtime.simulation.world.simulated_node import SimulatedNode
 from bloomish.runtime.simulation.world.trace_recorder import TraceRecorder
 from bloomish.runtime.simulation.world.virtual_network import VirtualMessage, VirtualNetwork
@@ -122,12 +127,14 @@ class World:
         self.violations: list[Violation] = []
         self.cluster.results.begin()
         self.network = VirtualNetwork(self.seed, self.rates, self.planned)
+        keepers = partial(World, seed=self.seed, evaluator=self.evaluator)
         self.nodes = {
             member.node: SimulatedNode(
                 member,
                 self.cluster.make_evaluator(member, self.seed, self.evaluator, as_node=True),
                 self.cluster.nodes,
                 self.cluster.suspended_views(member),
+                SimulatedGroup(member, self.seed, keepers) if survives_a_fault(member) else None,
             )
             for member in self.cluster.members
         }
@@ -434,6 +441,10 @@ class World:
 
     def _schedule_fault(self, fault: NodeFault) -> None:
         node = self.nodes[fault.node]
+        is_short = fault.kind == "pause" and fault.end < fault.start + FAILOVER
+        if node.group is not None and fault.kind not in ("skew", "jump") and not is_short:
+            # The fault hits only the primary, and a failover is a restart.
+            fault = NodeFault("restart", fault.node, fault.start, fault.start + FAILOVER)
         if fault.kind == "skew":
             node.clock_offset += fault.amount
         elif fault.kind == "jump":

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 
 from starlette.responses import PlainTextResponse
 from starlette.routing import Mount, Router
-from starlette.types import Receive, Scope, Send
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.client import connect
@@ -24,6 +24,19 @@ READY = "/ready.txt"
 """The route for a load balancer.  It needs no authorization, and no query can have this name."""
 PATIENCE = 5.0
 """Seconds that a replica may take to answer for that route."""
+
+
+def with_readiness(app: ASGIApp, links: Collection[Link]) -> ASGIApp:
+    """Return an application that also answers `READY`: whether all links reach a replica."""
+
+    async def answering(scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] != "http" or scope["path"] != READY:
+            return await app(scope, receive, send)
+        is_ready = all(await asyncio.gather(*map(_can_answer, links)))
+        answer = PlainTextResponse(*(("ready\n", 200) if is_ready else ("not ready\n", 503)))
+        await answer(scope, receive, send)
+
+    return answering
 
 
 async def _can_answer(link: Link) -> bool:
@@ -69,15 +82,8 @@ async def apis_of_file(
 
     app = apis.get("") or Router([Mount(path, api) for path, api in apis.items()])
 
-    async def with_readiness(scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or scope["path"] != READY:
-            return await app(scope, receive, send)
-        is_ready = all(await asyncio.gather(*map(_can_answer, links.values())))
-        answer = PlainTextResponse(*(("ready\n", 200) if is_ready else ("not ready\n", 503)))
-        await answer(scope, receive, send)
-
     try:
-        async with server.serving(with_readiness, end_streams):
+        async with server.serving(with_readiness(app, links.values()), end_streams):
             yield [f"{server.url}{path}/" for path in apis]
     finally:
         await asyncio.gather(*(link.close() for link in links.values()))

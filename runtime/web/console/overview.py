@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, cast
 
 from bloomish.ir.errors import counted
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text, role_name
 from bloomish.runtime.node.status.clocks import NOTICED
+from bloomish.runtime.node.status.groups import hosted_nodes, primaries
 from bloomish.runtime.node.status.health import (
     BEHIND,
     DISK_FREE,
@@ -38,13 +39,17 @@ def overview(file: ClusterFile, statuses: Statuses, recent: Interval) -> Json:
     """Return the findings, nodes, groups, escrow rights and frontiers, and the tasks and timers."""
     found = [*health(statuses).findings, *_failed_calls(recent)]
     found.sort(key=lambda one: bool(one.node))  # what concerns a whole group comes first
-    services = led_services(statuses)
+    services, hosted, places = led_services(statuses), hosted_nodes(statuses), dict(file.nodes)
+    statuses = dict(statuses)
+    for node, primary in primaries(statuses).items():  # each is listed after the members
+        places[node] = places[primary]
+        statuses[node] = {**cast(Status, statuses[primary]), **hosted[node], "group": None}
     return {
         "problems": [_finding(one) for one in found if not one.is_warning],
         "warnings": [_finding(one) for one in found if one.is_warning],
         "upgrades": list(upgrades(statuses)),
         "nodes": [
-            {"name": name, "role": role_name(name), "address": host_port_text(file.nodes[name])}
+            {"name": name, "role": role_name(name), "address": host_port_text(places[name])}
             | {"state": state_of(status)}
             | ({} if isinstance(status, str) else _node(name, status, recent))
             for name, status in statuses.items()

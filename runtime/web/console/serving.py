@@ -20,6 +20,7 @@ from bloomish.runtime.web.api.application import Application
 from bloomish.runtime.web.api.guard import Guard
 from bloomish.runtime.web.api.link import Link
 from bloomish.runtime.web.api.server import WebServer
+from bloomish.runtime.web.api.serving import with_readiness
 from bloomish.runtime.web.console.app import Console
 from bloomish.runtime.web.console.guard import ConsoleGuard
 from bloomish.targets.roles import Role, service_roles
@@ -64,7 +65,7 @@ class _Site:
     @asynccontextmanager
     async def serving(self) -> AsyncIterator[None]:
         try:
-            async with self._server.serving(self, self._end_streams):
+            async with self._server.serving(with_readiness(self, self._links), self._end_streams):
                 yield
         finally:
             await asyncio.gather(*(one.close() for one in self.consoles.values()))

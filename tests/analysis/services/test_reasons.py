@@ -211,14 +211,17 @@ def expenses(folder, name, old="", new=""):
 
 
 def test_only_a_table_that_grants_access_should_be_stale_and_the_price_is_named(tmp_path):
-    (warning,) = revocation_warnings(expenses(tmp_path, "fresh_expenses"))
-    assert warning.endswith(
-        "`members = table(...).stale(seconds=10)`; all calls of leave are then ordered"
+    fresh = expenses(tmp_path, "fresh_expenses")
+    (warning,) = revocation_warnings(fresh, {"leave", "add"})
+    assert (
+        "`members = table(...).stale(seconds=10)`. A replica that is cut off then stops" in warning
     )
+    assert warning.endswith("all calls of leave are then ordered")
+    assert "ordered" not in next(revocation_warnings(fresh, {"add"}))
     bound = ("user=str)\n    expenses", "user=str).stale(seconds=10)\n    expenses")
-    assert not [*revocation_warnings(expenses(tmp_path, "stale_expenses", *bound))]
+    assert not [*revocation_warnings(expenses(tmp_path, "stale_expenses", *bound), set())]
     compared = ("notin(visible(id_, caller(), _))", "visits(user, _) & (user != caller())")
-    (warning,) = revocation_warnings(expenses(tmp_path, "compared_expenses", *compared))
+    (warning,) = revocation_warnings(expenses(tmp_path, "compared_expenses", *compared), set())
     assert "the table visits" in warning
 
 
@@ -233,3 +236,12 @@ def test_a_reason_names_a_stamp_only_if_the_operation_reads_it(tmp_path):
     for name, reason in reasons.items():
         ((_, why, _),) = stamps.faults(name)
         assert why.startswith(reason)
+
+
+@pytest.mark.slow
+def test_the_advice_of_late_says_that_it_delays_a_revocation(tmp_path):
+    expenses(tmp_path, "late_expenses")
+    found = explain(load(str(tmp_path / "late_expenses.py")).programs[0])
+    (leave,) = (one for one in found.operations if one.operation.name == "leave")
+    assert "`late=True`" in leave.fixes[0] and "delays a revocation" in leave.fixes[0]
+    assert "members" in found.warnings[0] and "leave" not in found.warnings[0]

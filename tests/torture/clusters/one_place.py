@@ -3,6 +3,7 @@
 One version confirms a write when it is on disk, and the other one too early.
 """
 
+from bloomish import replicated
 from bloomish import (
     Cluster, Key, Program, _, argmax, input, notin, output, table, variables,
 )
@@ -43,3 +44,4 @@ class Volatile(Asked):
 
 durable = Cluster(server=Durable)
 volatile = Cluster(server=Volatile)
+group = Cluster(server=replicated(Durable, 3))

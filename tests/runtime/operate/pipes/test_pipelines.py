@@ -98,6 +98,19 @@ def test_a_sink_refuses_a_restored_node_until_it_is_told_the_time(tmp_path):
         assert pipeline.stored("out.jsonl") == [(window, 10) for window in range(6)]
 
 
+def test_a_source_and_a_sink_follow_a_replicated_node_to_its_new_primary(tmp_path):
+    program = PROGRAM.format(more="").replace("node=Node", "node=replicated(Node, 3)")
+    with Pipeline(tmp_path, program, [f"node-0-{n}" for n in range(3)]) as pipeline:
+        pipeline.append("given.jsonl", rows(range(25)))
+        pipeline.run(*GIVEN)
+        assert pipeline.run(*OUT).endswith("2 results stored\n")
+        pipeline.kill(node_status(pipeline, "node-0-0")["group"]["primary"])
+        pipeline.append("given.jsonl", rows(range(25, 45)))
+        assert "20 rows inserted" in pipeline.run(*GIVEN)
+        pipeline.run(*OUT)
+        assert pipeline.stored("out.jsonl") == [(window, 10) for window in range(4)]
+
+
 def test_bad_rows_and_silent_inputs_are_named(tmp_path):
     more = "other = input(id=int, key=int, time=int); rows <= other"
     with single(tmp_path, more) as pipeline:

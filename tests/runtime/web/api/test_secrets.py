@@ -120,7 +120,7 @@ def responses(api):
 def test_no_route_shows_a_row_that_no_query_shows(tmp_path, seed):
     (file := tmp_path / f"vault_{seed}.py").write_text(generated(seed))
     cluster = tmp_path / "cluster.toml"
-    with served(file, f"--api-caller={file}:user", "--cluster", cluster) as api:
+    with served(file, f"--api-caller={file}:user", "--cluster", cluster, "--log-rows") as api:
         with connect(cluster, timeout=60) as node:
             token = node.ask("store", "k", SECRET, timeout=60).token
             for name in (calls := sorted(set(re.findall(r"call\d+", generated(seed))))):
@@ -269,3 +269,14 @@ def test_no_log_and_no_metric_has_a_row_of_a_call_a_task_a_timer_or_a_migration(
                 assert SECRET.encode() not in metrics.read()
     assert SECRET not in caplog.text  # which also has the tracebacks of the records
     assert SECRET not in "".join(capfd.readouterr())
+
+
+@pytest.mark.slow
+def test_run_logs_no_row_of_a_service_either(tmp_path):
+    (file := tmp_path / "leaky_run.py").write_text(LEAKY)
+    with served(file) as api:
+        assert api.get("/ready.txt").text == "ready\n"
+        assert api.post("/store", json={"text": SECRET}).ok
+        assert api.post("/measure", json={}).status_code == 422
+        until(lambda: SECRET in api.get("/-/state").text)  # the console shows a task's error
+    assert "is tried again" in api.said and SECRET not in api.said

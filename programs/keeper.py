@@ -1,0 +1,162 @@
+"""The disk of a replicated node. Each member of its group runs these rules, for any program.
+
+One member, the *primary*, runs the node itself. Its commits are commands of the group's log. So the
+next primary starts the node from the same rows, as a restart would. A *reign* lasts from a member's
+claim to the next claim. The log takes a commit only from the present reign, and only in order. So
+a deposed primary changes nothing, and it learns of that before it says anything.
+
+A *cell* holds one row of the node as bytes, under a hash of the row's key. A long row has several
+pieces. `runtime/node/group` makes the cells, the claims and the commits.
+
+Sources: Oki, Liskov, "Viewstamped Replication" (PODC 1988); Bolosky and others, "Paxos Replicated
+State Machines as the Basis of a High-Performance Data Store" (NSDI 2011).
+"""
+
+from typing import NamedTuple
+
+from bloomish import (
+    Address, Any, Key, Program, _, as_record, channel, each, either, field, here, input, notin,
+    protocol, scratch, table, use, variables,
+)
+from bloomish.programs.log.ordering import ReplicatedPeer
+
+beats, cell, cells, command, content, holder, key, life, number, parts, peer = variables(
+    "beats cell cells command content holder key life number parts peer"
+)
+is_last, patience, piece, reign, saved = variables("is_last patience piece reign saved")
+
+CLAIM, COMMIT = "claim", "commit"
+GONE = -1
+"""The piece number of a cell that says that its row is deleted."""
+LONG = 30
+"""After this many beats without a sign, the primary is replaced although its process is up."""
+
+
+class Claim(NamedTuple):
+    """A member wants to begin a reign. It may need `patience` beats to start the node."""
+
+    kind: str
+    reign: int
+    holder: Address
+    life: str
+    patience: int
+
+
+class Commit(NamedTuple):
+    """A part of a commit. All parts take effect together with the one that `is_last`."""
+
+    kind: str
+    reign: int
+    number: int
+    cells: Any
+    is_last: bool
+
+
+class Cell(NamedTuple):
+    """A piece of a row."""
+
+    key: bytes
+    piece: int
+    content: bytes
+
+
+class Keeper(Program):
+    order = use(ReplicatedPeer)
+
+    claim = input(reign=int, life=str, patience=int)    # `life` is a name that no other claim has
+    commit = input(reign=int, number=int, cells=Any, is_last=bool)
+    hosting = input(reign=int)          # the node of this reign runs here; 0 if none does
+
+    # The present reign, its claim, and the number of its last command.
+    head = table(one=Key(int), reign=int, holder=Address, life=str, number=int, durable=True)
+    stored = table(key=Key(bytes), piece=Key(int), content=bytes, durable=True)
+    staged = table(key=Key(bytes), piece=Key(int), content=bytes, durable=True)  # of earlier parts
+    vacancy = scratch(reign=int)        # this member should claim this reign
+
+    head <= [(0, 0, "", "", 0)]
+
+    # --- claims
+
+    claimed = scratch(claim=Claim)      # the log begins a reign
+
+    order.submit(Claim(CLAIM, reign, here, life, patience)) <= claim(reign, life, patience)
+    claimed(as_record(command, Claim)) <= (
+        order.deliver(_, command) & (field(command, 0, str) == CLAIM)
+        & head(0, reign, _, _, _) & (field(command, 1, int) == reign + 1)
+    )
+    head(0, command.reign, command.holder, command.life, 0) <+- claimed(command)
+
+    # --- commits
+
+    taken = scratch(cells=Any, is_last=bool)                # the log takes a part of a commit
+    arriving = scratch(key=bytes, piece=int, content=bytes)     # a cell of that part
+    written = scratch(key=bytes, piece=int, content=bytes)      # a cell of a whole commit
+
+    order.submit(Commit(COMMIT, reign, number, cells, is_last)) <= (
+        commit(reign, number, cells, is_last)
+    )
+    taken(as_record(command, Commit).cells, as_record(command, Commit).is_last) <= (
+        order.deliver(_, command) & (field(command, 0, str) == COMMIT)
+        & head(0, reign, _, _, number) & (field(command, 1, int) == reign)
+        & (field(command, 2, int) == number + 1)
+    )
+    head(0, reign, holder, life, number + 1) <+- taken(_, _) & head(0, reign, holder, life, number)
+    arriving(
+        as_record(cell, Cell).key, as_record(cell, Cell).piece, as_record(cell, Cell).content
+    ) <= taken(cells, _) & each(cell, cells)
+
+    staged(key, piece, content) <+ taken(_, False) & arriving(key, piece, content)
+    written(key, piece, content) <= taken(_, True) & arriving(key, piece, content)
+    written(key, piece, content) <= taken(_, True) & staged(key, piece, content)
+    staged(key, piece, content) <- taken(_, True) & staged(key, piece, content)
+    staged(key, piece, content) <- claimed(_) & staged(key, piece, content)
+    stored(key, piece, content) <- written(key, _, _) & stored(key, piece, content)
+    stored(key, piece, content) <+ written(key, piece, content) & (piece != GONE)
+
+    # --- the log's leader claims if the primary is gone. This matters only for progress
+
+    sign = channel(to=Address, reign=int)                   # the node of this reign runs
+    hosted = table(one=Key(int), reign=int)
+    # The beats since the last sign of a reign. The count is negative while its node starts.
+    silence = table(one=Key(int), reign=int, beats=int)
+    protocol(by="time: silence beyond a timeout is a hint, for progress alone")
+
+    hosted(0, reign) <+- hosting(reign)
+    sign(peer, reign) <~ (
+        order.log.detector.beat(_) & hosted(0, reign) & (reign > 0) & order.log.members(peer)
+    )
+    silence(0, command.reign, 0 - command.patience) <+- claimed(command)
+    silence(0, reign, 0) <+- sign(_, reign) & head(0, reign, _, _, _) & notin(claimed(_))
+    silence(0, reign, 0) <+- (
+        order.log.detector.beat(_) & head(0, reign, _, _, _) & notin(silence(0, reign, _))
+        & notin(claimed(_))
+    )
+    silence(0, reign, beats + 1) <+- (
+        order.log.detector.beat(_) & head(0, reign, _, _, _) & silence(0, reign, beats)
+        & (beats <= LONG) & notin(sign(_, reign)) & notin(claimed(_))
+    )
+    vacancy(reign + 1) <= (
+        silence(0, reign, beats) & order.log.detector.leader(here)
+        & either(reign == 0, beats > LONG)
+    )
+    vacancy(reign + 1) <= (
+        silence(0, reign, beats) & (beats > 0) & order.log.detector.leader(here)
+        & order.log.detector.suspect(holder) & head(0, reign, holder, _, _)
+    )
+
+    # --- snapshots
+
+    order.part(("head", reign, holder, life, number)) <= (
+        order.copying(_) & head(0, reign, holder, life, number)
+    )
+    head(
+        0, field(saved, 1, int), field(saved, 2, Address), field(saved, 3, str),
+        field(saved, 4, int),
+    ) <+- order.installed(_, parts) & each(saved, parts) & (field(saved, 0, str) == "head")
+    for name, kept in (("stored", stored), ("staged", staged)):
+        order.part((name, key, piece, content)) <= order.copying(_) & kept(key, piece, content)
+        kept(key, piece, content) <- order.installed(_, _) & kept(key, piece, content)
+        kept(field(saved, 1, bytes), field(saved, 2, int), field(saved, 3, bytes)) <+ (
+            order.installed(_, parts) & each(saved, parts) & (field(saved, 0, str) == name)
+        )
+    del name, kept

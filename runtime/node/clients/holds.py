@@ -1,0 +1,86 @@
+"""Lets a backup copy the stores of all nodes in one state that a power failure could have left.
+
+Each node opens a copy of its store.  From then on it holds back all frames and answers, until every
+node has opened its copy.  So no copy has the effect of a message that was sent after another copy.
+The node goes on ticking.  See `operate/whole_backup.py` for the other side.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+from typing import Protocol
+
+from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.node.clients.copies import Copies
+from bloomish.runtime.node.clients.reading import RequestError
+from bloomish.runtime.node.clients.replies import reply
+from bloomish.runtime.node.clients.requests import ClientRequests
+from bloomish.runtime.node.guards.greetings import Greetings
+from bloomish.runtime.node.step.commit_schedule import CommitSchedule
+from bloomish.runtime.node.step.commits import Commits
+
+LONGEST = 1.9
+"""A hold ends by itself after this many seconds."""
+
+
+class Node(Protocol):
+    """The parts of a node that a hold needs."""
+
+    stopped: str | None
+    greetings: Greetings | None
+    gate: Commits
+    commits: CommitSchedule
+    clients: ClientRequests
+    copies: Copies
+
+    @property
+    def address(self) -> str:
+        """The name of the node."""
+
+
+class Holds:
+    """The holds of one process.  `node` has the store."""
+
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self.speaker: Callable[[], Node | None] = lambda: node
+        """Returns the node whose messages are held.  In a group, only the primary has it."""
+        self._held: tuple[str, Node] | None = None
+        """The name of the copy for which a node holds, and that node."""
+
+    @property
+    def verbs(self) -> dict[str, Callable[..., None]]:
+        """The function that answers each request."""
+        return {"hold": self._hold, "release": self._release}
+
+    def _hold(self, client: ClientConnection, request: int) -> None:
+        """Reply with an open copy, and hold.  Reply None if the store or the node is busy."""
+        node, speaker = self._node, self.speaker()
+        if speaker is None or speaker.stopped is not None or not node.commits.for_clients():
+            raise RequestError(f"{node.address} does not run its node now")
+        if speaker.greetings is not None and (why := speaker.greetings.refusal):
+            raise RequestError(why)
+        if self._held is None and (name := node.copies.open()) is not None:
+            self._held = name, speaker
+            speaker.gate.pause(True)
+            asyncio.get_running_loop().call_later(LONGEST, self._end, name)
+            return reply(client, request, node.copies.offer(name))
+        return reply(client, request, None)
+
+    def _release(self, client: ClientConnection, request: int, name: str) -> None:
+        """End a hold.  Reply whether it has lasted until now, in one life and in one reign."""
+        speaker = self._end(name)
+        if speaker is None or speaker.stopped is not None:
+            return reply(client, request, False)
+        return speaker.gate.leave(partial(reply, client, request, True))
+
+    def _end(self, name: str) -> Node | None:
+        if self._held is None or self._held[0] != name:
+            return None
+        (_, speaker), self._held = self._held, None
+        if speaker.stopped is None:
+            speaker.gate.pause(False)
+            speaker.clients.congestion_changed()
+        return speaker

@@ -1,0 +1,129 @@
+"""The program of a group's members: the keeper, which carries the program of the hosted node.
+
+That program is a fact of the keeper, and the keeper declares its functions.  So a change of the
+hosted program is an upgrade of the log.  The members switch together, once all have the new one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from bloomish import ir
+from bloomish.analysis.remembered import remembered_object
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.externals import Externals
+from bloomish.ir.json import stored_program, stored_text
+from bloomish.runtime.evaluate.evaluator import Evaluator
+from bloomish.runtime.node.pipes.rules import with_pipes
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.versions import Version, version_of
+from bloomish.targets.externals import find_external
+from bloomish.targets.roles import Role, Roles
+
+ROLE, LOG = "replica", "order.log."
+"""The role of the members in the keeper's rules, and the path of its log."""
+CLAIM, COMMIT, HOSTING = "claim", "commit", "hosting"
+HEAD, STORED, VACANCY = "head", "stored", "vacancy"
+"""The collections of the keeper that the runtime uses."""
+PROGRAM = "hosted_program"
+"""The const with the text of the hosted program."""
+_PREFIX = "hosted."
+"""The keeper declares each function of the hosted program under its name with this prefix."""
+
+
+class Head(NamedTuple):
+    """The present reign, the claim that began it, and the number of its last command."""
+
+    reign: int
+    holder: str
+    life: str
+    number: int
+
+    @staticmethod
+    def of(keeper: Evaluator) -> Head:
+        """Return the head, as far as a member has applied the log."""
+        rows: list[Any] = keeper.contents(HEAD)
+        return Head(*rows[0][1:]) if rows else Head(0, "", "", 0)
+
+
+def require_replicable(role: Role) -> None:
+    """Raise BloomishError if a replicated role keeps a log of its own."""
+    if role.groups and log_prefixes(role.program):
+        raise BloomishError(
+            f"the nodes of the role {role.name} keep a log together, so they are replicas already\n"
+            f"  help: remove `replicated` from that role. Or write "
+            f"`{role.name}=replicated({role.program.name}, 3)` for one node, which needs no log"
+        )
+
+
+def hosted_version(declared: Roles, role: Role) -> Version:
+    """Return the program that the primaries of a replicated role run."""
+    version = version_of(role.program, role.externals)
+    return replace(version, program=with_pipes(version.program, declared))
+
+
+def text_of(program: ir.Program) -> str:
+    """Return a hosted program without the parts that may differ between machines."""
+    collections = tuple(replace(one, doc="") for one in program.collections)
+    return stored_text(replace(program, collections=collections, doc="", classes=(), modules=()))
+
+
+def keeper_of(hosted: Version) -> Version:
+    """Return the program with which the members of a group host a program."""
+    program = remembered_object("the keeper of a group", _keeper)
+    functions = {one.name: find_external(one) for one in program.functions}
+    functions |= {_PREFIX + name: one for name, one in hosted.externals.functions.items()}
+    carried = (replace(one, name=_PREFIX + one.name) for one in hosted.program.functions)
+    text = ir.Collection(PROGRAM, "const", (ir.Column("text", ir.Plain("str")),))
+    program = replace(
+        program,
+        name=hosted.program.name,
+        collections=(*program.collections, text),
+        facts=(*program.facts, ir.Facts(PROGRAM, ((text_of(hosted.program),),))),
+        functions=(*program.functions, *carried),
+        lattices=hosted.program.lattices,
+    )
+    return version_of(program, Externals(functions, hosted.externals.lattices))
+
+
+def _keeper() -> ir.Program:
+    # This import builds the rules of the log, which takes longer than reading them from the cache.
+    from bloomish.programs.keeper import Keeper
+
+    return Keeper.ir
+
+
+def hosted_text(keeper: ir.Program) -> str:
+    """Return the text of the program that a keeper hosts; "" if it is no keeper."""
+    is_keeper = any(one.name.startswith(LOG) for one in keeper.collections)
+    found = (facts.rows[0][0] for facts in keeper.facts if facts.collection == PROGRAM)
+    return str(next(found, "")) if is_keeper else ""
+
+
+def hosted_by(keeper: Version, newest: Version) -> Version:
+    """Return the program that a keeper hosts.  That is `newest`, unless an upgrade is under way."""
+    functions: Mapping[str, Any] = {
+        name.removeprefix(_PREFIX): one
+        for name, one in keeper.externals.functions.items()
+        if name.startswith(_PREFIX)
+    }
+    externals, text = Externals(functions, keeper.externals.lattices), hosted_text(keeper.program)
+    # Only the program that was loaded from its source knows the lines of its rules.
+    is_newest = text == text_of(newest.program)
+    return Version(newest.program if is_newest else stored_program(text), externals)
+
+
+def on_processes(declared: Roles) -> Roles:
+    """Return a cluster as its processes see it: each group is a role of replicas, with a keeper."""
+    found: list[Role] = []
+    for role in declared.roles:
+        require_replicable(role)
+        if role.groups:
+            keeper = keeper_of(hosted_version(declared, role))
+            layout = (keeper.program, keeper.externals)
+            found += (Role(node, *layout, members) for node, members in role.groups.items())
+        else:
+            found.append(role)
+    return replace(declared, roles=tuple(found))

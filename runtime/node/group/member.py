@@ -1,0 +1,259 @@
+"""What a member of a group does beside its keeper: it claims reigns, and runs the hosted node."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import traceback
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from secrets import token_hex
+from typing import TYPE_CHECKING, Any
+
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.json import stored_program
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.network.inbound import Inbound
+from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.group.cells import stored_in
+from bloomish.runtime.node.group.commits import GroupCommits
+from bloomish.runtime.node.group.disk import BEGUN, GroupDisk, tables_for
+from bloomish.runtime.node.group.keeper import (
+    CLAIM,
+    COMMIT,
+    HOSTING,
+    STORED,
+    VACANCY,
+    Head,
+    hosted_text,
+    text_of,
+)
+from bloomish.runtime.node.group.seeds import read_seed, retire_seed, seed_of
+from bloomish.runtime.node.group.single import read_member
+from bloomish.runtime.node.guards.greetings import NOTE
+from bloomish.runtime.node.node import Node
+from bloomish.runtime.node.replica.peers import ask_all
+from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.store.database import PROGRAM
+from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.shapes import UpgradeRefused
+from bloomish.runtime.store.upgrade import check_upgrade, saved_program
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
+
+LOOK = 0.1
+"""Seconds between two looks at the keeper."""
+STEP_DOWN = 30
+"""A primary steps down if its log has taken none of its commands for this many looks."""
+PATIENCE, ROWS_PER_BEAT = 20, 2_000
+"""A new primary may need this many beats to start its node, and one more for so many rows."""
+
+
+@dataclass(frozen=True)
+class Hosting:
+    """How a member runs the hosted node."""
+
+    node: str
+    members: tuple[str, ...]
+    version: Version
+    data: Path | None
+    make: Callable[[GroupDisk, Callable[[str], None]], Node]
+    """Returns the node with a disk.  The function is called when the node stops."""
+    run: Callable[[Node, asyncio.Event, Callable[[], None]], Awaitable[None]]
+    """Runs a node until the event is set.  The function is called when the node has begun."""
+
+
+def require_fitting_rows(store: Path, hosted: Version) -> None:
+    """Raise BloomishError unless a new version of the hosted program can follow the stored one.
+
+    Call this before the member offers that version, because the log switches without asking.
+    """
+    try:
+        saved = saved_program(store) if store.exists() else None
+        if saved is None or hosted_text(saved) in ("", text_of(hosted.program)):
+            return
+        stored = read_member(store)
+        # After a switch that has failed, the rows are still those of the version before it.
+        if text_of(hosted.program) != stored.notes.get(PROGRAM):
+            check_upgrade(stored_program(hosted_text(saved)), hosted.program, store)
+        tables_for(hosted, stored, store)
+    except StoreError as fault:
+        raise BloomishError(str(fault)) from fault
+
+
+class Member:
+    """One member of a group, for as long as one node runs its keeper."""
+
+    def __init__(self, keeper: Node, hosting: Hosting) -> None:
+        self._keeper, self._hosting = keeper, hosting
+        self._claim = (0, "")
+        """The reign that this member has claimed last, and the name of that claim."""
+        self._node: Node | None = None
+        self._disk: GroupDisk | None = None
+        self._news = asyncio.Event()
+        """Set when a claim or the first commit may have taken effect, or a reign has ended."""
+        self._has_ended = asyncio.Event()
+        self._seed = seed_of(hosting.data, hosting.node)
+        keeper.transport.context.hosted = self._inbound
+        keeper.administration.group = self._status
+        keeper.holds.speaker = self._running
+
+    def _running(self) -> Node | None:
+        node = self._node
+        return node if node is not None and node.begun and node.stopped is None else None
+
+    def _inbound(self) -> Inbound | str:
+        """Return what accepts the connections to the hosted node, or why nothing does."""
+        if self._node is None or self._node.stopped is not None:
+            return f"{self._keeper.address} is not the primary of {self._hosting.node}"
+        assert isinstance(self._node.transport, Transport)
+        return self._node.transport.inbound
+
+    def _status(self) -> dict[str, Any]:
+        head, node = Head.of(self._keeper.evaluator), self._running()
+        hosted = node and node.administration.status()
+        if node and hosted and node.gate.is_syncing:
+            hosted["idle_seconds"] = 0.0  # messages may wait for that commit
+        return {
+            "node": self._hosting.node,
+            "reign": head.reign,
+            "primary": head.holder,
+            "hosted": hosted,
+            "has_seed": self._seed is not None,
+        }
+
+    def _insert(self, collection: str, row: Row) -> None:
+        self._keeper.evaluator.insert(collection, [row])
+        self._keeper.loop.wake()
+
+    async def _look(self) -> None:
+        """Wait for news, or for a moment."""
+        timer = asyncio.get_running_loop().call_later(LOOK, self._news.set)
+        await self._news.wait()
+        timer.cancel()
+        self._news.clear()
+
+    # -- claims
+
+    async def run(self) -> None:
+        """Claim each reign that this member should have.  Stop the keeper if the node fails."""
+        try:
+            while True:
+                await self._look()
+                head = Head.of(self._keeper.evaluator)
+                if (head.reign, head.life) == self._claim and head.life:
+                    await self._reign(head.reign)
+                    self._claim = (head.reign, "")
+                elif self._claim[0] <= head.reign:
+                    self._claim_if_due(head)
+                if self._seed is not None and head.number and self._has_rows():
+                    retire_seed(self._seed)
+                    self._seed = None
+        except (BloomishError, StoreError, UpgradeRefused, OSError) as fault:
+            self._keeper.stop(f"cannot run {self._hosting.node}: {fault}")
+        except Exception:
+            self._keeper.stop(f"a reign ended in a bug of bloomish:\n{traceback.format_exc()}")
+
+    def _has_rows(self) -> bool:
+        return BEGUN in stored_in(self._keeper.evaluator.contents(STORED)).notes
+
+    def _claim_if_due(self, head: Head) -> None:
+        keeper = self._keeper
+        keeper.loop.on_changes = None
+        is_vacant = (head.reign + 1,) in keeper.evaluator.contents(VACANCY)
+        if is_vacant or head.holder == keeper.address:  # then an earlier life or reign has ended
+            self._claim = (head.reign + 1, token_hex(8))
+            patience = PATIENCE + keeper.evaluator.count(STORED) // ROWS_PER_BEAT
+            keeper.loop.on_changes = self._changed
+            self._insert(CLAIM, (*self._claim, patience))
+
+    def _changed(self) -> Callable[[], None]:
+        return partial(self._follow, Head.of(self._keeper.evaluator))
+
+    def _follow(self, head: Head) -> None:
+        """Take note of a head that is on this member's disk."""
+        node, disk = self._node, self._disk
+        if disk is not None and head.reign > disk.reign:
+            self._has_ended.set()
+        if node is not None:
+            assert isinstance(node.gate, GroupCommits)
+            node.gate.follow(head)
+        elif disk is None or disk.follow(head):
+            self._news.set()
+
+    # -- a reign
+
+    async def _reign(self, reign: int) -> None:
+        """Run the hosted node until this member is deposed, or loses touch with its group."""
+        keeper, hosting = self._keeper, self._hosting
+        self._has_ended = asyncio.Event()
+        watching = asyncio.create_task(self._step_down_if_cut_off())
+        try:
+            self._disk = disk = await self._prepared_disk(reign)
+            disk.start_commit()
+            while disk.is_committing and not self._has_ended.is_set():
+                await self._look()
+            if self._has_ended.is_set() or Head.of(keeper.evaluator).reign != reign:
+                return
+            if self._seed is not None and not disk.is_new:
+                retire_seed(self._seed)
+            self._seed = None
+            keeper.log.info("this member is the primary of %s, in reign %s", hosting.node, reign)
+            self._node = node = hosting.make(disk, lambda _: self._has_ended.set())
+            await hosting.run(node, self._has_ended, partial(self._insert, HOSTING, (reign,)))
+            if node.stopped:
+                keeper.stop(f"{hosting.node} has failed: {node.stopped}")
+        finally:
+            watching.cancel()
+            ended, self._node, self._disk = self._node, None, None
+            if keeper.stopped is None:
+                self._insert(HOSTING, (0,))
+            if ended is not None:
+                keeper.log.info("this member is no longer the primary of %s", hosting.node)
+                ended.gate.close()
+                await ended.close(0.0)
+
+    async def _prepared_disk(self, reign: int) -> GroupDisk:
+        """Return the disk of a reign, with the changes that must be committed before it begins."""
+        keeper, hosting = self._keeper, self._hosting
+        path = (hosting.data or Path()) / f"{keeper.address}.sqlite"
+        stored = stored_in(keeper.evaluator.contents(STORED))
+        disk = GroupDisk(hosting.version, stored, reign, partial(self._insert, COMMIT), path)
+        if disk.is_new and self._seed is None:
+            await self._require_no_seed()
+        elif disk.is_new and self._seed and (seed := read_seed(self._seed, hosting.version)):
+            disk.begin_with(seed)
+        if NOTE not in disk.notes():  # peers must not hear of a name that the group may forget
+            disk.set_note(NOTE, json.dumps({"disk": token_hex(8)}))
+        return disk
+
+    async def _require_no_seed(self) -> None:
+        """Raise BloomishError if this member would begin empty, and another one has the rows."""
+
+        async def has_seed(other: RemoteNode) -> bool:
+            return bool((await other.status())["group"]["has_seed"])
+
+        name, node = self._keeper.address, self._hosting.node
+        others = [one for one in self._hosting.members if one != name]
+        answers = await ask_all(self._keeper.transport.context, others, has_seed)
+        for other in filter(answers.get, answers):
+            raise BloomishError(
+                f"{other} has the file {node}.sqlite with the first rows of the group, and {name} "
+                "has not\n  help: start this member again when another one is the primary"
+            )
+
+    async def _step_down_if_cut_off(self) -> None:
+        """End the reign if a command waits for too long.  Clients then look for another primary.
+
+        This counts looks, so that the time in which the process was busy or paused does not count.
+        """
+        waiting, looks = None, 0
+        while looks < STEP_DOWN:
+            await asyncio.sleep(LOOK)
+            command = self._disk.commands if self._disk and self._disk.is_committing else None
+            waiting, looks = command, (looks + 1) * (command is not None and command == waiting)
+        self._keeper.log.warning("the group takes no commit, so this member steps down")
+        self._has_ended.set()

@@ -1,0 +1,57 @@
+"""Lets a group begin with the store of a single node, its *seed*.
+
+The seed is the file NODE.sqlite in the data folder of a member.  A restore puts it there, and so
+does a node that ran alone before its role was replicated.  The first primary commits its rows.
+Then each member renames the file, so that no single node can start from these outdated rows.
+"""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+from bloomish.ir.errors import BloomishError
+from bloomish.runtime.node.group.cells import Stored
+from bloomish.runtime.node.guards.greetings import NOTE
+from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.store.upgrade import open_store
+
+USED = "-before-its-group"
+
+
+def seed_of(data: Path | None, node: str) -> Path | None:
+    """Return the seed of a node in a data folder, if there is one."""
+    return path if data is not None and (path := data / f"{node}.sqlite").exists() else None
+
+
+def read_seed(path: Path, version: Version) -> Stored | None:
+    """Return the rows of a seed, converted to a version; None if its node has never begun."""
+    with closing(open_store(path, path.stem, version.program, version.values, TABLES)) as store:
+        tables, notes = store.tables(), store.notes()
+    kept = {name: text for name, text in notes.items() if name == NOTE}
+    return None if tables is None else Stored(tables, kept)
+
+
+def retire_seed(path: Path) -> None:
+    """Rename the files of a seed whose group has begun.  Members may share the folder."""
+    for file in sorted(path.parent.glob(f"{path.stem}.*"), key=path.__eq__):
+        try:
+            file.rename(file.with_name(path.stem + USED + file.name.removeprefix(path.stem)))
+        except FileNotFoundError:
+            continue
+
+
+def require_no_group(data: Path, node: str, listed: tuple[str, ...]) -> None:
+    """Raise BloomishError if a single node would begin empty beside the store of its group.
+
+    `listed` has the nodes of the cluster, whose names may look like those of members.
+    """
+    stores = (one for one in data.glob(f"{node}-*.sqlite") if one.stem.rpartition("-")[0] == node)
+    member = next((one for one in stores if one.stem not in listed), None)
+    if member is not None and not (data / f"{node}.sqlite").exists():
+        raise BloomishError(
+            f"{member} is the store of a member of the group {node}, but the role is not "
+            "replicated now\n  help: put `replicated` back. To go on with single nodes, take a "
+            "`bloomish backup` with it, and `bloomish restore` that without it"
+        )

@@ -1,0 +1,300 @@
+"""Backs up all nodes of a running program together, and restores them.
+
+The copies form one state that a power failure could have left: see `node/clients/holds.py`.  Such a
+*whole* backup is a zip file with `nodes.json`, and with the store NAME.sqlite of each node.  For a
+replicated node, that is the store which it would have alone.  So a restore can replicate a role, or
+end its replication.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shutil
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AsyncExitStack
+from pathlib import Path
+from secrets import token_hex
+from tempfile import TemporaryDirectory
+from typing import Any, NamedTuple, cast
+from zipfile import BadZipFile, ZipFile
+
+from bloomish.ir.errors import BloomishError
+from bloomish.programs.log.restoring import Tables, new_identity
+from bloomish.runtime.client.client import RemoteNode, RequestFailed
+from bloomish.runtime.client.copies import OpenCopy, UnknownRequest, close_copy, request
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.group.single import as_single, is_of_a_member
+from bloomish.runtime.node.guards.greetings import NOTE
+from bloomish.runtime.node.guards.needs import fixed_rosters
+from bloomish.runtime.node.guards.rosters import difference
+from bloomish.runtime.node.replica.founding import IDENTITY
+from bloomish.runtime.node.replica.membership import log_prefixes
+from bloomish.runtime.node.replica.versions import version_of
+from bloomish.runtime.node.status.groups import primaries
+from bloomish.runtime.node.status.health import Statuses, has_votes
+from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.operate.backup import fetch_all, in_thread
+from bloomish.runtime.operate.backup_files import NODES, opened_backup, without_warnings
+from bloomish.runtime.operate.backup_restore import move_store, require_no_store
+from bloomish.runtime.operate.cluster.statuses import as_operator, statuses_of
+from bloomish.runtime.store.copies import require_whole, sync_file
+from bloomish.runtime.store.disk import make_private, sync_folder
+from bloomish.targets.roles import Role, Roles
+
+FORMAT = 1
+ATTEMPTS, PAUSE = 8, 0.5
+"""How often a backup tries to hold all nodes at once, and the seconds between two attempts."""
+ANSWER = 3.0
+"""Seconds that a node may take to begin or to end its hold."""
+SEE_STATUS = "  help: see `bloomish status`. The backup needs each node that has a store"
+
+Say = Callable[[str], None]
+
+
+class Whole(NamedTuple):
+    """A backup that has been written.  `absent` has the replicas of logs that it lacks."""
+
+    nodes: list[str]
+    rows: int
+    absent: list[str]
+
+
+class _Again(BloomishError):
+    """An attempt has failed for a reason that may pass."""
+
+
+# -- backup
+
+
+async def take_whole_backup(
+    file: ClusterFile, declared: Roles, target: Path, progress: Say = lambda text: None
+) -> Whole:
+    """Write a backup of all nodes, with all that they have acknowledged before this call."""
+    target.absolute().parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with TemporaryDirectory(prefix=f".{target.name}.", dir=target.parent) as name:
+        folder = Path(name)
+        for left in reversed(range(ATTEMPTS)):
+            try:
+                sources, absent = _sources(declared, await statuses_of(file))
+                await _copy(file, sources, folder, progress)
+                break
+            except _Again as fault:
+                if not left:
+                    raise BloomishError(str(fault)) from None
+                await asyncio.sleep(PAUSE)
+        progress("checking the rows")
+        rows = await in_thread(_archive, declared, sources, folder, target)
+    return Whole([*map(declared.node_of, sources)], rows, absent)
+
+
+def _sources(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]:
+    """Return the processes whose stores are copied, and the replicas that are left out."""
+    up = {name: one for name, one in statuses.items() if not isinstance(one, str)}
+    sources, absent = list[str](), list[str]()
+    for role in declared.roles:
+        logs = [log for name in role.nodes if name in up for log in up[name]["logs"]]
+        if role.groups:
+            sources += (_primary(node, members, statuses) for node, members in role.groups.items())
+        elif logs or log_prefixes(role.program):
+            voting = [name for name in role.nodes if name in up and has_votes(up[name])]
+            members = max((log["members"] for log in logs), key=len, default=role.nodes)
+            _require_majority(f"the replicas of {role.name}", members, voting)
+            sources += voting
+            absent += (name for name in role.nodes if name not in voting)
+        else:
+            sources += (name for name in role.nodes if _has_store(role, name, statuses[name]))
+    if not sources:
+        raise BloomishError(
+            "no node of this cluster keeps anything on disk\n"
+            "  help: declare tables with `durable=True`, and start the nodes with `--data DIR`"
+        )
+    return sources, absent
+
+
+def _require_majority(who: str, members: Sequence[str], up: Sequence[str]) -> None:
+    if 2 * len({*members}.intersection(up)) <= len(members):
+        missing = ", ".join(one for one in members if one not in up) or "its replicas"
+        raise BloomishError(
+            f"{who} have no majority without {missing}\n{SEE_STATUS}, or a majority of its group"
+        )
+
+
+def _primary(node: str, members: Sequence[str], statuses: Statuses) -> str:
+    up = [name for name in members if not isinstance(statuses[name], str)]
+    _require_majority(f"the members of {node}", members, up)
+    if (name := primaries(statuses).get(node)) is None:
+        raise _Again(f"{node} has no primary\n{SEE_STATUS}, or a majority of its group")
+    return name
+
+
+def _has_store(role: Role, name: str, status: Mapping[str, Any] | str) -> bool:
+    if isinstance(status, str):
+        if role.durable:
+            raise BloomishError(f"{name} does not answer: {status}\n{SEE_STATUS}")
+        return False
+    has_tables = any(one.durable and one.kind == "table" for one in role.program.collections)
+    if status["disk_free_bytes"] is None and has_tables:
+        raise BloomishError(
+            f"{name} keeps its durable tables in memory\n  help: start it with `--data DIR`"
+        )
+    return status["disk_free_bytes"] is not None
+
+
+async def _copy(file: ClusterFile, sources: Sequence[str], folder: Path, progress: Say) -> None:
+    """Write the store of each source into a folder, all from one moment.  Raise _Again."""
+    async with AsyncExitStack() as stack:
+        try:
+            async with asyncio.timeout(2 * ANSWER):
+                nodes = [
+                    await stack.enter_async_context(
+                        as_operator(name, cluster=file.directory, tls=file.tls, wait=False)
+                    )
+                    for name in sources
+                ]
+        except (RequestFailed, TimeoutError) as fault:
+            raise _Again(f"{fault or 'a node does not answer'}\n{SEE_STATUS}") from None
+        offers = await asyncio.gather(*(_asked(node, "hold") for node in nodes))
+        pairs = zip(nodes, offers, strict=True)
+        copies = {node: OpenCopy(*one) for node, one in pairs if isinstance(one, tuple)}
+        for node, copy in copies.items():
+            stack.push_async_callback(close_copy, node, copy)
+        ends = await asyncio.gather(*(_asked(one, "release", copies[one].name) for one in copies))
+        lasted = dict(zip(copies, ends, strict=True))
+        for node, offer in zip(nodes, offers, strict=True):
+            if isinstance(answer := lasted.get(node, offer), BloomishError):
+                raise answer
+            if answer is not True:
+                raise _Again(
+                    f"{node.address} could not hold back its messages until all nodes had opened "
+                    "their copies\n  help: try again when the machines have less to do"
+                )
+        paths = [folder / f"{name}.sqlite" for name in sources]
+        await fetch_all(nodes, [*copies.values()], paths, progress)
+
+
+async def _asked(node: RemoteNode, verb: str, *arguments: object) -> Any:
+    """Return the answer to a request, or else the error.  The other holds must end in any case."""
+    try:
+        async with asyncio.timeout(ANSWER):
+            return await request(node, verb, *arguments)
+    except UnknownRequest:
+        return BloomishError(
+            f"{node.address} runs an earlier release, which cannot take part in this backup\n"
+            "  help: upgrade all nodes first"
+        )
+    except (RequestFailed, TimeoutError) as fault:
+        why = str(fault) or "it does not answer"
+        return _Again(f"{node.address}: {why}" + f"\n{SEE_STATUS}" * ("help:" not in why))
+
+
+def _archive(declared: Roles, sources: Sequence[str], folder: Path, target: Path) -> int:
+    """Check the copies in a folder, and write them as one file.  Return the number of rows."""
+    draft, rows = folder / "all.zip", 0
+    make_private(draft)
+    with ZipFile(draft, "w") as archive, without_warnings():
+        for source in sources:
+            path, role = folder / f"{source}.sqlite", declared.of(declared.node_of(source))
+            path = as_single(path, folder) if is_of_a_member(path) else path
+            version = version_of(role.program, role.externals)
+            with opened_backup(path, target, version, as_written=True) as opened:
+                rows += opened.store.count()
+            require_whole(path, target)
+            archive.write(path, path.name)
+            path.unlink()
+        nodes = [*map(declared.node_of, sources)]
+        about = {"format": FORMAT, "nodes": nodes, "rosters": _rosters(declared)}
+        archive.writestr(NODES, json.dumps(about))
+    sync_file(draft)
+    draft.replace(target)
+    sync_folder(target.absolute().parent)
+    return rows
+
+
+def _rosters(declared: Roles) -> dict[str, list[str]]:
+    """Return the rosters by which some role places rows or closes windows."""
+    each = (fixed_rosters(declared, role) for role in declared.roles)
+    return {name: list(nodes) for rosters in each for name, nodes in rosters.items()}
+
+
+# -- restore
+
+
+class Restored(NamedTuple):
+    """The folder of each process that has got a store, and the replicas that have got none."""
+
+    identity: str
+    folders: dict[str, Path]
+    absent: list[str]
+
+
+def restore_whole(backup: Path, declared: Roles, data: str, progress: Say) -> Restored:
+    """Write the stores of all nodes.  In `data`, "{node}" stands for the name of a process."""
+    identity = token_hex(8)
+    folders = {name: Path(data.replace("{node}", name)) for name in declared.processes}
+    for name, folder in folders.items():
+        require_no_store(folder / f"{name}.sqlite")
+        require_no_store(folder / f"{declared.node_of(name)}.sqlite")
+    beside = next(one for one in (folder / "-").absolute().parents if one.exists())
+    with TemporaryDirectory(prefix=".restore-", dir=beside) as temporary:
+        drafts = {path.stem: path for path in _unpacked(backup, declared, Path(temporary))}
+        for node, draft in drafts.items():
+            progress(f"writing the store of {node}")
+            _renew(draft, backup, declared.of(node), identity)
+        filled = {one: folders[one] for one in folders if declared.node_of(one) in drafts}
+        for node, folder in {(declared.node_of(one), filled[one]) for one in filled}:
+            copy = Path(temporary, ".next.sqlite")
+            for ending in (".sqlite", ".mark"):
+                shutil.copy(drafts[node].with_suffix(ending), copy.with_suffix(ending))
+            move_store(copy, folder / f"{node}.sqlite")
+    replicas = (one for role in declared.roles if log_prefixes(role.program) for one in role.nodes)
+    return Restored(identity, filled, [one for one in replicas if one not in drafts])
+
+
+def _unpacked(backup: Path, declared: Roles, folder: Path) -> Iterator[Path]:
+    """Yield a copy of each store.  Raise BloomishError unless they fit the nodes of a cluster."""
+    try:
+        with ZipFile(backup) as archive:
+            about = json.loads(archive.read(NODES))
+            if about["format"] != FORMAT:
+                raise BloomishError(
+                    f"a later release has written {backup}\n  help: restore it with that release"
+                )
+            _require_same_nodes(backup, declared, about["nodes"], about["rosters"])
+            for node in about["nodes"]:
+                make_private(folder / f"{node}.sqlite")
+                yield Path(archive.extract(f"{node}.sqlite", folder))
+    except (BadZipFile, KeyError, TypeError, EOFError, ValueError) as fault:
+        raise BloomishError(f"{backup} is damaged: {fault}\n  help: use another backup") from fault
+
+
+def _require_same_nodes(
+    backup: Path, declared: Roles, nodes: Sequence[str], rosters: Mapping[str, list[str]]
+) -> None:
+    same = "  help: list the same nodes in the cluster file as when the backup was taken"
+    if unknown := [node for node in nodes if node not in declared.nodes]:
+        raise BloomishError(
+            f"{backup} has the rows of {unknown[0]}, and no such node is listed\n{same}"
+        )
+    if found := difference(dict(rosters), _rosters(declared)):
+        raise BloomishError(
+            f"{backup} was taken with {found[0]}, but now there are {found[1]}. The rules place "
+            f"rows or close windows by these nodes\n{same}"
+        )
+
+
+def _renew(draft: Path, backup: Path, role: Role, identity: str) -> None:
+    """Give a store the identity of the new cluster, so that it refuses the old nodes."""
+    version = version_of(role.program, role.externals)
+    with opened_backup(draft, backup, version, as_written=True) as (node, store, program):
+        notes = store.notes()
+        notes[NOTE] = json.dumps(json.loads(notes.get(NOTE, "{}")) | {"history": identity})
+        tables = cast(Tables, store.lazy_rows())
+        renewed = dict(tables)
+        for log in log_prefixes(program):
+            renewed |= {
+                name: [*rows] for name, rows in new_identity(log, tables, identity, None).items()
+            }
+            notes[IDENTITY] = identity
+        store.hand_over(node, program, version.values, TABLES, renewed, notes)
+    require_whole(draft, backup)

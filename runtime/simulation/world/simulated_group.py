@@ -1,0 +1,144 @@
+"""The disk of a simulated node that is `replicated`: a group of keepers, with real failovers.
+
+The keepers run in a world of their own, whose time passes only during a failover.  Then the group
+takes the node's commits, its primary is cut off, and another member claims the next reign.  The old
+primary tries to go on.  The node restarts from the cells of the new primary.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Any, Protocol
+
+from bloomish import ir
+from bloomish.ir.errors import BloomishError
+from bloomish.ir.once import once_per_key
+from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.node.group.cells import GONE, stored_in
+from bloomish.runtime.node.group.disk import GroupDisk
+from bloomish.runtime.node.group.keeper import CLAIM, COMMIT, ROLE, STORED, VACANCY, Head, keeper_of
+from bloomish.runtime.node.replica.versions import Version
+from bloomish.runtime.node.step.core import Writes
+from bloomish.runtime.simulation.world.fault_schedule import SECOND, LinkFault
+from bloomish.runtime.simulation.world.simulated_cluster import ClusterMember, SimulatedCluster
+from bloomish.runtime.simulation.world.simulated_disk import SimulatedDisk
+from bloomish.runtime.simulation.world.virtual_network import VirtualNetwork
+
+FAILOVER = SECOND
+"""For how long the other nodes miss a replicated node whose primary has failed."""
+STEP, STEPS = SECOND // 50, 3_000
+"""The keepers run in steps of this time, and get so many steps for each thing that they must do."""
+
+
+class World(Protocol):
+    """What a group needs of the simulated world in which its keepers run."""
+
+    now: int
+    network: VirtualNetwork
+
+    @property
+    def nodes(self) -> Mapping[str, Any]:
+        """The keepers, by name."""
+
+    def run(self, until: int) -> None:
+        """Let events happen until a virtual time."""
+
+    def insert(self, node: str, collection: str, rows: Iterable[Row]) -> None:
+        """Insert rows, as a client would."""
+
+    def rows(self, node: str, collection: str) -> list[Row]:
+        """Return the rows of a collection."""
+
+
+def survives_a_fault(member: ClusterMember) -> bool:
+    """Return whether a node is a group that keeps a majority without one member."""
+    return member.group_size >= 3
+
+
+def _keepers(node: ClusterMember) -> SimulatedCluster:
+    keeper = keeper_of(Version(node.program, node.externals))
+    names = tuple(f"{ROLE}-{number}" for number in range(node.group_size))
+    members = tuple(ClusterMember(name, keeper.program, keeper.externals) for name in names)
+    return SimulatedCluster(node.node, members, {ROLE: names})
+
+
+class SimulatedGroup(SimulatedDisk):
+    """The group of one node.  `world_of` starts the world of its keepers."""
+
+    def __init__(
+        self, node: ClusterMember, seed: int, world_of: Callable[[SimulatedCluster], World]
+    ) -> None:
+        super().__init__()
+        self._node, self._world_of = node, world_of
+        self._chance = random.Random(f"group/{node.node}/{seed}")
+        self._unsent: Writes = []
+        """The synced writes that the keepers have not got yet."""
+        self._reign: tuple[World, str, GroupDisk] | None = None
+        """The keepers, their primary, and its disk."""
+
+    def sync(self) -> None:
+        """Make all writes safe."""
+        self._unsent += self._written
+        super().sync()
+
+    def stored(self, program: ir.Program) -> dict[str, list[Row]]:
+        """Let the primary fail.  Return the rows with which the next one starts the node."""
+        if self._reign is None:
+            key = ("keepers", self._node.group_size)
+            world = self._world_of(once_per_key(program, key, partial(_keepers, self._node)))
+            self._reign = self._claim(world, [*world.nodes])
+        world, old, disk = self._reign
+        writes, self._unsent = self._unsent, []
+        middle = self._chance.randint(0, len(writes))
+        for some in (writes[:middle], writes[middle:]):
+            for packed in some:
+                disk.apply(packed)
+            disk.start_commit()
+            _until(world, lambda: disk.follow(_head(world, old)))
+
+        others = tuple(name for name in world.nodes if name != old)
+        world.network.partitions.append(cut := LinkFault("partition", (old,), others, 0, 1 << 60))
+        self._reign = _, new, next_disk = self._claim(world, others)
+        everything = tuple(
+            (key, GONE, b"") for key, piece, _ in world.rows(old, STORED) if not piece
+        )
+        world.insert(old, COMMIT, [(disk.reign, disk.commands + 1, everything, True)])
+        world.network.partitions.remove(cut)
+        _until(world, lambda: _head(world, old) == _head(world, new))
+        empty: dict[str, list[Row]] = {name: [] for name in super().stored(program)}
+        return empty | {name: list(rows) for name, rows in (next_disk.rows() or {}).items()}
+
+    def _claim(self, world: World, able: Sequence[str]) -> tuple[World, str, GroupDisk]:
+        """Let the member claim whom the rules ask for it.  Return the new reign."""
+        _until(world, lambda: any(world.rows(name, VACANCY) for name in able))
+        name = next(name for name in able if world.rows(name, VACANCY))
+        ((reign,),), life = world.rows(name, VACANCY), f"{name} {world.now}"
+        world.insert(name, CLAIM, [(reign, life, 0)])
+        _until(world, lambda: _head(world, name).life == life)
+        version, stored = (
+            Version(self._node.program, self._node.externals),
+            world.rows(name, STORED),
+        )
+        disk = GroupDisk(
+            version,
+            stored_in(stored),
+            _head(world, name).reign,
+            lambda row: world.insert(name, COMMIT, [row]),
+            Path(name),
+        )
+        return world, name, disk
+
+
+def _head(world: World, name: str) -> Head:
+    return Head.of(world.nodes[name].evaluator)
+
+
+def _until(world: World, is_done: Callable[[], bool]) -> None:
+    for _ in range(STEPS):
+        if is_done():
+            return
+        world.run(world.now + STEP)
+    raise BloomishError("a simulated group makes no progress\n  help: report this as a bug")

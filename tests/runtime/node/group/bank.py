@@ -1,0 +1,75 @@
+"""Customers of the sharded bank, who know what each account must hold."""
+
+import asyncio
+import random
+from collections import Counter
+from contextlib import asynccontextmanager
+
+from benchmarks.programs import sharded
+
+TARGET = sharded.__file__
+ACCOUNTS, START = 12, 100
+
+
+async def eventually(is_true, seconds=120):
+    async with asyncio.timeout(seconds):
+        while not (found := await is_true()):
+            await asyncio.sleep(0.1)
+    return found
+
+
+async def balances(connect):
+    found = {}
+    for shard in ("shard-0", "shard-1"):
+        async with connect(shard, timeout=60) as node:
+            found |= dict(await node.contents("balances"))
+    return found
+
+
+class Customers:
+    def __init__(self, teller):
+        self.teller, self.chance = teller, random.Random(0)
+        self.expected, self.answers = Counter(), 0
+
+    async def open_accounts(self):
+        for account in range(ACCOUNTS):
+            assert (await self.teller.ask("pay_in", account, START, timeout=120)).word == "ok"
+            self.expected[account] = START
+
+    async def transfer(self):
+        payer, payee = self.chance.sample(range(ACCOUNTS), 2)
+        amount = self.chance.randint(1, 60)
+        if (await self.teller.ask("transfer", payer, payee, amount, timeout=120)).word == "ok":
+            self.expected.update({payer: -amount, payee: amount})
+        self.answers += 1
+
+    @asynccontextmanager
+    async def busy(self):
+        """Make transfers during the block.  Each of them must get an answer."""
+        goes_on = True
+
+        async def customer():
+            while goes_on:
+                await self.transfer()
+                await asyncio.sleep(0.05)
+
+        async with asyncio.TaskGroup() as group:
+            for _ in range(4):
+                group.create_task(customer())
+            yield
+            await self.go_on()
+            goes_on = False
+
+    async def go_on(self):
+        goal = self.answers + 12
+
+        async def has_answers():
+            return self.answers >= goal
+
+        await eventually(has_answers)
+
+    async def check(self, connect):
+        async def is_right():
+            return await balances(connect) == dict(self.expected)
+
+        await eventually(is_right, 30)

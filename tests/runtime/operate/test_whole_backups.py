@@ -1,0 +1,156 @@
+"""A backup of all nodes, taken under load, is a state that a power failure could have left."""
+
+import asyncio
+import threading
+from contextlib import contextmanager
+
+import pytest
+
+from bloomish import connect
+from bloomish.runtime.client.copies import request
+from bloomish.runtime.node.clients import holds
+from tests.operations.cashbook import until
+from tests.runtime.node.group.bank import TARGET
+from tests.runtime.operate.edits.sites import site_of
+
+BANK = ("shard-0", "shard-1", "teller-0")
+RELAY = """
+from bloomish import *
+
+n, node = variables("n node")
+
+class Wire(Program):
+    numbers = channel(to=Address, n=int, durable=True, fifo=True)
+
+class Source(Wire):
+    sinks = roster("sink")
+    put = input(n=int)
+    sent = table(n=int, durable=True)
+    sent <= put
+    Wire.numbers(node, n) <~ put(n) & sinks(node)
+
+class Sink(Wire):
+    got = table(n=int, durable=True)
+    got(n) <= Wire.numbers(_, n)
+
+cluster = Cluster(source=Source, sink=Sink * 2)
+"""
+RELAYS = ("source-0", "sink-0", "sink-1")
+
+
+@contextmanager
+def repeating(work):
+    ended = threading.Event()
+
+    def repeat():
+        for number in range(10**9):
+            work(number)
+            if ended.wait(0.002):
+                return
+
+    (thread := threading.Thread(target=repeat)).start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
+
+
+def backed_up(site, folder, *options):
+    status, said = site.run("backup", folder / "backup", *options)
+    assert status == 0, said
+
+
+@contextmanager
+def restored(folder, target, names, settings=""):
+    (folder / "new").mkdir()
+    with site_of(folder / "new", target, *names, settings=settings, begins=False) as site:
+        status, said = site.run("restore", folder / "backup", "--data", site.folder / "{node}")
+        assert status == 0, said
+        assert site.run("restore", folder / "backup", "--data", site.folder / "{node}")[0] == 2
+        site.start(*names)
+        yield site
+
+
+@pytest.fixture
+def relay(tmp_path):
+    (tmp_path / "relay.py").write_text(RELAY)
+    return str(tmp_path / "relay.py")
+
+
+@pytest.mark.slow
+def test_commits_under_way_end_whole_after_a_restore(tmp_path):
+    target, settings = f"{TARGET}:single", "coordinate = true"
+    with site_of(tmp_path, target, *BANK, settings=settings) as site:
+        teller = site.nodes["teller-0"]
+        teller.ask("pay_in", 0, 10**6, timeout=60)
+        with repeating(lambda n: teller.insert("transfer", [(f"r{n}", 0, 1, 1)])):
+            until(lambda: site.rows("balances", "shard-1"))
+            backed_up(site, tmp_path)
+        site.stop("shard-1")
+        status, said = site.run("backup", tmp_path / "none")
+        assert status == 2 and "shard-1 does not answer" in said
+    with site_of(tmp_path, target, "shard-0", "teller-0", settings=settings, begins=False) as site:
+        status, said = site.run("restore", tmp_path / "backup", "--data", tmp_path / "few")
+        assert status == 2 and "has the rows of shard-1" in said
+    with restored(tmp_path, target, BANK, settings) as site:
+        assert site.nodes["teller-0"].ask("transfer", 1, 0, 1, timeout=60).word == "ok"
+        until(lambda: sum(n for one in BANK[:2] for _, n in site.rows("balances", one)) == 10**6)
+
+
+@pytest.mark.slow
+def test_a_fifo_channel_loses_nothing_and_the_old_nodes_are_refused(tmp_path, relay):
+    with site_of(tmp_path, relay, *RELAYS) as site:
+        with repeating(lambda n: site.nodes["source-0"].insert("put", [(n,)])):
+            until(lambda: site.rows("got", "sink-0"))
+            backed_up(site, tmp_path)
+    with restored(tmp_path, relay, RELAYS) as site:
+        sent = site.rows("sent", "source-0")
+        until(lambda: site.rows("got", "sink-0") == sent == site.rows("got", "sink-1"))
+        assert site.run("status")[0] == 0
+        site.stop("sink-1")
+        (site.folder / "sink-1").rename(site.folder / "aside")
+        (tmp_path / "sink-1").rename(site.folder / "sink-1")
+        site.start("sink-1")
+        site.nodes["source-0"].insert("put", [(-1,)])
+        until(lambda: (-1,) in site.rows("got", "sink-0"))
+        assert "not from the same restore" in site.run("status")[1]
+        assert (-1,) not in site.rows("got", "sink-1")
+
+
+def test_a_hold_keeps_back_frames_and_answers_and_ends_by_itself(tmp_path, relay, monkeypatch):
+    async def story(site):
+        async with (
+            connect("source-0", cluster=site.file) as operator,
+            connect("source-0", cluster=site.file) as client,
+        ):
+            for seconds in (60.0, 0.05):
+                monkeypatch.setattr(holds, "LONGEST", seconds)
+                while (offer := await request(operator, "hold")) is None:
+                    await asyncio.sleep(0.01)
+                inserting = asyncio.ensure_future(client.insert("put", [(int(seconds),)]))
+                await asyncio.wait([inserting], timeout=0.2 if seconds > 1 else None)
+                assert inserting.done() == (seconds < 1)
+                assert await request(operator, "release", offer[0]) == (seconds > 1)
+                await inserting
+
+    with site_of(tmp_path, relay, "source-0", "sink-0") as site:
+        asyncio.run(story(site))
+
+
+@pytest.mark.slow
+def test_all_nodes_of_a_program_with_a_log_need_only_its_majority(tmp_path):
+    names = ("replica-0", "replica-1", "replica-2")
+    (file := tmp_path / "logged.py").write_text(
+        "from bloomish import Cluster\nfrom bloomish.programs.keeper import Keeper\n"
+        "cluster = Cluster(replica=Keeper * 3)\n"
+    )
+    with site_of(tmp_path, str(file), *names) as site:
+        site.nodes[names[0]].insert("claim", [(1, "kept", 0)])
+        until(lambda: site.rows("head", names[1])[0][3] == "kept")
+        site.stop(names[2])
+        backed_up(site, tmp_path, "--all-nodes")
+    with restored(tmp_path, str(file), names) as site:
+        assert site.run("members", "replace", names[2])[0] == 0
+        until(lambda: site.rows("head", names[2])[0][3] == "kept")
+        until(lambda: site.run("status")[0] == 0)
