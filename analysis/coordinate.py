@@ -20,6 +20,7 @@ from dataclasses import dataclass, replace
 
 from bloomish.analysis.checking import Checkable, deployed_of
 from bloomish.analysis.coordination.attempt import Request, analysed
+from bloomish.analysis.coordination.groups import with_groups
 from bloomish.analysis.coordination.guesses import broken, guesses, in_one_tick, warnings
 from bloomish.analysis.coordination.log.order import with_unproved_tables
 from bloomish.analysis.coordination.mechanisms import FORCED, planned
@@ -121,7 +122,7 @@ def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
     broken_by = [*best.ladder.gaps(best.insertions), *in_one_tick(best.interfering, option)]
     plan = Plan(
         start.report.name,
-        tuple(with_warnings(best)),
+        tuple(with_groups(one, start.inference.system) for one in with_warnings(best)),
         (*best.all_refusals(), *dict.fromkeys(broken(best.ladder, best.insertions, option))),
         tuple(best.proposals),
         tuple(Unproved(one.collection, one.proof) for one in gaps),

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.coordination.commit.claims import Group, Transactions
 from bloomish.analysis.coordination.copies import Table
+from bloomish.analysis.coordination.groups import as_groups
 from bloomish.analysis.coordination.intent import line_text, written
 from bloomish.analysis.coordination.ladder import Ladder, logs_of
 from bloomish.analysis.coordination.plan import Answer, Guess, Insertion, Refusal
@@ -123,7 +124,9 @@ def warnings(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
             if names := ", ".join(one.id for one in tables if one.needs_log and one.spread):
                 yield (
                     f"each copy of {names} votes in the commit, so one node that is down stops all "
-                    "transactions on its rows: more copies make the commit less available"
+                    "transactions on its rows: each copy makes the commit less available. Send "
+                    "each row to one of n shards instead, and write "
+                    f"`{as_groups(ladder.system.roles[role], 'n')}`"
                 )
 
 

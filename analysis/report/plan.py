@@ -59,7 +59,14 @@ def as_data(coordinated: Coordinated) -> dict[str, Any]:
 
 def _warnings(coordinated: Coordinated) -> list[str]:
     system = System(coordinated.deployed.deployment)
-    return [*local_inputs(system, system.sizes), *coordinated.plan.warnings]
+    doubted = (
+        f"the invariant {one.collection} may break, and nothing is inserted for it: {one.why}\n"
+        '  help: state `assume("copies", ...)` for its tables, and let the rule that receives a '
+        "message make the test, not the rule that sends it"
+        for one in coordinated.after.invariants
+        if not (one.confluent or coordinated.plan.insertions)
+    )
+    return [*local_inputs(system, system.sizes), *doubted, *coordinated.plan.warnings]
 
 
 def _lines(coordinated: Coordinated) -> Iterator[str]:
@@ -197,6 +204,9 @@ def _insertion(insertion: Insertion, before: Report) -> Iterator[str]:
     cost = f"{price.messages:g} messages per {unit} ({price.formula}), {trips}"
     yield from _field("price", cost if price.messages else "no message; a write to the node's disk")
     yield from _field("stops", price.stops)
+    if insertion.to_replicate:
+        roles = ", ".join(insertion.to_replicate)
+        yield from _field("groups", f"to go on while one machine is down, write `{roles}`")
     if insertion.only_sender:
         gain = "lets each node follow its order" if insertion.apart else "keeps the replicas equal"
         yield from _field(

@@ -5,11 +5,12 @@ from typing import get_args
 
 import pytest
 
-from bloomish import coordinate
+from bloomish import Cluster, coordinate, replicated
 from bloomish.analysis.coordination.mechanisms import FORCED, MECHANISMS
 from bloomish.analysis.coordination.plan import Mechanism
 from bloomish.ir.json import stored_text, to_json
 from tests.analysis.coordination.case_files import Case
+from tests.ordinary.classic import trip
 
 
 def test_each_kind_of_insertion_has_a_record():
@@ -37,3 +38,11 @@ def test_the_result_says_who_inserted_each_collection_and_rule_but_its_version_d
     assert marks["turn.queue"] == marks["turn.ordered_a"] == "coordination: order"
     assert [rule.name for rule in program.rules if not rule.origin] == ["value_1"]
     assert "inserted_by" in to_json(program) and "inserted_by" not in stored_text(program)
+
+
+@pytest.mark.slow
+def test_a_plan_names_the_groups_that_it_has_and_those_that_it_lacks():
+    roles = {"airline": trip.Airline, "hotel": replicated(trip.Hotel, 3), "rental": trip.Rental}
+    (commit,) = coordinate(Cluster(**roles, agency=trip.Agency)).plan.insertions
+    assert commit.price.stops.endswith("hotel is up as long as a majority of the group is")
+    assert commit.to_replicate == ("airline=replicated(Airline, 3)", "rental=replicated(Rental, 3)")

@@ -1,0 +1,40 @@
+"""Says in a plan which nodes an insertion waits for, and how `replicated` keeps them up."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.coordination.plan import Insertion
+from bloomish.analysis.graph import System
+from bloomish.ir.text import role_text
+
+WAIT_FOR_NO_NODE = ("rewrite", "delivery", "consensus", "one voice")
+
+
+def with_groups(insertion: Insertion, system: System) -> Insertion:
+    """Add to an insertion the groups that it relies on, and those that it lacks."""
+    roles = _awaited(insertion, system)
+    price = insertion.price
+    if grouped := " or ".join(role.name for role in roles if role.members):
+        up = f"A node of {grouped} is up as long as a majority of the group is"
+        price = replace(price, stops=f"{price.stops}. {up}")
+    single = tuple(as_groups(role, role.size) for role in roles if not role.members)
+    return replace(insertion, price=price, to_replicate=single)
+
+
+def as_groups(role: ir.Role, nodes: int | str) -> str:
+    """Return the argument of `Cluster` that gives a role some replicated nodes."""
+    one = f"{role.name}={role_text(role.program.name, 1, 3)}"
+    return one if nodes == 1 else f"{one} * {nodes}"
+
+
+def _awaited(insertion: Insertion, system: System) -> list[ir.Role]:
+    """Return the roles of which one dead node stops some work of an insertion."""
+    if insertion.mechanism in WAIT_FOR_NO_NODE:
+        return []
+    names = insertion.role.split(", ")
+    if insertion.mechanism != "local order":
+        others = system.readers if insertion.mechanism == "atomic commit" else system.producers
+        names += (unit.role for entry in insertion.entries for unit in others.get(entry, ()))
+    return [system.roles[name] for name in dict.fromkeys(names)]
