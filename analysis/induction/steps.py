@@ -360,6 +360,9 @@ class Transition:
         part = self.system.roles[self.step.role]
         rules, program = part.rules(name, "<~"), part.source.program
         layout: Layout = part.event_layout(name)
+        if rule := next((one for one in rules if one.name in part.flattening), None):
+            gap = Gap(name, rule.span, "a set in a column of `Any`, which arrives as a tuple")
+            return [any_rows(self.relations, layout, gap)]
         has_container = _has_container(part, name)
         parts = [
             tick.derived(rule, part.layout(name) if has_container else layout) for rule in rules

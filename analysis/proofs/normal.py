@@ -17,20 +17,18 @@ from functools import cache, cached_property
 from typing import Any
 
 from bloomish import ir
+from bloomish.analysis import untyped_sets
 from bloomish.analysis.graph import System, reach
 from bloomish.analysis.library import in_library
 from bloomish.analysis.logic.clauses import cell_places, plain_places
 from bloomish.analysis.proofs import promises
 from bloomish.analysis.proofs.promises import covers, is_shipped, is_shipped_seal, is_within, under
 from bloomish.checks.ephemeral import SOURCES, ephemeral_collections, is_volatile
-from bloomish.checks.expression_types import Clash
-from bloomish.checks.type_relations import constant
 from bloomish.checks.types import RuleChecker
 from bloomish.checks.waking import waiting_rules
 from bloomish.ir.binding import is_positive
-from bloomish.ir.errors import ProgramError
-from bloomish.ir.walk import atoms_of, walk
-from bloomish.lattices.structure import expand, has_any, leaves
+from bloomish.ir.walk import atoms_of
+from bloomish.lattices.structure import has_any
 from bloomish.notation.layout import INSERTED
 
 REMOVING = ("<-", "<+-")
@@ -145,18 +143,10 @@ class Place:
     @cached_property
     def hides_a_set(self) -> bool:
         """Whether a client, fact or rule may put a set where a column's type only says `Any`."""
-        checker, loose = self.role.checker, [i for i, t in enumerate(self.types) if has_any(t)]
-        if loose and self.kind in ("input", "channel") and not self.senders:
+        is_outside = self.kind in ("input", "channel") and not self.senders
+        if is_outside and any(map(has_any, self.types)):
             return True
-        given = [(i, constant(row[i])) for i in loose for row in self.facts]
-        try:
-            for rule in self.makers if loose else ():
-                types = checker.rule(rule)
-                parts = ((i, x) for i in loose for x in walk(rule.args[i]))
-                given += ((i, checker.expr(x, types)) for i, x in parts if isinstance(x, ir.Expr))
-        except (ProgramError, Clash):
-            return True
-        return any(_sets(type_) > _sets(self.types[i]) for i, type_ in given)
+        return untyped_sets.hides_a_set(self.role.checker, self.types, self.makers, self.facts)
 
     @property
     def is_log(self) -> bool:
@@ -438,14 +428,6 @@ def _mixes(type_: ir.Type, is_key: bool = False) -> bool:
         return any(_mixes(item, is_key) for item in type_.items)
     keyed = type_.name in ("MapUnion", "Antichain")
     return any(_mixes(arg, is_key or (keyed and i == 0)) for i, arg in enumerate(type_.args))
-
-
-def _sets(type_: ir.Type) -> int:
-    """Count the sets in a type."""
-    if isinstance(type_, ir.Lattice):
-        core = expand(type_)
-        return (core.name in ("SetUnion", "Antichain")) + sum(map(_sets, core.args))
-    return sum(_sets(leaf) for leaf in leaves(type_) if isinstance(leaf, ir.Lattice))
 
 
 def entry_of(log: Place, name: str) -> Place | None:

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
-from importlib import import_module
+import sys
 from typing import Any
 
 from bloomish import ir
 from bloomish.deprecated import warn
 
+LOG = "bloomish.programs.log.paxos"
+"""The module of `Log`.  A program that uses the log has imported it, so we only look it up."""
+
 
 def with_keys(declared: ir.Collection, arguments: tuple[Any, ...]) -> tuple[Any, ...]:
     """Return an atom's arguments, adding the empty `keys` to an old `Log.propose(command)`."""
     if len(arguments) == 1 and [column.name for column in declared.columns] == ["command", "keys"]:
-        log = import_module("bloomish.programs.log.paxos").Log
-        if declared.span == log.propose._data.span:
+        log = getattr(sys.modules.get(LOG), "Log", None)
+        if log is not None and declared.span == log.propose._data.span:
             warn("`propose(command)`", "write `propose(command, ())`, or name the command's keys")
             return (*arguments, ())
     return arguments
@@ -21,11 +24,9 @@ def with_keys(declared: ir.Collection, arguments: tuple[Any, ...]) -> tuple[Any,
 
 def moved_collection(program: type, name: str) -> Any:
     """Return a collection that has moved from one library program to another, or None."""
-    if (program.__name__, name) == ("MultiPaxos", "replicas"):
-        library = import_module("bloomish.programs.log.paxos")
-        if program is library.MultiPaxos:
-            warn("`MultiPaxos.replicas`", "write `Log.replicas`, or `Log.members`")
-            return library.Log.replicas
+    if (program.__module__, program.__name__, name) == (LOG, "MultiPaxos", "replicas"):
+        warn("`MultiPaxos.replicas`", "write `Log.replicas`, or `Log.members`")
+        return sys.modules[LOG].Log.replicas
     return None
 
 

@@ -25,6 +25,10 @@ ROUNDS = 300
 """How many sets of calls are tried.  The first set is empty, and the last has five calls of each
 function.
 """
+SHORT = range(6)
+"""The lengths of a list, set or map inside another value."""
+LENGTHS = (*SHORT, *SHORT, *range(6, 14), 40)
+"""The lengths of a list, set or map that is a whole argument."""
 Pools = Mapping[str, Sequence[Any]]
 """Values of each plain type."""
 PLAIN: Pools = {
@@ -116,12 +120,16 @@ def _calls(called: Called, values: Values, pools: Pools, seed: int) -> list[Row]
     return rows
 
 
-def _value(type_: ir.Type, chance: Random, values: Values, pools: Pools) -> Any:
+def _value(
+    type_: ir.Type, chance: Random, values: Values, pools: Pools, is_outermost: bool = True
+) -> Any:
     def one(inner: ir.Type) -> Any:
-        return _value(inner, chance, values, pools)
+        return _value(inner, chance, values, pools, is_outermost=False)
+
+    lengths = LENGTHS if is_outermost else SHORT
 
     def several(inner: ir.Type) -> tuple[Any, ...]:
-        return tuple(one(inner) for _ in range(chance.choice([0, 1, 2, 3, 4, 5])))
+        return tuple(one(inner) for _ in range(chance.choice(lengths)))
 
     match type_:
         case ir.TupleOf(items):

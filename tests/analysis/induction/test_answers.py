@@ -206,3 +206,30 @@ def test_explore_finds_the_run_behind_a_broken_invariant(tmp_path: Path, capsys)
     )
     assert run(["explore", target, "--states", "300"]) == 1
     assert "VIOLATED: vote_not_stored(" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("making", "is_proved"),
+    [
+        ("made((n, n)) <= put(n)", True),
+        ("made({n}) <= put(n)", False),
+        ("first = table(value=Any); first((1, {n})) <= put(n); made(a) <= first(a)", False),
+    ],
+)
+def test_a_set_in_any_does_not_arrive_as_it_was_sent(making, is_proved, tmp_path: Path) -> None:
+    node = f"""
+        put = input(n=int)
+        message = channel(to=Address, value=Any)
+        made = scratch(value=Any)
+        mine = table(value=Any, durable=True)
+        {making}
+        mine(a) <= made(a)
+        message(here, a) <~ made(a)
+    """
+    claims = """
+        mine = across(Node.mine)
+        message = across(Node.message)
+        unknown = invariant(node=Address)
+        unknown(k) <= message(k, a) & notin(mine(k, a))
+    """
+    assert (words(subject(tmp_path, node, claims)) == {"unknown": "proved"}) == is_proved

@@ -326,3 +326,26 @@ def test_sim_names_an_assumption_that_its_inputs_violate(tmp_path, capsys) -> No
     node = "put = input(n=int)\nkept = table(n=int)\nkept(n) <= put(n)"
     assert status(["sim", subject(tmp_path, node, claims), "--seeds", "2"]) == 3
     assert "violated the assumption `odd`" in capsys.readouterr().out
+
+
+def test_a_contract_is_tested_on_a_dozen_members(tmp_path) -> None:
+    majority = """
+        @function
+        def majority(members: Any) -> int:
+            return min(len(members) // 2 + 1, 6)
+    """
+    node = """
+        put = input(members=Any)
+        quorum = table(least=int)
+        quorum(majority(a)) <= put(a)
+    """
+    claims = """
+        quorum = across(Node.quorum)
+        majorities = calls(majority)
+        small = contract(least=int)
+        small(n) <= majorities(a, n) & (2 * n <= size(a))
+        empty = invariant(least=int)
+        empty(n) <= quorum(_, n) & (n < 1)
+    """
+    with pytest.raises(ProgramError, match="`small` is violated"):
+        words(subject(tmp_path, node, claims, majority))

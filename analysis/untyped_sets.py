@@ -1,0 +1,59 @@
+"""Finds sets in columns of type `Any`.  A message turns such a set into a tuple."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from bloomish import ir
+from bloomish.checks.expression_types import Clash
+from bloomish.checks.type_relations import constant
+from bloomish.checks.types import RuleChecker
+from bloomish.ir.errors import ProgramError
+from bloomish.ir.walk import atoms_of, walk
+from bloomish.lattices.structure import expand, has_any, leaves
+
+
+def hides_a_set(
+    checker: RuleChecker,
+    columns: Sequence[ir.Type],
+    rules: Iterable[ir.Rule],
+    facts: Sequence[Sequence[object]],
+) -> bool:
+    """Return whether a rule or a fact may put a set where a column's type only says `Any`."""
+    loose = [i for i, type_ in enumerate(columns) if has_any(type_)]
+    given = [(i, constant(row[i])) for i in loose for row in facts]
+    try:
+        for rule in rules if loose else ():
+            types = checker.rule(rule)
+            parts = ((i, x) for i in loose for x in walk(rule.args[i]))
+            given += ((i, checker.expr(x, types)) for i, x in parts if isinstance(x, ir.Expr))
+    except (ProgramError, Clash):
+        return True
+    return any(_sets(type_) > _sets(columns[i]) for i, type_ in given)
+
+
+def flattening_sends(program: ir.Program) -> set[str]:
+    """Return the names of the `<~` rules that may send a set in `Any`, which the program made."""
+    checker = RuleChecker(program)
+    types = {one.name: [column.type for column in one.columns] for one in program.collections}
+    rules = [rule for rule in program.rules if any(map(has_any, types[rule.head]))]
+    hiding = {rule for rule in rules if hides_a_set(checker, types[rule.head], [rule], ())}
+    holding = {
+        facts.collection
+        for facts in program.facts
+        if hides_a_set(checker, types[facts.collection], (), facts.rows)
+    }
+    while True:
+        holding |= {rule.head for rule in hiding if rule.op not in ("<~", "<-")}
+        passing = {r for r in rules if any(atom.collection in holding for atom in atoms_of(r))}
+        if passing <= hiding:
+            return {rule.name for rule in hiding if rule.op == "<~"}
+        hiding |= passing
+
+
+def _sets(type_: ir.Type) -> int:
+    """Count the sets in a type."""
+    if isinstance(type_, ir.Lattice):
+        core = expand(type_)
+        return (core.name in ("SetUnion", "Antichain")) + sum(map(_sets, core.args))
+    return sum(_sets(leaf) for leaf in leaves(type_) if isinstance(leaf, ir.Lattice))
