@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Container
-from dataclasses import dataclass
+from collections.abc import Container, Iterable
+from dataclasses import dataclass, replace
 
 from bloomish import ir
 from bloomish.analysis.findings import PointKind
@@ -22,6 +22,8 @@ TITLES: dict[HarmKind, str] = {
     "failing tick": "a tick fails",
     "lost message": "the copies of {} differ after a lost message",
 }
+GLOSSED = {PointKind.EXPORT.value: "export (sends rows that may change)"}
+REUSED = ", if a `Key` of an input comes twice"
 FAILURES: tuple[HarmKind, ...] = ("endless tick", "failing tick")
 _FAULTS = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
 
@@ -33,6 +35,8 @@ class Cause:
     point: Point | None = None
     harm: Harm | None = None
     verdict: Verdict | None = None
+    label: str = ""
+    """What the title says in place of the id of the point."""
 
     @property
     def span(self) -> ir.Span:
@@ -56,16 +60,16 @@ class Cause:
     @property
     def title(self) -> str:
         """The line that names this cause and its place."""
-        words = [self.point.kind] if self.point else []
+        words = [GLOSSED.get(self.point.kind, self.point.kind)] if self.point else []
         if self.harm:
-            words.append(harm_title(self.harm))
+            words.append(harm_title(self.harm) + REUSED * self.harm.counterexample.shares_an_id)
         elif self.verdict:
             words.append(f"{self.verdict.collection} differs between two runs")
         elif self.evidence and self.evidence.shares_an_id:
             words.append("only if two requests have one id")
         place = where(self.span) or (self.point.rule if self.point else "")
         title = ": ".join(filter(None, (place, *words)))
-        return f"{self.point.id}  {title}" if self.point else title
+        return f"{self.label or self.point.id}  {title}" if self.point else title
 
 
 def harm_title(harm: Harm) -> str:
@@ -87,8 +91,10 @@ def causes(report: Report) -> list[Cause]:
         harms.append((seen[harm.kind], Cause(point, harm)))
     found: list[Cause] = []
     for turn, cause in sorted(harms, key=lambda one: one[0]):
-        if turn == 1 or cause.name not in (one.name for one in found) or not cause.point:
+        if not cause.point or cause.name not in (one.name for one in found):
             found.append(cause)
+        elif turn == 1:
+            found.append(replace(cause, label=f"{cause.name} again"))
     shown = {cause.point.id for cause in found if cause.point}
     others = sorted((one for id, one in points.items() if id not in shown), key=_rank)
     names = {verdict.collection for verdict in report.verdicts}
@@ -98,6 +104,19 @@ def causes(report: Report) -> list[Cause]:
         *(Cause(point) for point in others if point.counterexample),
         *(Cause(verdict=verdict) for verdict in refuted),
         *(Cause(point) for point in others if not point.counterexample),
+    ]
+
+
+def without_twins(found: Iterable[Cause]) -> list[Cause]:
+    """Return the causes, with only one for all points without a proof that would read the same."""
+    twins: dict[object, list[Cause]] = {}
+    for place, one in enumerate(found):
+        point = None if one.evidence else one.point
+        key = (point.span, point.rule, point.kind, point.reason) if point else place
+        twins.setdefault(key, []).append(one)
+    return [
+        replace(some[0], label=", ".join(one.name for one in some)) if some[1:] else some[0]
+        for some in twins.values()
     ]
 
 

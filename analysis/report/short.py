@@ -13,11 +13,12 @@ from itertools import chain
 
 from bloomish import ir
 from bloomish.analysis.report import table
-from bloomish.analysis.report.causes import FLAGGED, Cause, causes, summary
+from bloomish.analysis.report.causes import FLAGGED, Cause, causes, summary, without_twins
 from bloomish.analysis.report.fields import (
     WIDTH,
     field,
     fix_text,
+    gate,
     height,
     invariance_line,
     left_open,
@@ -41,7 +42,7 @@ REMARKS = 2
 
 def lines(report: Report, room: int) -> list[str]:
     """Return at most `room` lines about a report without services."""
-    found = causes(report)
+    found = without_twins(causes(report))
     top = [summary(report)]
     if not report.verdicts:
         top.append(f"{report.name}: nothing to judge: no output, and no unread collection")
@@ -62,6 +63,8 @@ def _remarks(report: Report) -> Iterator[str]:
     for invariance in invariants[:REMARKS]:
         yield invariance_line(invariance)
         yield from () if invariance.confluent else field("why", invariance.why)
+    if report.searched is not None and not all(one.confluent for one in invariants):
+        yield from field("search", "runs of a few requests broke none; `sim` tries longer ones")
     notes = report.notes if len(report.notes) <= REMARKS else report.notes[:1]
     yield from map(note_line, notes)
     left = (
@@ -161,7 +164,11 @@ def _fix(report: Report, cause: Cause) -> str:
     if cause.point is None or (fix := _sure_fix(cause.point, cause)) is None:
         return ""
     if fix.is_coordination and not fix.edits:
-        return f"{fix.cost}: {fix.text}"
+        if fix.cost == "watermark":
+            return f"{fix.cost}: {fix.text}"
+        # Only the plan knows which mechanism is the cheapest for the whole program.
+        per = f" {gate(cause.point)}" if cause.point.gate else ""
+        return f"add coordination{per}: the plan of `coordinate` says which kind, and its price"
     others = (one.id for one in report.rivals(cause.point) if one.kind != cause.point.kind)
     leaves = fix.leaves if fix.confirmed else tuple(others) if fix.edits else ()
     return f"{fix.cost}: {fix_text(replace(fix, confirmed=True, leaves=leaves))}"
@@ -173,8 +180,6 @@ def _sure_fix(point: Point, cause: Cause) -> Fix | None:
     sure = (fix for fix in plain if fix.confirmed or fix.cost == "watermark")
     durable = (fix for fix in plain if fix.edits and all(map(_is_durable, fix.edits)))
     inserted = [fix for fix in plain if fix.is_coordination and cause.evidence]
-    if cause.harm:  # requests that compete have no end for which a seal could wait
-        inserted.sort(key=lambda fix: fix.cost != "consensus")
     return next(chain(sure, durable, inserted), None)
 
 

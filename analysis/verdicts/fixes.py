@@ -388,7 +388,8 @@ def _irreversible(
     else:
         yield Fix("seal", f"seal all of {source}: every producer says when it is done")
     if not is_final_view:
-        yield Fix("consensus", f"if more rows may always come, let one log {_per(gate)} order them")
+        text = f"if no producer can say when it is done, let one log {_per(gate)} order the rows"
+        yield Fix("consensus", text)
 
 
 def _sent_once(system: System, unit: Unit) -> Iterator[Fix]:

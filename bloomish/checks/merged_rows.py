@@ -47,7 +47,8 @@ def _merges(
             is_source = variables_of(arg) & variables_of(value)
             if not is_source or declared[atom.collection].kind != "scratch":
                 continue
-            if (atom.collection, column) in seen:
+            # An embedded module is judged by itself, where its own author sees the warning.
+            if (atom.collection, column) in seen or "." in atom.collection:
                 continue
             seen.add((atom.collection, column))
             for one in (one for one in program.rules if one.head == atom.collection):

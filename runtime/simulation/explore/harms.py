@@ -9,6 +9,7 @@ ticks.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from functools import cache
 from itertools import combinations
 from typing import NamedTuple
@@ -17,6 +18,7 @@ from bloomish import ir
 from bloomish.analysis.coordination.intent import line_text, written
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import HARMS, Counterexample, Fix, Harm, Point, Schedule
+from bloomish.checks.ephemeral import is_ephemeral
 from bloomish.ir.order import order_key
 from bloomish.runtime.simulation.explore import sightings
 from bloomish.runtime.simulation.explore.fewest import fewest
@@ -37,11 +39,18 @@ from bloomish.runtime.simulation.explore.races import (
     heads_of,
 )
 from bloomish.runtime.simulation.explore.replay import replays
-from bloomish.runtime.simulation.explore.scripts import Delivery, Played, Script, ScriptWalker
+from bloomish.runtime.simulation.explore.scripts import (
+    ANSWER,
+    Delivery,
+    Played,
+    Script,
+    ScriptWalker,
+)
 from bloomish.runtime.simulation.explore.sightings import Sighting, View
 from bloomish.runtime.simulation.explore.witness import schedule_of
 from bloomish.runtime.simulation.world.relevant import NodeCollection
 from bloomish.runtime.simulation.world.scenarios import Scenario, scenarios
+from bloomish.runtime.simulation.world.workload import Insert
 
 AT_ONCE = (Script("interleaved"), Script("crossed"), Script("overtaken"), Script("batched"))
 RESTLESS = 3
@@ -66,6 +75,10 @@ class Found(NamedTuple):
             "torn request",
         )
         return self.sighting.kind, self.points[0].id if is_of_a_rule else self.sighting.subject
+
+    @property
+    def is_interference(self) -> bool:
+        return self.sighting.kind == "interference"
 
     @property
     def weakness(self) -> int:
@@ -126,6 +139,8 @@ class HarmSearch:
         for one in best.values():
             if harm := self._harm(one):
                 harms.append(harm)
+                if harm.counterexample.shares_an_id:
+                    continue
                 ends = [one.serial.end, one.sighting.runs[0].end]
                 runs = Runs(Trial(one.walker.rows), one.walker, one.walker.rows, ends)
                 races += self._search.shown_by(runs, one.points, races)
@@ -149,7 +164,7 @@ class HarmSearch:
     def _sought(self, scenario: Scenario) -> list[Found] | None:
         """Return what the runs of a scenario show, or None if its serial run finds no rest."""
         inserts = scenario.inserts()
-        if inserts is None or honest(self._cluster, inserts) != inserts:
+        if inserts is None or not ((is_honest := self._is_honest(inserts)) or scenario.is_update):
             return []
         search, tested = self._search, len(scenario.tested)
         walker = ScriptWalker(self._cluster, inserts, tested, search.nodes, search.judged)
@@ -161,8 +176,13 @@ class HarmSearch:
             found = [
                 Found(one, scenario, walker, serial, self._causes(one, serial)) for one in seen
             ]
+            # `Key` in an input promises one value for each key, but many authors do not mean that.
+            found = [one for one in found if is_honest or (one.points and one.is_interference)]
         search.count(walker, walker.rows)
         return [] if found is None and any(node.failed for node in walker.space.nodes) else found
+
+    def _is_honest(self, inserts: Sequence[Insert]) -> bool:
+        return honest(self._cluster, inserts) == [*inserts]
 
     def _played(self, walker: ScriptWalker, script: Script) -> Played | None:
         """Return a run, unless a rule fails in it, or its rows break a promise."""
@@ -188,7 +208,10 @@ class HarmSearch:
             return
         if any(sightings.differing_copies(view, serial, copies)):
             copies = copies[len(self._stated_copies) :]
-        for run in filter(None, (self._played(walker, script) for script in AT_ONCE)):
+        is_mixed = len({one.message.collection for one in serial.deliveries if not one.depth}) > 1
+        may_stall = is_mixed and any(one.depth >= ANSWER for one in serial.deliveries)
+        scripts = (*AT_ONCE, *[Script("stalled")] * may_stall)
+        for run in filter(None, (self._played(walker, script) for script in scripts)):
             seen = [
                 *sightings.broken_invariants(run),
                 *sightings.differing_copies(view, run, copies),
@@ -388,6 +411,7 @@ class HarmSearch:
         runs[0].hurried.clear()  # only rules that do not matter here keep a node busy
         shown = runs[0].brief(schedules[0], keeps_idle=False, timed=())
         evidence = Counterexample((Schedule(shown.texts, end),), inputs=shown.inputs(rows))
+        evidence = replace(evidence, shares_an_id=not self._is_honest(rows))
         ids = tuple(point.id for point in found.points[:1])
         return Harm(
             sighting.kind, sighting.subject, self._span(found), evidence, ids, self._fix(found)
@@ -410,23 +434,42 @@ class HarmSearch:
         """Return the fix that belongs to a kind of harm, and not to its point of order."""
         sighting = found.sighting
         if sighting.kind == "repeated effect":
-            text = (
-                f"declare {sighting.subject} with `durable=True`: each row then arrives once, but "
-                "the order of the rows may still matter"
-            )
-            return Fix("delivery", text)
+            return self._fix_of_repeats(sighting.subject)
         if sighting.kind == "broken invariant" and not found.weakness and not found.points:
-            return Fix(
-                "consensus", f"put the updates that can violate {sighting.subject} into one log"
-            )
+            return self._fix_by_order(f"updates that can break {sighting.subject}")
         if sighting.kind in ("copies differ", "interference") and not found.points:
-            return Fix("consensus", "put the competing requests into one log")
+            return self._fix_by_order("competing requests")
         places = [self._place(one) for one in sorted(sighting.parts, key=lambda one: one.before)]
+        if places and all(self._is_stated("together", *one) for one in places):
+            return Fix("atomic commit", "add `--coordinate`: only then does `together` take effect")
         if places and all(self._declared[one].kind == "channel" for one in places):
             names = (written(self._program(one[0]), self._declared[one]) for one in places)
             line = line_text("together", [*dict.fromkeys(names)])
             return Fix("atomic commit", f"make the parts one transaction: `{line}`")
         return Fix("atomic commit", "make the parts one transaction") if places else None
+
+    def _fix_by_order(self, rows: str) -> Fix:
+        """Return the fix for a harm that no point of order is to blame for."""
+        text = f"let one node test and apply the {rows}, one per tick"
+        rest = "" if self._points else "; `coordinate` finds no point of order, so it adds nothing"
+        return Fix("consensus", text + rest)
+
+    def _fix_of_repeats(self, channel: str) -> Fix:
+        """Return the fix for a channel whose rows take effect each time that they arrive."""
+        for program in (member.program for member in self._cluster.members):
+            timers = {one.name for one in program.collections if one.kind == "periodic"}
+            for rule in (one for one in program.rules if one.head == channel):
+                if timers & feeding(program, rule.name) or not is_ephemeral(program, rule):
+                    text = (
+                        f"the sender repeats {channel}, so let the receiver store the rows that it "
+                        "has handled, and ignore these with `notin`"
+                    )
+                    return Fix("rewrite", text)
+        text = (
+            f"declare {channel} with `durable=True`: each row then arrives once, but the order of "
+            "the rows may still matter"
+        )
+        return Fix("delivery", text)
 
     def _program(self, node: str) -> ir.Program:
         return self._cluster.member(node).program

@@ -478,6 +478,8 @@ class RaceSearch:
             is_hurried = any(run.hurried for run in runs)
             timed = self._timed((difference.node, difference.collection))
             first, second = (r.brief(s, is_hurried, timed) for r, s in zip(runs, some, strict=True))
+            if first.texts == second.texts:  # then only the idle ticks tell the runs apart
+                first, second = (r.brief(s, True, timed) for r, s in zip(runs, some, strict=True))
             witness = replace(witness, first=first, second=second).at(difference.node, True)
             return replace(race, witness=witness, points=points)
         return replace(race, witness=cut)

@@ -42,6 +42,8 @@ CALM_TICKS = 100
 """For this many ticks of a node, so little time passes that no timeout expires."""
 SPARE_ROUNDS = 3
 """How often all timers fire after the timeouts have expired, even if nothing changes."""
+ANSWER = 2
+"""The depth of a message that answers a message of a request."""
 IN_ORDER = Style("oldest")
 
 
@@ -54,12 +56,13 @@ class Script(NamedTuple):
     """How the tested requests of a scenario run."""
 
     order: Literal[
-        "serial", "late", "reversed", "interleaved", "crossed", "overtaken", "batched"
+        "serial", "late", "reversed", "interleaved", "crossed", "overtaken", "batched", "stalled"
     ] = "serial"
-    """The order "late" is serial, but each node first takes an idle tick.  In the last four, both
+    """The order "late" is serial, but each node first takes an idle tick.  In the last five, both
     requests are under way at once.  With "overtaken", the messages of the second request arrive
     first; with "crossed", they do so at every other node.  With "batched", a node takes all
-    messages that wait for it in one tick."""
+    messages that wait for it in one tick.  With "stalled", the answers to the first request are
+    sent before the second request comes, and arrive after all of its messages."""
     twice: str = ""
     """The first message for the collection of this name arrives twice."""
     lost: str = ""
@@ -213,6 +216,8 @@ class ScriptWalker(Walker):
                         receivers[parcel], len(sides) % 2 if script.order == "crossed" else 1
                     )
                 first = min(waiting, key=lambda one: causes[one][1] != sides[receivers[one]])
+            elif script.order == "stalled":
+                first = min(waiting, key=lambda one: _turn_if_stalled(*causes[one]))
             node, cause, parcels = receivers[first], causes[first], [first]
             if script.order == "batched" and isinstance(first, int):
                 parcels = [
@@ -243,6 +248,10 @@ class ScriptWalker(Walker):
                 return
             self._go(ExplorerMove(move.node, ()))
         raise Unusable
+
+
+def _turn_if_stalled(depth: int, request: int) -> int:
+    return 1 if request else 0 if depth < ANSWER else 2
 
 
 def _is_time(value: object) -> bool:

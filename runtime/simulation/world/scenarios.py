@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, combinations, count, islice, zip_longest
+from itertools import chain, combinations, count, islice, permutations, zip_longest
 from typing import NamedTuple, TypeVar
 
 from bloomish import ir
@@ -42,6 +42,8 @@ class Scenario(NamedTuple):
 
     setup: tuple[Request, ...]
     tested: tuple[Request, ...]
+    is_update: bool = False
+    """Whether a tested request gives a new value to the key of an earlier one."""
 
     def inserts(self) -> list[Insert] | None:
         """Return the rows, or None if a column does not accept its value."""
@@ -104,9 +106,13 @@ class Input:
             values[column] = values[column] ^ 1 if is_paired else values[column] + by
         return request._replace(values=tuple(values))
 
+    def successors(self, request: Request) -> list[Request]:
+        """Return the requests that give the key of `request` one other value."""
+        return [self.changed(request, [column]) for column in self._free[1:]]
+
     def crowds(self, request: Request, size: int) -> Iterator[list[Request]]:
-        """For each column, yield `size` requests that agree only in that column."""
-        for shared in self._free or [0]:
+        """For each column, yield `size` requests that agree only in it; then some that differ."""
+        for shared in (*self._free, None):
             others = [column for column in self._free if column != shared]
             yield [self.changed(request, others, by) for by in range(size)]
 
@@ -171,6 +177,7 @@ def scenarios(cluster: SimulatedCluster) -> Iterator[Scenario]:
     kinds = [
         *(some for one in inputs for some in (_pairs(inputs, one, one), _alone(inputs, one))),
         *(_pairs(inputs, *two) for two in combinations(inputs, 2)),
+        _in_turns(_updates(*two) for two in permutations(inputs, 2)),
         *(_at_a_limit(inputs, one, limits) for one in inputs if limits),
     ]
     return _in_turns(kinds)
@@ -193,6 +200,13 @@ def _pairs(inputs: Sequence[Input], one: Input, other: Input) -> Iterator[Scenar
     pairs = ((a, b) for m, a in enumerate(one.kinds()) for b in other.kinds()[m * (one is other) :])
     plainest, *more = (of(*pair) for pair in pairs)
     return _in_turns([plainest, _in_turns(more)])
+
+
+def _updates(writer: Input, other: Input) -> Iterator[Scenario]:
+    """Yield scenarios in which a value is replaced while another request is under way."""
+    old = writer.kinds()[0]
+    for new in writer.successors(old)[-1:]:
+        yield Scenario((old,), (other.kinds()[0], new), is_update=True)
 
 
 def _at_a_limit(inputs: Sequence[Input], own: Input, limits: Sequence[int]) -> Iterator[Scenario]:

@@ -33,7 +33,7 @@ def test_the_whole_text_says_verdict_point_path_and_fixes() -> None:
     result, verdict, *_ = said.splitlines()
     assert result == "1 verdict, 1 needs coordination: 1 race shown"
     assert verdict == "reports  needs coordination  race: depends on the order of arrival: P1"
-    assert "P1  " in said and ": export\n" in said
+    assert "P1  " in said and ": export (sends rows that may change)\n" in said
     assert "unsettled.py:" in said
     assert "    report(peer, x) <~ live(x) & peers(peer)" in said
     assert "scope    per (id)" in said

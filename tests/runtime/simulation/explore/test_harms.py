@@ -20,6 +20,7 @@ from bloomish import (
     invariant,
     notin,
     now,
+    or_zero,
     output,
     periodic,
     roster,
@@ -350,3 +351,70 @@ class Cards(Program):
 def test_a_write_that_tests_the_old_row_gets_no_fix_that_loses_the_test(program):
     fixes = [fix for point in check(program, explore=False).points for fix in point.fixes]
     assert fixes and all(fix.is_coordination for fix in fixes)
+
+
+class Lot(Program):
+    arrive = input(car=str)
+    parked = table(car=str)
+    used = scratch(n=int)
+    overfull = invariant(n=int)
+    used(count()) <= or_zero(parked(_))
+    parked(a) < +arrive(a) & used(n) & (n < 2)
+    overfull(n) <= used(n) & (n > 2)
+
+
+def test_a_limit_is_crossed_by_requests_that_have_only_one_column():
+    found, _steps, end = harm(check(Lot), "broken invariant")
+    assert len(found.counterexample.inputs) == 3 and end.endswith("overfull(3)")
+
+
+class Fills(Program):
+    fetch = channel(to=Address, cache=Address, key=str)
+    fill = channel(to=Address, key=str, value=str)
+    drop = channel(to=Address, key=str)
+
+
+class Origin(Fills):
+    caches = roster("cache")
+    put = input(key=Key(str), value=str)
+    data = table(key=Key(str), value=str)
+    data(a, b) < +-put(a, b)
+    Fills.drop(node, a) < ~put(a, _) & caches(node)
+    Fills.fill(node, a, b) < ~Fills.fetch(_, node, a) & data(a, b)
+
+
+class Cache(Fills):
+    origins = roster("origin")
+    get = input(key=str)
+    held = table(key=Key(str), value=str)
+    cached = output(key=str, value=str)
+    Fills.fetch(node, here, a) < ~get(a) & notin(held(a, _)) & origins(node)
+    held(a, b) < +-Fills.fill(_, a, b)
+    held(a) < -Fills.drop(_, a)
+    cached <= held
+
+
+def test_a_late_answer_leaves_a_stale_cache_and_the_report_names_the_broken_promise():
+    report = check(Cluster(origin=Origin, cache=Cache))
+    _found, _steps, end = harm(report, "interference")
+    assert end.startswith('cache-0 has held("key 1", "value 1")')
+    assert "two requests interfere, if a `Key` of an input comes twice" in str(report)
+
+
+class Retrying(Program):
+    paid = input(order=str)
+    hook = channel(to=Address, order=str)
+    pending = table(order=str)
+    sent = table(order=Key(str), times=int)
+    receipts = output(order=str, times=int)
+    pending(a) <= paid(a)
+    hook(here, a) < ~pending(a)
+    pending(a) < -hook(_, a)
+    sent(a, 1) < +hook(_, a) & notin(sent(a, _))
+    sent(a, n + 1) < +-hook(_, a) & sent(a, n)
+    receipts <= sent
+
+
+def test_a_durable_channel_is_not_offered_if_the_sender_repeats():
+    found, _steps, _end = harm(check(Retrying), "repeated effect")
+    assert found.fix.text.startswith("the sender repeats hook")
