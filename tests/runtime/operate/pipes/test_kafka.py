@@ -121,6 +121,9 @@ def test_a_new_sink_fences_the_old_one_and_aborts_its_results(broker):
         new.write(*batch(2, "new"))
         with pytest.raises(BloomishError, match="a newer sink"), old._topic.errors():
             old._producer.commit_transaction(PATIENCE)
+        assert old.open("out", COLUMNS) == [Cursor("node-0", "life", 2)]
+        with pytest.raises(BloomishError, match="a newer sink"):  # it was idle when it was fenced
+            new.write(*batch(3, "fenced"))
     assert [json.loads(one)["text"] for one in read_all(url, {}, 2)] == ["old", "new"]
 
 
