@@ -60,7 +60,7 @@ def run(quick: bool) -> Iterable[Row]:
     if _is_there(with_flink.JARS, "build/flink"):
         yield from pipelines.beside_flink(20 * events)
     if _is_there(ROOT / "build" / "kafka", "build/kafka"):
-        yield from pipelines.from_kafka(4 * events)
+        yield from pipelines.from_kafka(events)
 
 
 def _is_there(peer: Path, target: str) -> bool:

@@ -41,6 +41,8 @@ MESSAGES = 64
 LOOK, ROWS_PER_LOOK, NAP = 0.5, 50_000, 0.1
 """A source looks at the backlogs after LOOK seconds, or so many rows.  If it has found no record,
 it sleeps for NAP seconds."""
+NOTE_EVERY = 60.0
+"""Seconds between two notes that a source waits for a backlog."""
 
 
 class Feeding(NamedTuple):
@@ -104,7 +106,7 @@ class _Reader:
         self._version, self._partitions = 0, dict[str, Partition]()
         self._lags: dict[str, int] = {}
         self._looked, self._rows_since = -LOOK, 0
-        self._is_open = False
+        self._is_open, self._next_note = False, 0.0
 
     async def prepare(self, reading: Reading) -> None:
         """Find the node, and raise BloomishError if the options do not fit its input."""
@@ -263,9 +265,10 @@ class _Reader:
             await self._tell_lag()
             if not (why := await self._backlog()):
                 break
-            self._notes.waits("backlog", why)
+            if time.monotonic() >= self._next_note:  # a busy cluster lets it wait again and again
+                self._notes.say(f"waiting: {why}")
+                self._next_note = time.monotonic() + NOTE_EVERY
             await asyncio.sleep(NAP)
-        self._notes.goes_on("backlog")
         self._looked, self._rows_since = time.monotonic(), 0
 
     async def _backlog(self) -> str:
