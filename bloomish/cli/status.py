@@ -204,14 +204,18 @@ def _table(statuses: Statuses) -> Table:
     table = Table(box=None, padding=(0, 2, 0, 0))
     for column in COLUMNS:
         table.add_column(column, justify="left" if column in ("node", "state") else "right")
+    hosts = primaries(statuses).values()
     for name, one in statuses.items():
         if isinstance(one, str):
             table.add_row(visible(name), state_of(one))
             continue
         logs, free = one["logs"], one["disk_free_bytes"]
+        state = state_of(one)
+        if name in hosts:
+            state = "primary" if state == "up" else f"primary, {state}"
         table.add_row(
             visible(name),
-            state_of(one),
+            state,
             ", ".join(f"{log['slot']:,}" for log in logs),
             ", ".join(f"{log['behind']:,}" for log in logs),
             f"{one['rejected_rows']:,}",

@@ -291,7 +291,8 @@ class RemoteNode(SharedState):
         `changes`.  The watch begins with this call, so it misses nothing that a later
         `insert` into the same node causes.
 
-        `row` converts the values of each row, for example into a NamedTuple.
+        Each row is a plain tuple, in the order of the columns.  `row` converts the values of each
+        row, for example into a NamedTuple.
 
         For a query of a service, with its arguments, this yields the whole answer as an `Ok`.  It
         yields the answer again whenever that has changed.

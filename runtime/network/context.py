@@ -17,6 +17,8 @@ from bloomish.runtime.network.tls import Credentials
 
 Span = tuple[int, int]
 """Where some bytes begin in a buffer, and where they end."""
+NOT_PRIMARY = "is not the primary of"
+"""With these words, a member of a group refuses a connection to the replicated node."""
 
 
 @dataclass(frozen=True)

@@ -19,9 +19,9 @@ import asyncio
 import random
 import ssl
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
-from bloomish.runtime.network.context import Context
+from bloomish.runtime.network.context import NOT_PRIMARY, Context
 from bloomish.runtime.network.directory import UnknownNode
 from bloomish.runtime.network.framing import (
     FramedConnection,
@@ -41,6 +41,16 @@ ROOM_WHILE_SILENT = 4
 """How many times longer the queue may be while a peer is silent, but perhaps only busy."""
 ONE_MEMBER = 2.0
 """Seconds that a member of a group may take to answer, before the next one is tried."""
+ELECTION = 10.0
+"""A group may be without a primary for this many seconds, before that is worth a warning."""
+
+
+def _why_no_primary(faults: Mapping[str, str]) -> str:
+    """Return why a group cannot be reached, given the fault of each member."""
+    others = [f"{member}: {why}" for member, why in faults.items() if NOT_PRIMARY not in why]
+    if not others:
+        return "its group has no primary yet"
+    return "; ".join(["its group has no primary yet, or the primary is out of reach", *others])
 
 
 class OutboundConnection(FramedConnection):
@@ -151,7 +161,10 @@ class Outbound:
         self.peer = peer
         self.process = peer
         """Whom the connection leads to: the peer itself, or a member of its group."""
-        if peer in context.directory.groups:
+        self._is_group = peer in context.directory.groups
+        self._has_warned = False
+        """Whether the node's log says that the peer cannot be reached."""
+        if self._is_group:
             known = context.primaries.get(peer)
             self.process = known.member if known else context.directory.processes(peer)[0]
         self._is_resting = False
@@ -253,7 +266,7 @@ class Outbound:
         """Retry until connected, and then continue after the last frame that the peer has got."""
         context, limits = self.context, self.context.limits
         loop = asyncio.get_running_loop()
-        failures = 0
+        failures, warns_at = 0, loop.time() + ELECTION * self._is_group
         if self._connected_at is None or loop.time() - self._connected_at > limits.backoff_last:
             self._backoff = limits.backoff_first
         else:  # the last connection broke soon, so reconnecting at once would not help
@@ -269,7 +282,9 @@ class Outbound:
                     self._drop(len(self.queue))
                     self._update_congestion()
                     return
-                if failures == 2:  # a single failure is normal when a cluster stops
+                # A single failure is normal when a cluster stops.
+                if failures > 1 and not self._has_warned and loop.time() >= warns_at:
+                    self._has_warned = True
                     reason = str(fault) or "it does not answer"
                     context.warn("dial", f"cannot reach {self.peer}, retrying: {reason}")
                 self.unreachable, self._silent = True, False
@@ -283,8 +298,9 @@ class Outbound:
             self._dial()
             return
         self.unreachable = self._silent = False
-        if reconnected:
+        if self._has_warned or (reconnected and not self._is_group):
             context.warn("reached", f"reconnected to {self.peer}")
+        self._has_warned = False
         first = self.last_number - len(self.queue) + 1
         for _ in range(min(position - first + 1, len(self.queue))):
             self.queued_bytes -= len(self.queue.popleft())  # it has arrived
@@ -308,15 +324,19 @@ class Outbound:
         """Open a connection to the peer.  In a group, only the primary accepts it."""
         seconds, first = self.context.limits.handshake, self.process
         others = [one for one in self.context.directory.processes(self.peer) if one != first]
+        faults: dict[str, str] = {}
         while True:
             connection = OutboundConnection(self)
             try:
                 async with asyncio.timeout(seconds if first == self.peer else ONE_MEMBER):
                     return connection, await self._open(connection)
-            except (OSError, UnknownNode):  # also time-outs and faults of TLS
+            except (OSError, UnknownNode) as fault:  # also time-outs and faults of TLS
+                if not self._is_group:
+                    raise
+                faults[self.process] = str(fault) or "it does not answer"
                 self.process = others[0] if others else first
                 if not others:
-                    raise
+                    raise ConnectionError(_why_no_primary(faults)) from fault
                 del others[0]
 
     def turn_to(self, member: str) -> None:

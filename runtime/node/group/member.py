@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.json import stored_program
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.network.context import NOT_PRIMARY
 from bloomish.runtime.network.inbound import Inbound
 from bloomish.runtime.network.transport import Transport
 from bloomish.runtime.node.group.cells import stored_in
@@ -108,7 +109,7 @@ class Member:
     def _inbound(self) -> Inbound | str:
         """Return what accepts the connections to the hosted node, or why nothing does."""
         if self._node is None or self._node.stopped is not None:
-            return f"{self._keeper.address} is not the primary of {self._hosting.node}"
+            return f"{self._keeper.address} {NOT_PRIMARY} {self._hosting.node}"
         assert isinstance(self._node.transport, Transport)
         return self._node.transport.inbound
 

@@ -50,6 +50,7 @@ INTRODUCTION = 10.0
 """Seconds that a replica may take to answer an introduction.  It may be starting."""
 EXPLAIN = 5.0
 """Seconds between two lines in the node's log that say which replicas are missing."""
+NEW_LOG = "a new log begins when all its replicas have been started"
 SAME_FILES = (
     "\n  help: give all replicas the same program; for a service, also ship the file that "
     "`bloomish coordinate TARGET --save-plan` writes"
@@ -209,7 +210,7 @@ class Founding:
             else one
             for one, version in self._missing.items()
         )
-        text = f"a new log begins when all its replicas have been started; missing: {missing}"
+        text = f"{NEW_LOG}; missing: {missing}"
         return text + SAME_FILES * any(self._missing.values())
 
     async def _introduce_to(self, other: str) -> tuple[bool, str]:

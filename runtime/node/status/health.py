@@ -124,7 +124,7 @@ def health(statuses: Statuses) -> Health:
     ]
     for name in statuses:
         if name not in spare:
-            found += (Finding(*one, name) for one in _of_node(name, _with_word(name, statuses)))
+            found += (Finding(*one, name) for one in _of_node(name, statuses))
         if name in up:
             warnings = _warnings_of(up[name], statuses)
             found += (Finding(*one, name, is_warning=True) for one in warnings)
@@ -431,15 +431,30 @@ def _of_hidden(up: Mapping[str, Status]) -> Iterator[Finding]:
         )
 
 
-def _of_node(name: str, status: Status | str) -> Iterator[tuple[str, str]]:
+def _restart_cure(name: str, statuses: Statuses) -> str:
+    """Return the cure for a node that is down.  The others may show whether it keeps a log."""
+    role = role_name(name)
+    up = {other: one for other, one in statuses.items() if not isinstance(one, str)}
+    alike = [one for other, one in up.items() if role_name(other) == role]
+    is_member = any(role in one.get("queues", ()) for one in up.values())  # its role is a node
+    cure = (
+        "start it again; its log says why it has stopped. If its disk is lost, start it with an "
+        f"empty one, then `bloomish members replace {name}"
+    )
+    loss = "then lacks its rows for good, such as those of open windows"
+    if is_member or any(one["logs"] for one in alike):
+        return f"{cure}`"
+    if alike:
+        return f"{cure} --empty`. It {loss}"
+    return f"{cure}`. For a node without a log, add `--empty`; such a node {loss}"
+
+
+def _of_node(name: str, statuses: Statuses) -> Iterator[tuple[str, str]]:
     """Yield each problem of one node, with its cure."""
+    status = _with_word(name, statuses)
     if isinstance(status, str):
-        restart = (
-            "start it again; its log says why it has stopped. If its disk is lost, start it with "
-            f"an empty one, then `bloomish members replace {name}`. A node without a log then "
-            "lacks its rows for good, such as those of open windows"
-        )
-        yield str(status), (isinstance(status, NoAnswer) and status.cure) or restart
+        cure = status.cure if isinstance(status, NoAnswer) else ""
+        yield str(status), cure or _restart_cure(name, statuses)
         return
     if rejected := status["rejected_rows"] - status.get("rejected_log_rows", 0):
         yield (

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from copy import deepcopy
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from itertools import accumulate
 from threading import Event, Thread
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar, cast
 from urllib.parse import urlsplit
 
 from prometheus_client import CollectorRegistry, ProcessCollector, generate_latest
@@ -27,7 +27,7 @@ from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4
 
 from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.node import Node
-from bloomish.runtime.node.status.latencies import BOUNDS
+from bloomish.runtime.node.status.latencies import BOUNDS, Latencies
 from bloomish.runtime.node.status.rollouts import Rollout
 
 PATIENCE = 5.0
@@ -48,6 +48,15 @@ OF_SINKS = {
     "stored": "Results that the sink has stored",
     "silent_seconds": "Since the sink has last asked for results",
 }
+
+
+class _Reading(NamedTuple):
+    """All that the metrics say about a node, from one moment."""
+
+    status: dict[str, Any]
+    visited: Mapping[str, int]
+    table_sizes: Mapping[str, int]
+    latencies: Latencies
 
 
 class HttpServer:
@@ -103,78 +112,102 @@ class HttpServer:
 
     def collect(self) -> Iterator[Metric]:
         """Yield the metrics of the node; docs/reference/metrics.md explains them."""
-        status = self.status()
-        for name, value in status["counters"].items():
-            yield CounterMetricFamily(f"bloomish_{name}", name.replace("_", " "), value)
-        snapshot, usage = status["snapshot"], status["memory_usage"]
-        gauges = {
-            "taking_snapshot": snapshot is not None,
-            "snapshot_progress": snapshot["done"] / max(snapshot["total"], 1) if snapshot else 0,
-            "rejected_rows": status["rejected_rows"],
-            "memory_share": usage and usage["used"] / usage["limit"],
-            "store_bytes": status["store_bytes"],
-            "disk_free_bytes": status["disk_free_bytes"],
-            "clients": status["clients"],
-            "ready": not status["why_not_ready"],
-            "undecided_seconds": status["undecided_seconds"],
-            "suspended_views": len(status["suspended"]),
-            "differing_replicas": len(status["differences"]),
-            "repair_files": len(status["repairs"]),
-            "stalled_commands": sum(len(log["stalls"]) for log in status["logs"]),
-            "certificate_days": status["certificate_days"],
-            "backup_age_seconds": status["backup"] and status["backup"]["age_seconds"],
-        }
-        for name, value in gauges.items():
-            if value is not None:
-                yield GaugeMetricFamily(f"bloomish_{name}", name.replace("_", " "), value)
-        queued = GaugeMetricFamily("bloomish_queue_bytes", "Rows for a peer", labels=["peer"])
-        down = GaugeMetricFamily("bloomish_unreachable", "1: no connection", labels=["peer"])
-        for peer, (_, size) in status["queues"].items():
-            queued.add_metric([peer], size)
-            down.add_metric([peer], peer in status["unreachable"])
-        yield from (queued, down)
-        visited = CounterMetricFamily("bloomish_rule_rows_read", "Rows read", labels=["rule"])
-        for rule, rows in self._in_loop(self._node.evaluator.visited).items():
-            visited.add_metric([rule], rows)
-        yield visited
-        for name, text in {
-            "slot": "The slot of the log that is applied next",
-            "behind": "How many slots other replicas are ahead",
-            "kept_commands": "How many commands the log keeps until all members have applied them",
-            "leads": "1: this replica leads the log",
-            "votes": "1: this replica has a vote",
-        }.items():
-            family = GaugeMetricFamily(f"bloomish_log_{name}", text, labels=["log"])
-            for log in status["logs"]:
-                family.add_metric([log["path"]], log[name])
-            yield family
-        frontier = GaugeMetricFamily("bloomish_frontier", "Closed so far", labels=["stream"])
-        held = GaugeMetricFamily("bloomish_frontier_held", "1: by", labels=["stream", "producer"])
-        for one in status["frontiers"]:
-            if one["number"] is not None:
-                frontier.add_metric([one["stream"]], one["number"])
-            for producer in one["held_by"]:
-                held.add_metric([one["stream"], producer], 1)
-        late = GaugeMetricFamily("bloomish_late_rows", "Behind the watermark", labels=["input"])
-        for name, count in status["late_rows"].items():
-            late.add_metric([name], count)
-        yield from (frontier, held, late)
-        yield from _of_pipes(status)
-        sizes = GaugeMetricFamily("bloomish_table_rows", "Rows of a table", labels=["table"])
-        for name, count in self._in_loop(lambda: self._node.administration.table_sizes()).items():
-            sizes.add_metric([name], count)
-        yield sizes
-        latencies = self._in_loop(lambda: deepcopy(self._node.latencies))
-        for name, text, histogram in (
-            ("tick", "Duration of a series of ticks", latencies.tick),
-            ("commit", "Duration of a commit", latencies.commit),
-            ("answer", "From a question to its answer", latencies.answer),
-        ):
-            bounds = (*map(str, BOUNDS), "+Inf")
-            buckets = list(zip(bounds, accumulate(histogram.counts), strict=True))
-            yield HistogramMetricFamily(
-                f"bloomish_{name}_seconds", text, buckets, histogram.seconds
+        own, *hosted = self._in_loop(self._readings)
+        families = {family.name: family for family in _metrics(own)}
+        for reading in hosted:
+            label = {"hosted": reading.status["address"]}
+            for family in _metrics(reading):
+                samples = [one._replace(labels=one.labels | label) for one in family.samples]
+                family.samples = []
+                families.setdefault(family.name, family).samples += samples
+        yield from families.values()
+
+    def _readings(self) -> list[_Reading]:
+        """Read the node.  At the primary of a group, also read the node that it runs."""
+        node, speaker = self._node, cast("Node | None", self._node.holds.speaker())
+        return [
+            _Reading(
+                one.administration.status(),
+                one.evaluator.visited(),
+                one.administration.table_sizes(),
+                deepcopy(one.latencies),
             )
+            for one in ([node] if speaker is None or speaker is node else [node, speaker])
+        ]
+
+
+def _metrics(reading: _Reading) -> Iterator[Metric]:
+    """Yield the metrics of one node."""
+    status, latencies = reading.status, reading.latencies
+    for name, value in status["counters"].items():
+        yield CounterMetricFamily(f"bloomish_{name}", name.replace("_", " "), value)
+    snapshot, usage = status["snapshot"], status["memory_usage"]
+    gauges = {
+        "taking_snapshot": snapshot is not None,
+        "snapshot_progress": snapshot["done"] / max(snapshot["total"], 1) if snapshot else 0,
+        "rejected_rows": status["rejected_rows"],
+        "memory_share": usage and usage["used"] / usage["limit"],
+        "store_bytes": status["store_bytes"],
+        "disk_free_bytes": status["disk_free_bytes"],
+        "clients": status["clients"],
+        "ready": not status["why_not_ready"],
+        "undecided_seconds": status["undecided_seconds"],
+        "suspended_views": len(status["suspended"]),
+        "differing_replicas": len(status["differences"]),
+        "repair_files": len(status["repairs"]),
+        "stalled_commands": sum(len(log["stalls"]) for log in status["logs"]),
+        "certificate_days": status["certificate_days"],
+        "backup_age_seconds": status["backup"] and status["backup"]["age_seconds"],
+        "primary": bool(status["group"]["hosted"]) if "group" in status else None,
+    }
+    for name, value in gauges.items():
+        if value is not None:
+            yield GaugeMetricFamily(f"bloomish_{name}", name.replace("_", " "), value)
+    queued = GaugeMetricFamily("bloomish_queue_bytes", "Rows for a peer", labels=["peer"])
+    down = GaugeMetricFamily("bloomish_unreachable", "1: no connection", labels=["peer"])
+    for peer, (_, size) in status["queues"].items():
+        queued.add_metric([peer], size)
+        down.add_metric([peer], peer in status["unreachable"])
+    yield from (queued, down)
+    visited = CounterMetricFamily("bloomish_rule_rows_read", "Rows read", labels=["rule"])
+    for rule, rows in reading.visited.items():
+        visited.add_metric([rule], rows)
+    yield visited
+    for name, text in {
+        "slot": "The slot of the log that is applied next",
+        "behind": "How many slots other replicas are ahead",
+        "kept_commands": "How many commands the log keeps until all members have applied them",
+        "leads": "1: this replica leads the log",
+        "votes": "1: this replica has a vote",
+    }.items():
+        family = GaugeMetricFamily(f"bloomish_log_{name}", text, labels=["log"])
+        for log in status["logs"]:
+            family.add_metric([log["path"]], log[name])
+        yield family
+    frontier = GaugeMetricFamily("bloomish_frontier", "Closed so far", labels=["stream"])
+    held = GaugeMetricFamily("bloomish_frontier_held", "1: by", labels=["stream", "producer"])
+    for one in status["frontiers"]:
+        if one["number"] is not None:
+            frontier.add_metric([one["stream"]], one["number"])
+        for producer in one["held_by"]:
+            held.add_metric([one["stream"], producer], 1)
+    late = GaugeMetricFamily("bloomish_late_rows", "Behind the watermark", labels=["input"])
+    for name, count in status["late_rows"].items():
+        late.add_metric([name], count)
+    yield from (frontier, held, late)
+    yield from _of_pipes(status)
+    sizes = GaugeMetricFamily("bloomish_table_rows", "Rows of a table", labels=["table"])
+    for name, count in reading.table_sizes.items():
+        sizes.add_metric([name], count)
+    yield sizes
+    for name, text, histogram in (
+        ("tick", "Duration of a series of ticks", latencies.tick),
+        ("commit", "Duration of a commit", latencies.commit),
+        ("answer", "From a question to its answer", latencies.answer),
+    ):
+        bounds = (*map(str, BOUNDS), "+Inf")
+        buckets = list(zip(bounds, accumulate(histogram.counts), strict=True))
+        yield HistogramMetricFamily(f"bloomish_{name}_seconds", text, buckets, histogram.seconds)
 
 
 def _of_pipes(status: dict[str, Any]) -> Iterator[GaugeMetricFamily]:

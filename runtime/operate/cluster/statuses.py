@@ -13,6 +13,7 @@ from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFa
 from bloomish.runtime.client.dialing import OPERATOR
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.directory import host_port_text, role_name
+from bloomish.runtime.node.replica.founding import NEW_LOG
 from bloomish.runtime.node.status.health import (
     HELP,
     NoAnswer,
@@ -22,6 +23,7 @@ from bloomish.runtime.node.status.health import (
     has_votes,
     is_unknown,
     logs_in,
+    lost_disk_cure,
     members_in,
 )
 from bloomish.runtime.operate.cluster.time_limits import OWN_DELAY, Overloaded, time_for_answer
@@ -93,7 +95,25 @@ async def statuses_of(
             return _as_told(str(fault), ASK_AGAIN)
 
     answers = await asyncio.gather(*map(ask, file.nodes))
-    return believed(dict(zip(file.nodes, answers, strict=True)))
+    statuses = dict(zip(file.nodes, answers, strict=True))
+    return believed({name: _with_context(name, statuses) for name in statuses})
+
+
+def _with_context(name: str, statuses: Statuses) -> Status | str:
+    """Return a node's answer.  Correct a replica that takes a running log for a new one.
+
+    A replica with an empty disk cannot tell the two apart until another replica has answered it.
+    """
+    status = statuses[name]
+    if not (isinstance(status, NoAnswer) and status.startswith(NEW_LOG) and status.cure == SLOW):
+        return status
+    if all(role != role_name(name) for role, _ in logs_in(statuses)):
+        return NoAnswer(status, "start those that are down. If all of them run, ask again")
+    return NoAnswer(
+        "is starting with an empty disk, and has not joined the running log yet",
+        "ask again in a few seconds. If this stays, look at its log, and at its network to the "
+        f"other replicas. Then, {lost_disk_cure(name)}",
+    )
 
 
 async def answering(file: ClusterFile) -> dict[str, dict[str, Any]]:

@@ -16,6 +16,7 @@ API, CONSOLE, BACKUP, RESTORE, CLIENT = (
 )
 FILES = "/etc/bloomish"
 BACKUPS = "/backup/continuous"
+NEWEST = "/backup/all-nodes.backup"
 TOKEN = "bloomish.runtime.web.api.token:authorize"
 USER = 10001
 HEAD = "# Made by `bloomish export kubernetes`, which replaces this file."
@@ -74,14 +75,19 @@ class Companions:
 
     def backup(self) -> str:
         """Return the continuous backup with its volume."""
-        size = {"requests": {"storage": "30Gi"}}
-        claim = _object(
-            "v1", "PersistentVolumeClaim", BACKUP, accessModes=["ReadWriteOnce"], resources=size
-        )
         pod = self._with_backups(BACKUP, ["backup", "--follow", BACKUPS], "256Mi")
         # Only one process may write to the folder.
         writer = _deployment(BACKUP, pod, replicas=1, strategy={"type": "Recreate"})
-        return _text(OVERLAY, claim, writer)
+        return _text(OVERLAY, _backup_volume(), writer)
+
+    def hourly_backup(self) -> str:
+        """Return the CronJob that backs up all nodes, with its volume."""
+        pod = self._with_backups(BACKUP, ["backup", NEWEST], "512Mi")
+        pod["spec"]["restartPolicy"] = "Never"
+        job = {"spec": {"backoffLimit": 3, "template": pod}}
+        timing = {"schedule": "0 * * * *", "concurrencyPolicy": "Forbid"}
+        hourly = _object("batch/v1", "CronJob", BACKUP, **timing, jobTemplate=job)
+        return _text(OVERLAY, _backup_volume(), hourly)
 
     def restore(self, memory: str | None) -> str:
         """Return the Job that restores the newest moment of the backup.
@@ -168,6 +174,13 @@ def _secret(name: str) -> Manifest:
 
 def _object(version: str, kind: str, name: str, **spec: Any) -> Manifest:
     return {"apiVersion": version, "kind": kind, "metadata": {"name": name}, "spec": spec}
+
+
+def _backup_volume() -> Manifest:
+    size = {"requests": {"storage": "30Gi"}}
+    return _object(
+        "v1", "PersistentVolumeClaim", BACKUP, accessModes=["ReadWriteOnce"], resources=size
+    )
 
 
 def _deployment(name: str, pod: Manifest, **more: Any) -> Manifest:

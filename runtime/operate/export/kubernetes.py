@@ -122,7 +122,8 @@ def kubernetes_files(
         raise BloomishError(
             f"{image!r} is not the name of an image\n  help: write `--image registry/name:tag`"
         )
-    declared = on_processes(roles(load_target(file.spec), tuple(file.nodes)))
+    written = roles(load_target(file.spec), tuple(file.nodes))
+    declared = on_processes(written)
     program, modules = program_files(file.spec.text)
     running = [role for role in declared.roles if role.nodes]
     services = {node: _service(role) for role in running for node in role.nodes}
@@ -158,6 +159,8 @@ def kubernetes_files(
     if _can_be_backed_up(replace(file, nodes=inside.nodes)):
         export.add(BACKUP, companions.backup())
         export.files["jobs/restore.yaml"] = companions.restore(memory)
+    elif written.groups and not any(role.program.service for role in written.roles):
+        export.add(BACKUP, companions.hourly_backup())
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     wheel, packed = own_wheel()
     return {

@@ -5,6 +5,7 @@ from datetime import date
 from decimal import Decimal
 
 import pytest
+import yaml
 
 from benchmarks.programs import sharded
 from bloomish import (
@@ -106,6 +107,14 @@ def test_exports_spread_the_members_of_each_group(tmp_path):
     assert run([*pods, "--image", "registry.example/cells:1"]) == 0
     manifest = (folder / "cell-1.yaml").read_text()
     assert "replicas: 3" in manifest and "PodDisruptionBudget" in manifest
+    volume, hourly = yaml.safe_load_all((folder / "bloomish-backup.yaml").read_text())
+    pod = hourly["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+    assert hourly["kind"] == "CronJob" and pod["restartPolicy"] == "Never"
+    assert pod["containers"][0]["args"] == ["backup", "/backup/all-nodes.backup"]
+    assert {"name": "backup", "mountPath": "/backup"} in pod["containers"][0]["volumeMounts"]
+    claim = {"claimName": volume["metadata"]["name"]}
+    assert {"name": "backup", "persistentVolumeClaim": claim} in pod["volumes"]
+    assert "bloomish-backup.yaml" in (folder / "kustomization.yaml").read_text()
 
 
 class Tables(Program):

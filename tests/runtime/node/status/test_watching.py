@@ -73,6 +73,7 @@ async def test_http_tells_health_readiness_and_metrics(monkeypatch: pytest.Monke
         # This node has no disk, no certificate, and no service whose memory it watches.
         names |= {"bloomish_disk_free_bytes", "bloomish_certificate_days", "bloomish_memory_share"}
         names.add("bloomish_backup_age_seconds")  # nobody follows it
+        names.add("bloomish_primary")  # it is no member of a group
         assert names == set(re.findall(r"`(bloomish_\w+)`", PAGE.read_text()))
         monkeypatch.setattr(http, "PATIENCE", 0.05)
         hanging = asyncio.ensure_future(get(server, "/health"))
