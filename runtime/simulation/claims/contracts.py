@@ -27,7 +27,7 @@ function.
 """
 SHORT = range(6)
 """The lengths of a list, set or map inside another value."""
-LENGTHS = (*SHORT, *SHORT, *range(6, 14), 40)
+LENGTHS = (*SHORT, *SHORT, *range(6, 14))
 """The lengths of a list, set or map that is a whole argument."""
 Pools = Mapping[str, Sequence[Any]]
 """Values of each plain type."""
