@@ -58,8 +58,8 @@ class Fixes:
         granting = unbounded_permissions(self.written)
         tables = ", ".join(one for one in granting if writes(self.written, name, one))
         return (
-            f". That also delays a revocation, because {tables} grants access. Once that is stale, "
-            "this operation is ordered in any case"
+            f". `late=True` also delays a revocation, because {tables} grants access. If you "
+            f"declare {tables} stale, this operation stays ordered"
         ) * bool(tables)
 
     def _cost(self, changed: Prover) -> str:

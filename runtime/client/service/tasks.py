@@ -169,7 +169,7 @@ class _Runner:
         with suppress(RequestFailed):  # the node has stopped
             if error:
                 told = error if self._log_rows else f"{kind} (`bloomish status` shows the error)"
-                limit = ", until its attempts are used up" * counts
+                limit = ", unless its attempts are used up" * counts
                 self._log.warning(
                     "the task %s has failed: %s; its row is tried again%s", name, told, limit
                 )

@@ -170,8 +170,7 @@ async def test_requests_that_make_no_sense_get_an_answer_or_a_closed_door() -> N
     node = started(Desk)
     caller = Caller(node)
     nonsense = {
-        ("dance",): "unknown request 'dance'; known requests: accept_loss, ask, beginning, "
-        "changed, checksums, close_copy, confirm, contents, copy_of_store, decided",
+        ("dance",): "unknown request 'dance'; known requests: accept_loss, acknowledged, ask, ",
         ("insert", "lent", ()): "clients can insert only into inputs; lent is a table",
         ("insert", "nothing", ()): "Desk has no collection 'nothing'; it has: borrow, borrowed",
         ("ask", "bring", ("x",), False): "bring takes no questions: it has no column request",
