@@ -61,6 +61,8 @@ class Cause:
     def title(self) -> str:
         """The line that names this cause and its place."""
         words = [GLOSSED.get(self.point.kind, self.point.kind)] if self.point else []
+        if self.harm and self.harm.kind == "torn request":  # no order of arrival is to blame
+            words = []
         if self.harm:
             words.append(harm_title(self.harm) + REUSED * self.harm.counterexample.shares_an_id)
         elif self.verdict:

@@ -6,6 +6,7 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from itertools import islice
 
+from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report.causes import FLAGGED
 from bloomish.analysis.report.fields import WIDTH, field, judged
 from bloomish.analysis.result import ProofStep, Report, Verdict
@@ -103,6 +104,9 @@ def verdict_line(verdict: Verdict, wide: int, every: bool = True, explained: boo
             advice = DISAGREEMENT[verdict.label if verdict.has_replicas else "Run"]
         if verdict.kind == "output" and advice == DISAGREEMENT["Inst"]:
             advice = "replicas may hand out different rows"  # an output cannot take these rows back
+        shown = {one.kind for one in verdict.points if one.counterexample}
+        if shown == {PointKind.CLOCK.value} and advice == verdict.advice:
+            advice = "depends on the time at which a rule runs"
         advice = f"race: {advice}" if verdict.counterexample else verdict.proof
         advice += _ids([verdict], every)
     if verdict.assumes and not explained and verdict.word not in ("protocol", "ordered"):

@@ -43,8 +43,7 @@ ADVICE: dict[Word, str] = {
     "snapshot": "right, but may be incomplete; store the request to get the rest, coordinate to "
     "get the latest",
     "eventual": "may change, but ends the same in every order; do not act on it irreversibly",
-    "convergent": "ends the same at all replicas; the result depends on what each had seen when it "
-    "acted",
+    "convergent": "ends the same at all replicas, but depends on what each had seen",
     "ordered": "depends only on the decided log: replicas with equal logs are equal",
     "local": "depends only on this node's own ticks",
     "protocol": "depends on an order that the protocol itself guards",

@@ -41,7 +41,8 @@ def hints(declared: Roles, is_typed: bool) -> Iterator[str]:
     services = (role.program.service for role in declared.roles if role.program.service)
     calls = (one for service in services for one in service.operations)
     if names := [*dict.fromkeys(one.name for one in calls if one.kind in ("operation", "query"))]:
-        yield f"calls: {_some(names)}; make them over --api, or with --cluster FILE and `bloomish call`"
+        how = "make them over --api, or with --cluster FILE and `bloomish call`"
+        yield f"calls: {_some(names)}; {how}"
     if not (inputs := inputs_of(declared)):
         yield from () if names else ["inputs: none, so there is nothing for --feed"]
         return

@@ -439,14 +439,30 @@ class HarmSearch:
             return self._fix_by_order(f"updates that can break {sighting.subject}")
         if sighting.kind in ("copies differ", "interference") and not found.points:
             return self._fix_by_order("competing requests")
+        if found.is_interference and (node := self._visited_twice(found)):
+            text = (
+                f"a request reads at {node}, and writes there later, so an order of the writes "
+                "leaves this race: make the read and the write one message"
+            )
+            return Fix("rewrite", text)
         places = [self._place(one) for one in sorted(sighting.parts, key=lambda one: one.before)]
         if places and all(self._is_stated("together", *one) for one in places):
             return Fix("atomic commit", "add `--coordinate`: only then does `together` take effect")
         if places and all(self._declared[one].kind == "channel" for one in places):
             names = (written(self._program(one[0]), self._declared[one]) for one in places)
             line = line_text("together", [*dict.fromkeys(names)])
-            return Fix("atomic commit", f"make the parts one transaction: `{line}`")
+            text = f"make the parts one transaction: write `{line}`, and add `--coordinate`"
+            return Fix("atomic commit", text)
         return Fix("atomic commit", "make the parts one transaction") if places else None
+
+    def _visited_twice(self, found: Found) -> str:
+        """Return a node that answers a message without a write, and gets the blamed write later."""
+        arrivals = [(one.depth, *self._place(one)) for one in found.serial.deliveries if one.depth]
+        reads = [(depth, node) for depth, node, name in arrivals if not self._writers(node, name)]
+        for depth, node, name in arrivals:
+            if found.points[0] in self._writers(node, name) and (depth - ANSWER, node) in reads:
+                return node
+        return ""
 
     def _fix_by_order(self, rows: str) -> Fix:
         """Return the fix for a harm that no point of order is to blame for."""

@@ -418,3 +418,48 @@ class Retrying(Program):
 def test_a_durable_channel_is_not_offered_if_the_sender_repeats():
     found, _steps, _end = harm(check(Retrying), "repeated effect")
     assert found.fix.text.startswith("the sender repeats hook")
+
+
+class Beats(Program):
+    beat = channel(to=Address, source=Address)
+
+
+class Beating(Beats):
+    standbys = roster("standby")
+    pulse = periodic(1)
+    Beats.beat(node, here) < ~pulse(_) & standbys(node)
+
+
+class Standby(Beats):
+    watch = periodic(1)
+    heard = table(one=Key(int), time=float)
+    promoted = table(node=Address)
+    leader = output(node=Address)
+    heard(1, now()) < +-Beats.beat(_, _)
+    promoted(here) <= watch(_) & heard(1, n) & (now() - n > 3.0)
+    leader <= promoted
+
+
+def test_a_timeout_is_named_and_no_coordination_is_said_to_settle_it():
+    text = " ".join(str(check(Cluster(primary=Beating, standby=Standby))).split())
+    assert "race: depends on the time" in text and "cannot tell a slow node from a dead one" in text
+
+
+class Turnstile(Program):
+    passes = input(visitor=str)
+    read = channel(to=Address, visitor=str)
+    value = channel(to=Address, visitor=str, n=int)
+    write = channel(to=Address, visitor=str, n=int)
+    total = table(one=Key(int), n=int)
+    visitors = output(n=int)
+    total <= [(1, 0)]
+    read(here, a) < ~passes(a)
+    value(here, a, n) < ~read(_, a) & total(1, n)
+    write(here, a, n + 1) < ~value(_, a, n)
+    total(1, n) < +-write(_, _, n)
+    visitors(n) <= total(1, n)
+
+
+def test_a_read_and_a_later_write_need_one_message():
+    found, _steps, _end = harm(check(Turnstile), "interference")
+    assert found.fix.text.endswith("make the read and the write one message")
