@@ -89,6 +89,7 @@ def is_chain(type_: ir.Type) -> bool:
 
 @cache
 def _plain_carrier(name: str) -> ir.Type:
+    """Return the carrier of a plain type.  An address is numbered as a text."""
     return STR if name == ADDRESS.name else ir.Plain(name)
 
 
