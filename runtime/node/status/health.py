@@ -437,15 +437,19 @@ def _restart_cure(name: str, statuses: Statuses) -> str:
     up = {other: one for other, one in statuses.items() if not isinstance(one, str)}
     alike = [one for other, one in up.items() if role_name(other) == role]
     is_member = any(role in one.get("queues", ()) for one in up.values())  # its role is a node
+    start = "start it again; its log says why it has stopped"
     cure = (
-        "start it again; its log says why it has stopped. If its disk is lost, start it with an "
-        f"empty one, then `bloomish members replace {name}"
+        f"{start}. If its disk is lost, start it with an empty one, then "
+        f"`bloomish members replace {name}"
     )
     loss = "then lacks its rows for good, such as those of open windows"
     if is_member or any(one["logs"] for one in alike):
         return f"{cure}`"
     if alike:
         return f"{cure} --empty`. It {loss}"
+    late = (other for other, one in statuses.items() if isinstance(one, NoAnswer))
+    if role in map(role_name, late):  # their answers will show which cure is safe
+        return start
     return f"{cure}`. For a node without a log, add `--empty`; such a node {loss}"
 
 
