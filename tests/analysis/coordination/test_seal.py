@@ -628,7 +628,7 @@ def test_a_cart_of_two_devices_has_one_receipt(tmp_path: Path) -> None:
     space = explored(stage_with_seals(str(path)))
     assert not space.bounded
     (outcome,) = outcomes(space)
-    assert ("replica-0", "receipt", (("x", "x", 1),)) in outcome.content
+    assert ("replica-0", "receipt", (("session 1", "item 1", 1),)) in outcome.content
 
 
 @pytest.mark.campaign
