@@ -6,8 +6,10 @@ from bloomish import compile
 from bloomish.analysis.services.footprints import Footprints
 from bloomish.checks.origins import accesses, checked_rows, values_at
 from bloomish.ir.service import Written
+from bloomish.programs.serving.functions import secret_of_call
 from bloomish.runtime.inspect.why.calls import After, Call
 from bloomish.runtime.inspect.why.matching import Rules
+from bloomish.runtime.trace.keys import TEST_KEY
 from tests.runtime.inspect.why.test_calls import state_of
 from tests.services.composed_services import generated
 from tests.services.random_services import machine_of
@@ -29,7 +31,8 @@ def why_agrees(seed):
     made, machine = compile(cls), machine_of(cls)
     rules = Rules(made.program, made.externals)
     for state, call, outcome in steps(machine, seed):
-        told = Call(state_of(rules, state), call.operation, call.args, call.id)
+        secret = secret_of_call.__wrapped__(TEST_KEY, call.id)  # `why` finds it in a trace
+        told = Call(state_of(rules, state), call.operation, call.args, call.id, secret=secret)
         where = f"{call} with {state}\n{text}"
         if outcome.kind != "ok":
             reason = outcome.reason if outcome.kind == "refused" else "fails in"
