@@ -43,12 +43,12 @@ def run_reloading(
 ) -> int:
     """Run `bloomish run` with these arguments until a signal, anew after each change."""
     with TemporaryDirectory(prefix="bloomish-reload-") as folder:
-        os.environ[FOLDER] = folder
         afresh = f"stop this command, and delete {data}" if data else "start this command again"
         data, cluster_file = data or f"{folder}/data", cluster_file or f"{folder}/cluster.toml"
         require_of_a_run(Path(cluster_file))
         command = ["run", "--data", data, "--cluster", cluster_file, *arguments]
         deadline = time.monotonic() + seconds if seconds is not None else float("inf")
+        os.environ[FOLDER] = folder
         try:
             return _Reloader(target, command, data, cluster_file, afresh, deadline).run()
         finally:
