@@ -181,6 +181,8 @@ class _Submitter:
         self.rules: list[ir.Rule] = []
         self.changed: dict[str, list[ir.Rule]] = {}
         self.for_one: Sequence[Entry] = ()
+        self._for_some: dict[tuple[str, str], str] = {}
+        """For an entry and a box: the stem of the view that has its rows for some replicas."""
 
     def sends_to_all(self, entry: Entry) -> bool:
         """Return whether some rule of this role sends an entry's rows to every replica."""
@@ -251,9 +253,12 @@ class _Submitter:
         flat = entry.collection.name.replace(".", "_")
         if before := sum(r.head.startswith(f"{self.paths[0]}.sent_{flat}") for r in self.rules):
             flat = f"{flat}_{before + 1}"
+        roster = roster_of_all(self.program, rule, self.ordered)
+        if roster is None and not any(column.key for column in entry.collection.columns):
+            # Two rules may send one row to two copies.  That row must be one command for both.
+            flat = self._for_some.setdefault((entry.node, box), flat)
         sent = f"{self.paths[0]}.sent_{flat}"
         names = {"sent": sent, "sent_to": f"{self.paths[0]}.nodes_{flat}"}
-        roster = roster_of_all(self.program, rule, self.ordered)
         if roster is None:
             self.rules.append(replace(rule, head=sent, op="<="))
             self._fill(templates.SubmittedForSome, entry, box, names)

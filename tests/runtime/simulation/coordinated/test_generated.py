@@ -47,6 +47,7 @@ RARE = {
     "whole messages from a queue": 21,
     "facts at a node that holds no copy": 32,
     "the same, if rows share a tick": 194,
+    "two rules send one row to two copies": 2030,
 }
 
 
