@@ -62,7 +62,7 @@ def _is_stuck(attempt: Attempt) -> bool:
 
 
 def _for_known_races(stuck: Attempt) -> Attempt:
-    """No plan has a proof.  A plan that removes every known race is still better than no plan."""
+    """Where no plan has a proof, return one that removes every known race, or else `stuck`."""
     races = stuck.start.whole.races
     request = replace(stuck.request, proved=False, may_wait=False)
     lower = planned(replace(stuck.start, report=races), request) if races.status else stuck

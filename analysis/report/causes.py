@@ -9,9 +9,9 @@ from dataclasses import dataclass, replace
 from bloomish import ir
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.result import Counterexample, Harm, HarmKind, Point, Report, Verdict
+from bloomish.analysis.verdicts.evidence import FLAGGED
 from bloomish.ir.errors import counted, where
 
-FLAGGED = "needs coordination"
 TITLES: dict[HarmKind, str] = {
     "broken invariant": "the invariant {} breaks",
     "copies differ": "the copies of {} differ for good",

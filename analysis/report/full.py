@@ -13,7 +13,7 @@ from itertools import groupby
 
 from bloomish.analysis.modes import label_of
 from bloomish.analysis.report import table
-from bloomish.analysis.report.causes import FLAGGED, Cause, causes, harm_title, has_race_in, summary
+from bloomish.analysis.report.causes import Cause, causes, harm_title, has_race_in, summary
 from bloomish.analysis.report.fields import (
     WIDTH,
     field,
@@ -27,6 +27,7 @@ from bloomish.analysis.report.fields import (
     way,
 )
 from bloomish.analysis.result import Derivation, Fix, Flag, Harm, Hop, Point, Report, Verdict
+from bloomish.analysis.verdicts.evidence import FLAGGED
 from bloomish.ir.errors import where
 
 HIDDEN = "no point of order is known to cause these runs; one point can hide another"

@@ -15,7 +15,7 @@ from itertools import chain
 from bloomish import ir
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report import table
-from bloomish.analysis.report.causes import FLAGGED, Cause, causes, summary, without_twins
+from bloomish.analysis.report.causes import Cause, causes, summary, without_twins
 from bloomish.analysis.report.fields import (
     WIDTH,
     field,
@@ -30,6 +30,7 @@ from bloomish.analysis.report.fields import (
     warning_lines,
 )
 from bloomish.analysis.result import Counterexample, Edit, Fix, Point, Report
+from bloomish.analysis.verdicts.evidence import FLAGGED
 
 SCREEN = 40
 """The most lines of a short report, on a screen of WIDTH columns."""

@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.report.causes import FLAGGED
 from bloomish.analysis.report.fields import WIDTH, field, judged
 from bloomish.analysis.result import ProofStep, Report, Verdict
+from bloomish.analysis.verdicts.evidence import FLAGGED
 from bloomish.ir.errors import counted, where
 
 IDS = 4
