@@ -71,6 +71,9 @@ BEFORE_FIRST_TICK = (("introduce",), ("greet",), ("beginning",), ("why_not_ready
 """The requests that a node answers before it has begun."""
 DURING_A_HOLD = ("hold", "release", "status", "why_not_ready", "confirm")
 """The requests that a node answers while a backup holds back all else."""
+READS = (("contents",), ("select",))
+"""The requests that read tables.  A tick that is due comes first: on a busy machine, a series can
+end between the tick that answered a client and the tick that has its rows of `<+`."""
 EARLY = 1 << 20
 """A client that has sent this many bytes of requests before the first tick must wait."""
 REMEMBERED = 60.0
@@ -303,6 +306,8 @@ class ClientRequests:
             if self._early_bytes[client] > EARLY:
                 client.hold("early")
             return
+        if message[2:3] in READS and self._loop.tick_wanted:
+            self._loop.tick_now()
         if _may_show_changes(message):
             self._commits.now_or_stop()
         if not self._node.stopped:

@@ -7,7 +7,9 @@ import asyncio
 import pytest
 
 from bloomish import Lattice, Program, SetUnion, input, invariant, output, table, variables
+from bloomish.runtime.network.framing import Kind
 from bloomish.runtime.node.clients import replies
+from bloomish.runtime.node.step import core
 from tests.runtime.node.clients.test_requests import Caller, Versions, made, started
 from tests.runtime.node.desk import Desk
 from tests.runtime.node.step.test_ticks import Echoed, insert
@@ -166,4 +168,24 @@ async def test_a_replica_warns_only_of_a_version_that_it_lacks(
     assert caplog.messages == []
     await insert(node, "told", ("newer",))
     assert "run another version of the program (newer)" in caplog.text
+    await node.close()
+
+
+class Keeping(Program):
+    put = input(text=str)
+    kept = table(text=str)
+
+    kept(name) < +put(name)
+
+
+@in_virtual_time
+async def test_a_client_reads_its_own_write_although_the_series_was_cut_short(monkeypatch) -> None:
+    monkeypatch.setattr(core, "SERIES_TICKS", 1)
+    node = started(Keeping)
+    caller = Caller(node)
+    caller.ask(1, "insert", "put", [("tea",)])
+    node.loop.tick_now()
+    assert caller.got == [(Kind.REPLY, 1, None, (0, ()))] and not node.evaluator.count("kept")
+    caller.ask(2, "contents", "kept")
+    assert [update[3] for update in caller.got if update[0] == Kind.UPDATE] == [(("tea",),)]
     await node.close()
