@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination import prices
-from bloomish.analysis.coordination.log.senders import Entry, roster_of_all
+from bloomish.analysis.coordination.log.senders import Entry, as_submitted
 from bloomish.analysis.coordination.plan import Inserted, Insertion
 from bloomish.analysis.coordination.splice import (
     embed,
@@ -80,25 +80,22 @@ def insert_gate(
     taken = {one.name: f"{path}.taken_{_flat(one)}" for one in _read_by(system, listener, channels)}
     rules = role_of(deployed, listener).program.rules
     deployed = replace_rules(deployed, listener, {one.name: [reading(one, taken)] for one in rules})
-    for place, unit in enumerate(reasons, 1):
+    for unit in reasons:
         (channel,) = _read_by(system, listener, [unit.head])
         texts = Entry(unit.head, channel, False).texts
-        roster = roster_of_all(system.program(speaker), unit.rule, listener)
-        moved = replace(unit.rule, head=f"{path}.sent_{place}", op="<=")
-        if roster:
-            body = tuple(part for part in moved.body if part is not roster)
-            moved = replace(moved, args=moved.args[1:], body=body)
+        moved, is_for_all = as_submitted(system.program(speaker), unit.rule, listener)
+        moved = replace(moved, head=f"{path}.{'all' if is_for_all else 'some'}_{_flat(channel)}")
         names = {
             "sent": moved.head,
-            "sent_to": f"{path}.nodes_{place}",
+            "sent_to": f"{path}.nodes_{_flat(channel)}",
             "submit": f"{path}.{'say_whole' if channel.fifo else 'say'}",
             "deliver": f"{path}.take",
             "ordered": taken[channel.name],
             "taken": taken[channel.name],
             "entry": channel.name,
         }
-        sending = log_templates.Submitted if roster else log_templates.SubmittedForSome
-        taking = log_templates.Delivered if roster else log_templates.DeliveredToSome
+        sending = log_templates.Submitted if is_for_all else log_templates.SubmittedForSome
+        taking = log_templates.Delivered if is_for_all else log_templates.DeliveredToSome
         parts: list[tuple[str, type[Program]]] = [(speaker, sending), (listener, taking)]
         if any(other not in reasons for other in system.producers[unit.head]):
             parts.append((listener, templates.Beside))

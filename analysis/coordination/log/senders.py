@@ -158,6 +158,20 @@ def roster_of_all(program: ir.Program, rule: ir.Rule, role: str) -> ir.Atom | No
     return rosters[0] if len(rosters) == 1 and alone and positive else None
 
 
+def as_submitted(program: ir.Program, rule: ir.Rule, role: str) -> tuple[ir.Rule, bool]:
+    """Return a sending rule as the rule of a view, and whether it sends to every node of a role.
+
+    If it does, the view has no address.  The caller gives the rule its new head.  All rules that
+    send on one channel to only some nodes must share that view: two of them may send one row to two
+    copies, and that row must be one command for both.
+    """
+    roster = roster_of_all(program, rule, role)
+    if roster is None:
+        return replace(rule, op="<="), False
+    body = tuple(part for part in rule.body if part is not roster)
+    return replace(rule, op="<=", args=rule.args[1:], body=body), True
+
+
 class _Submitter:
     """Rewrites one role that submits commands.
 
@@ -253,19 +267,13 @@ class _Submitter:
         flat = entry.collection.name.replace(".", "_")
         if before := sum(r.head.startswith(f"{self.paths[0]}.sent_{flat}") for r in self.rules):
             flat = f"{flat}_{before + 1}"
-        roster = roster_of_all(self.program, rule, self.ordered)
-        if roster is None and not any(column.key for column in entry.collection.columns):
-            # Two rules may send one row to two copies.  That row must be one command for both.
+        moved, is_for_all = as_submitted(self.program, rule, self.ordered)
+        if not is_for_all:
             flat = self._for_some.setdefault((entry.node, box), flat)
-        sent = f"{self.paths[0]}.sent_{flat}"
-        names = {"sent": sent, "sent_to": f"{self.paths[0]}.nodes_{flat}"}
-        if roster is None:
-            self.rules.append(replace(rule, head=sent, op="<="))
-            self._fill(templates.SubmittedForSome, entry, box, names)
-        else:
-            body = tuple(part for part in rule.body if part is not roster)
-            self.rules.append(replace(rule, head=sent, op="<=", args=rule.args[1:], body=body))
-            self._fill(templates.Submitted, entry, box, names)
+        names = {"sent": f"{self.paths[0]}.sent_{flat}", "sent_to": f"{self.paths[0]}.nodes_{flat}"}
+        self.rules.append(replace(moved, head=names["sent"]))
+        template = templates.Submitted if is_for_all else templates.SubmittedForSome
+        self._fill(template, entry, box, names)
 
     def _fill(
         self, template: type[Program], entry: Entry, box: str, names: Mapping[str, str]

@@ -175,6 +175,49 @@ def test_a_second_log_takes_each_row_of_the_first_once(server, client, count):
         assert (0, 12 // last) in world.rows(worker, "value")
 
 
+TO_TWO = '{0}(x, k, v) <~ {1} & workers(x) & (x == "worker-0")'
+TO_TWO += "; " + TO_TWO.replace("worker-0", "worker-1")
+COPIES = """  wire:
+    b = channel(to=Address, k={}, v=int)
+  server * 3:
+    assume("copies", value)
+    value(k, v) <+- a(_, k, v)
+    {}
+  worker * 2:
+    assume("copies", value, other)
+    other <= [(0, 0)]
+    other(0, n * 10 + v) <+- b(_, _, v) & other(0, n)
+    value(k, v) <+- b(_, k, v)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+    {}
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("key", "server", "client"),
+    [
+        ("int", "pass", TO_TWO.format("b", "put(k, v)")),
+        ("Key(int)", "pass", TO_TWO.format("b", "put(k, v)")),
+        ("int", TO_TWO.format("b", "a(_, k, v)"), "b(x, k, v) <~ drop(k, v) & workers(x)"),
+    ],
+    ids=["from clients", "on a channel with a key", "from another log"],
+)
+def test_a_row_that_two_rules_send_to_two_copies_is_one_command(key, server, client):
+    made = coordinate(cluster(COPIES.format(key, server, client)))
+    assert not (made.status or made.plan.warnings)
+    sender = role_of(made.deployed, "client" if server == "pass" else "server").program
+    assert sum(".nodes_" in one.name for one in sender.collections) == 1
+    world = World(simulated(made.deployed), 1, parse_rates(FAULTS), [])
+    for number in range(1, 9):
+        world.insert(f"client-{number % 2}", "put", [(number, number)])
+        world.run(world.now + number % 2 * SECOND // 100)
+    world.run(8 * SECOND)
+    ((_, digits),) = world.rows("worker-0", "other")
+    assert sorted(str(digits)) == [*"12345678"] and world.rows("worker-1", "other") == [(0, digits)]
+
+
 @pytest.fixture(scope="module")
 def brokers():
     return coordinate(cluster(BROKERS)).deployed

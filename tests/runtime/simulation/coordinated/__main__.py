@@ -3,7 +3,8 @@
     python -m tests.runtime.simulation.coordinated
 
 Each result is appended to a record, and the next run goes on where this one has ended.  Programs
-that `coordinate` refuses or leaves unchanged do not count.
+that `coordinate` refuses or leaves unchanged do not count.  Nor do those for which it warns that
+`--with` or `--shards` breaks a guarantee.
 """
 
 from __future__ import annotations

@@ -83,8 +83,8 @@ def generated(seed):
 class _Composer:
     def __init__(self, seed):
         # Each later feature has a source of its own, so that a seed keeps its other features.
-        chance, self.style, rows = (
-            random.Random(f"{name}/{seed}") for name in ("coordinated", "intent", "rows")
+        chance, self.style, rows, self.keys = (
+            random.Random(f"{name}/{seed}") for name in ("coordinated", "intent", "rows", "keys")
         )
         self.chance, self.count = chance, 0
         self.has_spares = self.style.random() < 0.4
@@ -240,6 +240,9 @@ class _Composer:
         kind = self.usual_kind if self.maybe(0.7) else self.chance.choice([*KINDS])
         self.features.add(kind)
         columns = "to=Address, who=Address, id=int, key=int, n=int"
+        if self.keys.random() < 0.1:  # no two rows conflict, because all columns are the key
+            self.features.add("keyed channel")
+            columns = "to=Address, who=Key(Address), id=Key(int), key=Key(int), n=Key(int)"
         self.channels.append(f"{name} = channel({columns}{KINDS[kind]})")
         return f"Wire.{name}"
 

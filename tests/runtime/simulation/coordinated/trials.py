@@ -24,7 +24,7 @@ ROWS, RUNS = 14, 3
 
 @dataclass
 class Outcome:
-    """What became of a program: refused, unchanged, idle, passed or objected."""
+    """What became of a program: refused, unchanged, warned, idle, passed or objected."""
 
     kind: str
     mechanisms: tuple[str, ...] = ()
@@ -48,6 +48,9 @@ def outcome(seed, spoil=None, lies=False):
     mechanisms = tuple(sorted({one.mechanism for one in made.plan.insertions}))
     if not (made.runs and mechanisms):
         return Outcome("unchanged" if made.runs else "refused")
+    is_forced = bool(program.mechanism) or program.shards > 1
+    if is_forced and made.plan.breaks_a_guarantee:  # the plan says so, and exits with 1
+        return Outcome("warned", mechanisms)
     deployed = spoil(made.deployed) if spoil else made.deployed
     verdicts = [(*one[:3], one[3] and not lies) for one in verdicts_of(made)]
     cluster = judged(original, deployed, verdicts, TargetSpec("generated"))
@@ -57,7 +60,7 @@ def outcome(seed, spoil=None, lies=False):
         if objections := [one for one in world.violations if not is_announced(one, cluster)]:
             return Outcome("objected", mechanisms, objections)
         was_compared |= world.was_compared
-    if not (program.mechanism or program.shards > 1):  # these options ask for waits
+    if not is_forced:  # these options ask for waits
         if waits := [wait for wait, lines in needless_waits(cluster) if not lines]:
             return Outcome("objected", mechanisms, waits)
     return Outcome("passed" if was_compared else "idle", mechanisms)
