@@ -60,6 +60,10 @@ HEAVY, GLANCE = 1 << 20, 0.001
 """If the write-ahead log has more than HEAVY bytes, another thread commits it.  Each step then
 waits GLANCE seconds for that thread.
 """
+PAGE_SIZE = 8192
+"""The bytes of a page in a new file.  A row of more than a quarter page takes a further page for
+itself, so smaller pages waste disk space.  Larger ones make each move from the journal write more.
+"""
 LOGGED_PAGES = 1000
 """SQLite moves its write-ahead log into the file when the log has this many pages."""
 NEWS_EVERY = 5.0

@@ -45,7 +45,7 @@ from bloomish.runtime.store.commit_marker import (
     read_marker,
 )
 from bloomish.runtime.store.copies import CopyWriter, StoreCopy
-from bloomish.runtime.store.database import NEXT, Content
+from bloomish.runtime.store.database import NEXT, PAGE_SIZE, Content
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.journal import Journal, Recovered, next_commit
@@ -171,6 +171,7 @@ class Store:
         self._database.connect()
         self._files.callback(self._database.close)
         if content is None:
+            self._database.connection.execute(f"PRAGMA page_size = {PAGE_SIZE}")
             shrinking.prepare(self._database.connection)
         self._database.take(content, before)
         if Recovered(self._journal_paths, before).last != journals.last:

@@ -41,6 +41,15 @@ def test_a_new_release_expects_the_same_tables_in_a_file(tmp_path: Path) -> None
     ]
 
 
+@pytest.mark.parametrize("size", [900, 1100, 1500, 2000])
+def test_long_rows_take_at_most_twice_their_size(tmp_path: Path, size: int) -> None:
+    notes = durable("notes", ("note", INT, True), ("text", STR, False))
+    rows = {"notes": [(number * 7 % 1000, "x" * size) for number in range(1000)]}
+    program = ir.Program("Notes", (notes,), ())
+    replace_store(tmp_path / "x.sqlite", "x", program, Values(), (), rows, 1, {})
+    assert 1000 * size < (tmp_path / "x.sqlite").stat().st_size <= 2 * 1000 * size
+
+
 def test_a_new_store_leaves_the_files_with_similar_names(tmp_path: Path) -> None:
     kept = [tmp_path / f"x.{end}" for end in ("sqlite-monday", "new.backup", "code-of-mine.zip")]
     for path in (*kept, stale := tmp_path / "x.sqlite-wal"):
