@@ -148,4 +148,5 @@ def _write(output: Path, data: ir.Program | ir.Deployment) -> None:
         raise BloomishError(
             f"{output} is a source of the program, so it is not replaced\n  help: name another file"
         )
-    write_file(output, text, "program that bloomish has written", b"from ", b"import ", b'{\n  "')
+    beginnings = b'"""', b"from ", b"import ", b'{\n  "'
+    write_file(output, text, "program that bloomish has written", *beginnings)

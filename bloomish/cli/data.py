@@ -72,6 +72,12 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             return 0
         if cluster_file is None:
             raise BloomishError("`import` needs the program\n  help: add `--cluster cluster.toml`")
+        if store.suffix != ".sqlite":
+            raise BloomishError(
+                f"{store} is no store of a node, so it is not replaced\n"
+                f"  help: name the node's file, such as {store.with_suffix('.sqlite')}, and give "
+                "the rows on standard input"
+            )
         file = ClusterFile.read(cluster_file)
         with closing(Reread(input_lines(), store.parent)) as lines:
             version = _version_for(file, store.stem, lines)

@@ -30,7 +30,8 @@ def add_certificates(folder: Path, names: Iterable[str]) -> list[str]:
     missing = [name for name in wanted if not _is_there(folder, name)]
     if not missing:
         return []
-    if missing == wanted and not _path(folder, AUTHORITY, "pem").exists():
+    has_authority = _path(folder, AUTHORITY, "pem").exists() or _is_there(folder, AUTHORITY)
+    if missing == wanted and not has_authority:
         folder.mkdir(parents=True, exist_ok=True)
         authority = _Authority.create()
         _write(folder, AUTHORITY, authority.key, authority.certificate)
@@ -52,9 +53,8 @@ def renew_certificates(folder: Path, names: Iterable[str]) -> list[str]:
                 raise BloomishError(f"another tool has made the key of {name}, and must renew it")
             renewed[name] = authority.sign(key, name)
     for name, certificate in renewed.items():
-        draft = _path(folder, name, "pem.new")
-        draft.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
-        draft.replace(_path(folder, name, "pem"))
+        content = certificate.public_bytes(serialization.Encoding.PEM)
+        _drafted(folder, name, "pem", content).replace(_path(folder, name, "pem"))
     return list(renewed)
 
 
@@ -145,17 +145,24 @@ def _is_there(folder: Path, name: str) -> bool:
 def _write(
     folder: Path, name: str, key: ec.EllipticCurvePrivateKey, certificate: x509.Certificate
 ) -> None:
-    """Write a key that only its owner can read, and its certificate.  Overwrite nothing."""
+    """Write a key that only its owner can read, and its certificate.  Neither may exist."""
     pem = serialization.Encoding.PEM
     private = key.private_bytes(
         pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
-    for kind, mode, content in (
-        ("key", 0o600, private),
-        ("pem", 0o644, certificate.public_bytes(pem)),
-    ):
-        _path(folder, name, kind).touch(mode, exist_ok=False)
-        _path(folder, name, kind).write_bytes(content)
+    contents = {"key": private, "pem": certificate.public_bytes(pem)}
+    drafts = {kind: _drafted(folder, name, kind, content) for kind, content in contents.items()}
+    for kind, draft in drafts.items():
+        draft.replace(_path(folder, name, kind))
+
+
+def _drafted(folder: Path, name: str, kind: str, content: bytes) -> Path:
+    """Write a file under another name, so that a full disk leaves no part of it under its own."""
+    draft = folder / f".{name}.{kind}.new"
+    draft.unlink(missing_ok=True)
+    draft.touch(0o600 if kind == "key" else 0o644)
+    draft.write_bytes(content)
+    return draft
 
 
 def _name(text: str) -> x509.Name:
