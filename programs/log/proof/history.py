@@ -89,6 +89,7 @@ class Seen(Claims):
     confirm = across(Reads.confirm)
     confirmed = across(Reads.confirmed)
 
+    has_ignored = across(RecordingReplica.has_ignored)
     has_proposed = across(RecordingReplica.has_proposed)
     has_voted = across(RecordingReplica.has_voted)
     has_won = across(RecordingReplica.has_won)
@@ -97,6 +98,7 @@ class Seen(Claims):
     has_applied = across(RecordingReplica.has_applied)
     has_reached = across(RecordingReplica.has_reached)
     has_delivered = across(RecordingReplica.has_delivered)
+    has_handed = across(RecordingReplica.has_handed)
     has_taken = across(RecordingReplica.has_taken)
     has_moved = across(RecordingReplica.has_moved)
     has_asked = across(RecordingReplica.has_asked)

@@ -11,8 +11,8 @@ from bloomish.programs.log.proof.history import Seen
 from bloomish.programs.log.proof.replica import is_inserted
 from bloomish.programs.log.rounds import Round
 
-base, batch, commands, node, number, one, other, reached, slot = variables(
-    "base batch commands node number one other reached slot"
+base, batch, command, commands, node, number, one, other, reached, slot = variables(
+    "base batch command commands node number one other reached slot"
 )
 next_base, next_number, next_slot, other_base, other_number, other_slot = variables(
     "next_base next_number next_slot other_base other_number other_slot"
@@ -161,4 +161,18 @@ class Positions(Epochs):
     )
     wrong_round(node) <= (
         Seen.has_delivered(node, number, commands) & is_inserted(number) & (commands != ())
+    )
+
+    in_round = scratch(node=Address, position=int, command=Any)
+    in_round(node, number, command) <= (
+        Seen.has_delivered(node, number, commands) & each(command, commands)
+    )
+
+    # `apply` has the commands of the round, and no others.
+    wrong_command = lemma(node=Address)
+    wrong_command(node) <= (
+        Seen.has_handed(node, number, command) & notin(in_round(node, number, command))
+    )
+    wrong_command(node) <= (
+        in_round(node, number, command) & notin(Seen.has_handed(node, number, command))
     )

@@ -1,8 +1,8 @@
 """A replica of the log that records its past. No rule of the log reads these records."""
 
 from bloomish import (
-    Address, Any, Key, SetUnion, _, as_record, each, either, function, input, not_, output,
-    scratch, size, variables,
+    Address, Any, Key, SetUnion, _, as_record, each, either, function, input, not_, notin,
+    output, scratch, size, variables,
 )
 from bloomish.programs.log.functions import Ballot, Batch, gaps
 from bloomish.programs.log.paxos import ADOPTED, NO_OP, Log, Reads, Special
@@ -11,7 +11,7 @@ from bloomish.programs.log.stalls import Stalls
 ballot, base, batch, cast, commands, end, first, now, number, quorum, slot, votes = variables(
     "ballot base batch cast commands end first now number quorum slot votes"
 )
-least, question = variables("least question")
+command, least, name, question, stored = variables("command least name question stored")
 
 
 @function
@@ -42,6 +42,14 @@ class RecordingReplica(Stalls, Reads):
     Log.propose(commands, ()) <= submit(commands)
     Reads.ask(question) <= read(question)
     Log.inserted_round(True) <= Log.applied(number) & is_inserted(number)
+
+    # --- the name of a new disk, if the replica has not stored it
+
+    has_ignored = output(disk=str)
+
+    has_ignored(name) <= (
+        Log.new_disk(name) & notin(Log.configuration(_)) & Log.disk(stored) & (stored < name)
+    )
 
     # --- Paxos. The proposals of a new leader are recorded in the tick in which it wins
 
@@ -86,6 +94,7 @@ class RecordingReplica(Stalls, Reads):
     # --- the rounds that it delivers, their batches, and each move of its cursor
 
     has_delivered = output(position=int, commands=Any)
+    has_handed = output(position=int, command=Any)
     has_taken = output(position=int, slot=int, base=int, batch=Batch)
     has_moved = output(
         position=int, slot=int, base=int, next_position=int, next_slot=int, next_base=int
@@ -97,6 +106,7 @@ class RecordingReplica(Stalls, Reads):
 
     has_moved <= move
     has_delivered(number, commands) <= Log.current_round(number, commands)
+    has_handed(number, command) <= Log.apply(number, command)
     has_taken(number, slot, base, batch) <= (
         Log.current_round(number, _) & Log.due(slot, base, _) & Log.log(slot, batch)
     )

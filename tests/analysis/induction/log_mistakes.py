@@ -46,6 +46,19 @@ class Mistake(NamedTuple):
 
 
 ONLY_UNPROVED = {
+    "apply gets undecided commands": Mistake(
+        "wrong_command",
+        "paxos",
+        "    applied(number + 1) <+ current_round(number, _)\n",
+        "    applied(number + 1) <+ current_round(number, _)\n"
+        "    apply(number, command) <= propose(command, _) & applied(number)\n",
+    ),
+    "apply gets a command at another position": Mistake(
+        "wrong_command", "paxos", "apply(number, command) <=", "apply(number + 1, command) <="
+    ),
+    "a replica forgets its new disk": Mistake(
+        "disk_ignored", "membership", "disk(name) <= new_disk(name)", 'disk("") <= new_disk(name)'
+    ),
     "an acceptor votes below its promise": Mistake(
         "vote_ahead",
         "paxos",

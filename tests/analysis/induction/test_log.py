@@ -25,7 +25,7 @@ from tests.analysis.induction.log_mistakes import HARMFUL, LEMMAS, ONLY_UNPROVED
 from tests.analysis.induction.subjects import PROGRAMS
 
 PROOF = "bloomish.programs.log.proof"
-CLAIMS = ("two_commands", "decision_undone", "stale_read")
+CLAIMS = ("two_commands", "decision_undone", "stale_read", "undecided_command")
 MARK = "vote_pages_end"
 """A table that each log has."""
 ASSUMED = {"inserted_round"}
