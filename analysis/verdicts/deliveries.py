@@ -217,7 +217,8 @@ class Deliveries:
     def _reaches_several(self, unit: Unit, column: int = 0) -> bool:
         """Return whether a rule sends each row to several nodes.
 
-        `column` is the head column that names the receiver.
+        `column` is the head column that names the receiver.  The planner's ways cannot answer this:
+        they do not enter protocols, and a verdict that judges a plan must not trust them.
         """
         memo = (unit.id, column)
         if memo not in self._several:

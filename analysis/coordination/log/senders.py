@@ -59,6 +59,8 @@ class Entry:
     """Whether the rows come from outside the cluster, because no role sends them."""
     key: tuple[int, ...] = ()
     """The columns whose values say which of several logs a row belongs to."""
+    is_spread: bool = False
+    """Whether one row may go to several nodes that are no copies, and so each act for itself."""
 
     @property
     def texts(self) -> Mapping[str, ir.Expr]:
@@ -320,6 +322,9 @@ class _Submitter:
             return False
         trigger = triggers[forward.trigger.collection]
         if not keeps_its_key(forward, trigger.key, entry.key) or may_overtake(self.program, rule):
+            return False
+        # Derived from one command, the equal rows of two forwarding nodes would count only once.
+        if trigger.is_spread and entry.collection.durable:
             return False
         if may_fail_alone(self.program, trigger.collection.name, entry.collection.name):
             return False

@@ -49,6 +49,7 @@ RARE = {
     "facts at a node that holds no copy": 32,
     "the same, if rows share a tick": 194,
     "two rules send one row to two copies": 2030,
+    "two nodes forward equal rows": 237,
 }
 
 
