@@ -5,10 +5,11 @@ from __future__ import annotations
 import asyncio
 import re
 import signal
-from collections.abc import Sequence
+from collections.abc import Callable, Coroutine, Sequence
+from functools import partial
 from pathlib import Path
 from types import MappingProxyType
-from typing import Any
+from typing import Any, TypeVar
 
 import click
 from rich.filesize import decimal
@@ -21,16 +22,17 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.node.guards.needs import needs_its_disk
-from bloomish.runtime.operate.backup import Replicas, has_one_log, take_backup
+from bloomish.runtime.operate.backup import Replicas, Taken, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.continuous.folder import require_unlisted
 from bloomish.runtime.operate.continuous.following import follow
 from bloomish.runtime.operate.replacing import require_replaceable
-from bloomish.runtime.operate.whole_backup import take_whole_backup
+from bloomish.runtime.operate.whole_backup import Say, Whole, take_whole_backup
 from bloomish.runtime.store.errors import StoreError
 from bloomish.targets.roles import Roles, roles
 
 EVERY, KEEP = "1h", "3d"
+Written = TypeVar("Written", Taken, Whole)
 
 
 class Duration(click.ParamType[float]):
@@ -139,14 +141,7 @@ def backup(
         return _of_all_nodes(file, declared, target, chosen)
     replicas = Replicas.of(file)
     doubts: list[str] = []
-    try:
-        with ProgressLine() as line:
-            taking = take_backup(file, replicas, target, doubts.append, chosen, line)
-            taken = asyncio.run(taking)
-    except (StoreError, RequestFailed) as fault:
-        raise BloomishError(str(fault)) from fault
-    size = decimal(target.stat().st_size)
-    click.echo(f"{target}: {taken.rows:,} rows from {taken.sources}, {size}")
+    _write(target, partial(take_backup, file, replicas, target, doubts.append, chosen))
     if replicas.left_out:
         click.echo(f"not included: the own tables of {', '.join(replicas.left_out)}", err=True)
         if any(needs_its_disk(declared.of(name).program) for name in replicas.left_out):
@@ -164,16 +159,22 @@ def _of_all_nodes(file: ClusterFile, declared: Roles, target: Path, chosen: Sequ
             "a service is backed up from its log, and so needs a cluster with no other log or group"
             "\n  help: leave out `--all-nodes`, and run each service in a cluster of its own"
         )
-    try:
-        with ProgressLine() as line:
-            taken = asyncio.run(take_whole_backup(file, declared, target, line))
-    except (StoreError, RequestFailed) as fault:
-        raise BloomishError(str(fault)) from fault
-    size = decimal(target.stat().st_size)
-    click.echo(f"{target}: {taken.rows:,} rows from {', '.join(taken.nodes)}, {size}")
+    taken = _write(target, partial(take_whole_backup, file, declared, target))
     if taken.absent:
         click.echo(f"not included: the replicas {', '.join(taken.absent)}", err=True)
     return 0
+
+
+def _write(target: Path, take: Callable[[Say], Coroutine[Any, Any, Written]]) -> Written:
+    """Take a backup with a line of progress, and say what its file holds."""
+    try:
+        with ProgressLine() as line:
+            taken = asyncio.run(take(line))
+    except (StoreError, RequestFailed) as fault:
+        raise BloomishError(str(fault)) from fault
+    size = decimal(target.stat().st_size)
+    click.echo(f"{target}: {taken.rows:,} rows from {taken.sources}, {size}")
+    return taken
 
 
 async def _follow(cluster_file: str, folder: Path, every: float, keep: float) -> int:
