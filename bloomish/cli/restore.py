@@ -29,7 +29,7 @@ from bloomish.runtime.operate.beginning import require_waiting, running_replicas
 from bloomish.runtime.operate.continuous.folder import INDEX, Folder
 from bloomish.runtime.operate.continuous.moments import Moment, listed_events, spans, time_text
 from bloomish.runtime.operate.continuous.salvage import restorable, whole_part
-from bloomish.runtime.operate.whole_backup import restore_whole
+from bloomish.runtime.operate.whole_backup import restore_whole, send_whole
 from bloomish.runtime.store.errors import StoreError
 from bloomish.targets.roles import roles
 
@@ -74,7 +74,7 @@ def _seconds(until: str, times: Times) -> float:
 @click.option(
     "--send",
     is_flag=True,
-    help="In place of --data: send the stores to replicas that run with --wait-for-founding, "
+    help="In place of --data: send the stores to nodes that run with --wait-for-founding, "
     "and with the same version of the program.",
 )
 @click.option(
@@ -150,16 +150,18 @@ def restore(
         return _list_moments(backup)
     if cluster_file is None:
         raise click.UsageError("Missing option '--cluster'.")
+    if send == (data is not None):
+        raise click.UsageError("Give either --data or --send.")
     source, file = _chosen_source(backup, until, before), ClusterFile.read(cluster_file)
     if isinstance(source, Path) and is_whole(source):
-        if send or new_salt or data is None:
+        if new_salt:
             raise BloomishError(
-                f"{source} has the stores of all nodes, which are only written into folders\n"
-                "  help: give `--data DIR`, and neither `--send` nor `--new-salt`"
+                f"{source} has the stores of all nodes, and no tasks\n"
+                "  help: leave out `--new-salt`"
             )
         return _of_all_nodes(source, file, data)
     replicas = Replicas.of(file)
-    with _destination(file, replicas, data, send) as (stores, deliver):
+    with _destination(file, replicas, data) as (stores, deliver):
         try:
             with ProgressLine() as line:
                 identity = restore_backup(source, replicas, stores, new_salt, line)
@@ -177,11 +179,14 @@ def restore(
     return 0
 
 
-def _of_all_nodes(backup: Path, file: ClusterFile, data: str) -> int:
+def _of_all_nodes(backup: Path, file: ClusterFile, data: str | None) -> int:
     declared = roles(load_target(file.spec), tuple(file.nodes))
     try:
         with ProgressLine() as line:
-            restored = restore_whole(backup, declared, data, line)
+            if data is None:
+                restored = send_whole(backup, file, declared, PATIENCE, line)
+            else:
+                restored = restore_whole(backup, declared, data, line)
     except StoreError as fault:
         raise BloomishError(str(fault)) from fault
     for name, folder in restored.folders.items():
@@ -197,12 +202,9 @@ def _of_all_nodes(backup: Path, file: ClusterFile, data: str) -> int:
 
 @contextmanager
 def _destination(
-    file: ClusterFile, replicas: Replicas, data: str | None, send: bool
+    file: ClusterFile, replicas: Replicas, data: str | None
 ) -> Iterator[tuple[dict[str, Path], Callable[[str], None]]]:
     """Yield the stores' paths, and a function to call afterwards with the new identity."""
-    if send == (data is not None):
-        raise click.UsageError("Give either --data or --send.")
-
     names = replicas.names
 
     def show(identity: str) -> None:

@@ -81,6 +81,9 @@ class Node:
         self.program, self.evaluator, self.transport = program, evaluator, transport
         self.address, self.log, self.counters = context.address, context.log, context.counters
         self.founding, self.greetings = founding, greetings
+        beginner = founding or greetings
+        self.waiting = beginner.waiting if beginner else None
+        """Takes the store of a restore, while the node waits with an empty disk."""
         self.latencies = latencies = Latencies()
         self.begun = False
         self.stopped: str | None = None

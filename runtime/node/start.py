@@ -54,10 +54,11 @@ from bloomish.runtime.node.group.keeper import (
     hosted_text,
     hosted_version,
     keeper_of,
+    portable_name,
     require_replicable,
 )
 from bloomish.runtime.node.group.member import Hosting, Member, require_fitting_rows
-from bloomish.runtime.node.group.seeds import require_no_group
+from bloomish.runtime.node.group.seeds import require_no_group, seed_of
 from bloomish.runtime.node.guards.greetings import Greetings, Needs
 from bloomish.runtime.node.guards.needs import fixed_rosters, needs_its_disk
 from bloomish.runtime.node.guards.rosters import check_rosters
@@ -237,7 +238,8 @@ def make_node(
         founding = Founding(context, replicas, store, version.name, logs, waits)
     transport = Transport(context)
     if needs is not None:
-        context.greeter = greetings = Greetings(context, store, needs, founding is not None, waits)
+        has_log, expected = founding is not None, portable_name(version) if waits else ""
+        context.greeter = greetings = Greetings(context, store, needs, has_log, waits, expected)
         greetings.on_loss, greetings.on_primary = transport.disconnect_peers, transport.follow
     node = Node(
         program,
@@ -353,6 +355,7 @@ async def begin(node: Node, clocks: ClockWatch | None = None) -> None:
             explaining.cancel()
     if node.greetings is not None:
         await node.greetings.before_first_tick()
+        await _stop_if_restored(node)
     if clocks is not None:
         await clocks.before_first_tick()
     try:
@@ -362,12 +365,16 @@ async def begin(node: Node, clocks: ClockWatch | None = None) -> None:
     _read_identity(node)
 
 
+async def _stop_if_restored(node: Node) -> None:
+    if node.waiting is not None and node.waiting.restored:
+        node.stop()
+        await asyncio.Future()  # wait until cancelled: a new node starts with the restored store
+
+
 async def _found_or_join(node: Node, founding: Founding) -> None:
     """Find out whether a replica with an empty disk founds or joins its log; tell the rules."""
     await founding.waiting.wait()
-    if founding.waiting.restored:
-        node.stop()
-        await asyncio.Future()  # wait until cancelled: a new node starts with the restored store
+    await _stop_if_restored(node)
     if await founding.is_founder():
         for name in present_in_logs(node.program, FOUNDED):
             node.evaluator.insert(name, [(node.transport.context.identity, founding.salt)])
@@ -521,7 +528,10 @@ async def keep_running(
     with closing(_Watching(options.http)) as watching:
         while True:
             stopped.clear()
-            own = replace(options, trace=None) if role.groups else options  # a keeper is not traced
+            own = options
+            if role.groups:  # a keeper is not traced, and a seed shows that its group is not empty
+                waits = options.waits_for_founding and seed_of(options.data, group) is None
+                own = replace(options, trace=None, waits_for_founding=waits)
             node = make_node(
                 file, name, own, loaded, lambda _: stopped.set(), logs, handover, needs
             )
@@ -536,10 +546,10 @@ async def keep_running(
                 await _run(node, declared, newest, options, listener, ends, begun, member)
             if (transfers := handover.transfers) is not None:
                 transfers.cancel()
-            if node.founding and node.founding.waiting.restored and not told_to_stop.is_set():
+            if node.waiting and node.waiting.restored and not told_to_stop.is_set():
                 await node.close(LAST_WORDS)
-                node.founding.waiting.install()
-                node.log.info("this replica starts with the store of a restore")
+                node.waiting.install(group)
+                node.log.info("this node starts with the store of a restore")
                 handover = Handover()
                 continue
             if transfers is not None and transfers.arrived is not None:

@@ -33,7 +33,7 @@ async def found(file: ClusterFile, roles: Collection[str], patience: float, tell
             f"there is no role {unknown[0]}\n  help: choose among {', '.join(known)}"
         )
     asked = [name for name in file.nodes if not roles or role_name(name) in roles]
-    states = await _states(file, asked, patience, tell)
+    states = await _states(file, asked, patience, tell, of_all=False)
     if not states:
         raise BloomishError("no node keeps a log, so there is nothing to found")
     begun = {role_name(name) for name, state in states.items() if state == "begun"}
@@ -65,7 +65,7 @@ async def require_waiting(
     if others := [name for name in names if states.get(name) != "waiting"]:
         raise BloomishError(
             f"a restore overwrites nothing, and no store is expected at {', '.join(others)}\n"
-            "  help: stop all replicas, move their data away, and start them with "
+            "  help: stop all nodes with stores, move their data away, and start them with "
             "`--wait-for-founding`"
         )
     for name, version in versions.items():
@@ -99,7 +99,10 @@ async def running_replicas(file: ClusterFile, names: Collection[str]) -> list[st
 async def send_stores(
     file: ClusterFile, stores: Mapping[str, Path], identity: str, patience: float, tell: Progress
 ) -> None:
-    """Give each waiting replica its store.  No replica starts before all have their stores."""
+    """Give each waiting replica its store.  No replica starts before all have their stores.
+
+    They start in the order of `stores`.
+    """
     for name, store in stores.items():
         paths = [store.with_suffix(ending) for ending in SENT]
         sizes = [path.stat().st_size for path in paths]
@@ -130,16 +133,24 @@ async def _order(node: RemoteNode, *order: object) -> Any:
 
 
 async def _states(
-    file: ClusterFile, names: Iterable[str], patience: float, tell: Progress, until: str = ""
+    file: ClusterFile,
+    names: Iterable[str],
+    patience: float,
+    tell: Progress,
+    until: str = "",
+    of_all: bool = True,
 ) -> dict[str, str]:
-    """Wait until all replicas answer, or all have the state `until`.  Return their states."""
+    """Wait until all nodes answer, or all have the state `until`.
+
+    Return the states `of_all` nodes, or else only those of replicas.
+    """
     states, lacking = dict[str, str](), list(names)
 
     async def ask(name: str) -> None:
         with suppress(RequestFailed):
             async with _connect(file, name) as node:
                 try:
-                    states[name] = await request(node, "beginning", "state")
+                    states[name] = await request(node, "beginning", "state", of_all)
                 except UnknownRequest:  # an earlier release answers only when it has begun
                     states[name] = "begun" if node.identity is not None else ""
             if until in ("", states[name]):

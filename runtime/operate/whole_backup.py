@@ -24,6 +24,7 @@ from bloomish.programs.log.restoring import Tables, new_identity
 from bloomish.runtime.client.client import RemoteNode, RequestFailed
 from bloomish.runtime.client.copies import OpenCopy, UnknownRequest, close_copy, request
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.node.group.keeper import portable_name
 from bloomish.runtime.node.group.single import as_single, is_of_a_member
 from bloomish.runtime.node.guards.greetings import NOTE
 from bloomish.runtime.node.guards.needs import fixed_rosters
@@ -31,12 +32,14 @@ from bloomish.runtime.node.guards.rosters import difference
 from bloomish.runtime.node.replica.founding import IDENTITY
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.runtime.node.replica.versions import version_of
+from bloomish.runtime.node.start import node_program
 from bloomish.runtime.node.status.groups import primaries
 from bloomish.runtime.node.status.health import Statuses, has_votes
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import fetch_all, in_thread
 from bloomish.runtime.operate.backup_files import NODES, opened_backup, without_warnings
 from bloomish.runtime.operate.backup_restore import move_store, require_no_store
+from bloomish.runtime.operate.beginning import require_waiting, send_stores
 from bloomish.runtime.operate.cluster.statuses import as_operator, statuses_of
 from bloomish.runtime.store.copies import require_whole, sync_file
 from bloomish.runtime.store.disk import make_private, sync_folder
@@ -55,7 +58,7 @@ Say = Callable[[str], None]
 class Whole(NamedTuple):
     """A backup that has been written.  `absent` has the replicas of logs that it lacks."""
 
-    nodes: list[str]
+    sources: str
     rows: int
     absent: list[str]
 
@@ -85,7 +88,7 @@ async def take_whole_backup(
                 await asyncio.sleep(PAUSE)
         progress("checking the rows")
         rows = await in_thread(_archive, declared, sources, folder, target)
-    return Whole([*map(declared.node_of, sources)], rows, absent)
+    return Whole(", ".join(map(declared.node_of, sources)), rows, absent)
 
 
 def _sources(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]:
@@ -249,6 +252,22 @@ def restore_whole(backup: Path, declared: Roles, data: str, progress: Say) -> Re
             move_store(copy, folder / f"{node}.sqlite")
     replicas = (one for role in declared.roles if log_prefixes(role.program) for one in role.nodes)
     return Restored(identity, filled, [one for one in replicas if one not in drafts])
+
+
+def send_whole(
+    backup: Path, file: ClusterFile, declared: Roles, patience: float, progress: Say
+) -> Restored:
+    """Send the stores of all nodes to processes that wait with empty disks."""
+    with TemporaryDirectory() as folder:
+        restored = restore_whole(backup, declared, folder, progress)
+        waiting = (*restored.folders, *restored.absent)
+        versions = {name: portable_name(node_program(file, name)[1]) for name in waiting}
+        asyncio.run(require_waiting(file, versions, patience, progress))
+        # A single node stops waiting when all its peers answer.  So the groups start last.
+        names = sorted(restored.folders, key=lambda name: name != declared.node_of(name))
+        stores = {name: Path(folder, f"{declared.node_of(name)}.sqlite") for name in names}
+        asyncio.run(send_stores(file, stores, restored.identity, patience, progress))
+    return restored._replace(folders={})
 
 
 def _unpacked(backup: Path, declared: Roles, folder: Path) -> Iterator[Path]:

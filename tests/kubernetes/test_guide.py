@@ -9,6 +9,7 @@ import re
 import subprocess
 import sys
 import time
+from collections.abc import Callable
 from pathlib import Path
 
 import psutil
@@ -39,6 +40,10 @@ class Site:
 
     def __init__(self, state: Path, first: psutil.Process) -> None:
         self.folder, self._first = state / "hotel", first
+        self.folder.mkdir()
+        for block in GUIDE:
+            if "." in block.options:
+                (self.folder / block.options).write_text(block.text)
         self._environment = first.environ()
         self._environment["PATH"] += f":{Path(sys.executable).parent}"
         self._prelude = f'docker() {{ {HERE}/cluster.sh build {state} "$3" "$4"; }}; . ./hotel.sh'
@@ -84,10 +89,6 @@ class Site:
 
 
 def start(site: Site) -> None:
-    site.folder.mkdir()
-    for block in GUIDE:
-        if "." in block.options:
-            (site.folder / block.options).write_text(block.text)
     site.edit("Cluster, Key,", "Cluster, Key, _, migration,")
     site.sh("manifests; sed -i '/^USER/i RUN touch /mine' manifests/Dockerfile; manifests")
     site.follow("Build the image")
@@ -205,7 +206,7 @@ def back_up_and_restore(site: Site) -> None:
     time.sleep(5)  # the backup lags
     site.follow("List what it holds")
     rows = site.sh("operate query 'SELECT count(*), sum(room) FROM rooms'")
-    site.follow("These commands delete the data")
+    site.follow("delete the data of the cluster")
     site.until("operate status", "replica-2: all replicas of this log have empty disks")
     assert "restored as the new cluster" in site.follow("Start the Job")
     assert site.sh("operate query 'SELECT count(*), sum(room) FROM rooms'") == rows
@@ -213,7 +214,62 @@ def back_up_and_restore(site: Site) -> None:
     assert '"rows": []' in site.follow("a call from your own machine")
 
 
-STEPS = [
+BANK = """
+operate() { k exec --stdin teller-0 -- bloomish "$@"; }
+healthy() {
+    for role in shard-0 shard-1 teller; do k rollout status statefulset/$role; done
+    until operate status; do sleep 2; done
+}
+"""
+CUSTOMER = """
+import asyncio, sys, bloomish
+
+async def main(name, *numbers):
+    async with bloomish.connect("teller-0", cluster="/etc/bloomish/cluster/cluster.toml") as teller:
+        print((await teller.ask(name, *map(int, numbers), timeout=300)).word)
+
+asyncio.run(main(*sys.argv[1:]))
+"""
+
+
+def _ask(site: Site, words: str) -> None:
+    assert site.sh(f"k exec --stdin teller-0 -- python - {words} < customer.py").split() == ["ok"]
+
+
+def _balances(site: Site) -> list[str]:
+    asked = "operate query 'SELECT amount FROM balances' --format csv --node"
+    return [site.sh(f"{asked} {shard}").split()[-1] for shard in ("shard-0", "shard-1")]
+
+
+def start_groups(site: Site) -> None:
+    (bank,) = (one for one in blocks(ROOT / "docs/tutorial/groups.md") if "# bank.py" in one.text)
+    (site.folder / "bank.py").write_text(bank.text)
+    (site.folder / "customer.py").write_text(CUSTOMER)
+    settings = 'program = "bank.py"\ncoordinate = true\n[tls]\nfolder = "certificates"\n'
+    (site.folder / "cluster.toml").write_text(settings)
+    with (site.folder / "hotel.sh").open("a") as functions:
+        functions.write(BANK)
+    site.sh("manifests")
+    site.follow("Build the image")
+    assert "founded\n" in site.follow("Then apply the folder")
+    _ask(site, "pay_in 0 100")
+    _ask(site, "transfer 0 1 30")
+
+
+def back_up_and_restore_groups(site: Site) -> None:
+    assert "rows from shard-0, shard-1, teller-0" in site.follow("Take one more backup now")
+    _ask(site, "transfer 0 1 5")
+    site.follow("delete the data of all nodes")
+    site.until("operate status", "shard-1-2: all replicas of this log have empty disks")
+    assert "restored as the new cluster" in site.follow("Start the Job")
+    assert _balances(site) == ["70", "30"]
+    _ask(site, "transfer 1 0 10")
+    assert "rows from shard-0" in site.follow("Take one more backup now")
+    assert _balances(site) == ["80", "20"]
+
+
+GROUPS = [start_groups, back_up_and_restore_groups]
+SERVICE = [
     start,
     call,
     commands_in_a_pod,
@@ -236,7 +292,8 @@ def test_the_steps_follow_all_commands_of_the_guide() -> None:
 @pytest.mark.campaign
 @pytest.mark.timeout(3600)
 @pytest.mark.skipif(not (TOOLS / "complete").exists(), reason="run `make test-kubernetes`")
-def test_the_guide_works(tmp_path: Path) -> None:
+@pytest.mark.parametrize("steps", [SERVICE, GROUPS], ids=["service", "groups"])
+def test_the_guide_works(tmp_path: Path, steps: list[Callable[[Site], None]]) -> None:
     with subprocess.Popen([HERE / "cluster.sh", "run", TOOLS, tmp_path]) as cluster:
         try:
             while not (tmp_path / "ready").exists():
@@ -244,7 +301,7 @@ def test_the_guide_works(tmp_path: Path) -> None:
                 time.sleep(1)
             (unshare,) = psutil.Process(cluster.pid).children()
             site = Site(tmp_path, unshare.children()[0])
-            for step in STEPS:
+            for step in steps:
                 began = time.monotonic()
                 step(site)
                 print(f"{step.__name__}: {time.monotonic() - began:.0f} s", flush=True)

@@ -256,19 +256,21 @@ class Administration:
         self._clients.replies.reply_later(client, request, accept())
 
     def _beginning(self, client: ClientConnection, request: int, order: str, *more: Any) -> None:
-        """Answer a request about the founding of a log.
+        """Answer a request about the founding of a log, or about a restore.
 
-        The order "state" gets the reply "waiting", "founding" or "begun", and "version" gets the
-        version of the program.  Any other order calls the method of that name in `waiting.py`.
+        The order "state" gets the reply "waiting", "founding" or "begun".  A node without a log
+        replies "", unless the order has the argument True.  "version" gets the version of the
+        program.  Any other order calls the method of that name in `waiting.py`.
         """
-        if (founding := self._node.founding) is None:
+        founding, waiting = self._node.founding, self._node.waiting
+        if waiting is None or (founding is None and order == "state" and not any(more)):
             return reply(client, request, "")
-        waiting = founding.waiting
         if order == "state":
-            state = "begun" if founding.begun else "waiting" if waiting.is_on else "founding"
+            has_begun = (founding or self._node).begun
+            state = "begun" if has_begun else "waiting" if waiting.is_on else "founding"
             return reply(client, request, state)
         if order == "version":
-            return reply(client, request, founding.version)
+            return reply(client, request, waiting.version)
         if order not in ("found", "take", "keep", "start"):
             raise RequestError(f"unknown order {order!r}")
 

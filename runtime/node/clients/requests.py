@@ -51,6 +51,7 @@ from bloomish.runtime.node.clients.replies import Replies, packed_rows, refuse, 
 from bloomish.runtime.node.clients.watched_queries import WatchedQueries
 from bloomish.runtime.node.guards.greetings import Greetings
 from bloomish.runtime.node.replica.founding import Founding
+from bloomish.runtime.node.replica.waiting import Waiting
 from bloomish.runtime.node.status.memory_watch import MemoryWatch
 from bloomish.runtime.node.status.observer import Observer
 from bloomish.runtime.node.status.traffic import Traffic
@@ -88,6 +89,7 @@ class Host(Life, Protocol):
     greetings: Greetings | None
     memory: MemoryWatch
     transport: NodeTransport
+    waiting: Waiting | None
 
     def why_not_ready(self) -> str:
         """Return why the node should get no requests now, or ""."""

@@ -17,6 +17,7 @@ from bloomish.ir.externals import Externals
 from bloomish.ir.json import stored_program, stored_text
 from bloomish.runtime.evaluate.evaluator import Evaluator
 from bloomish.runtime.node.pipes.rules import with_pipes
+from bloomish.runtime.node.replica.digests import digest
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.runtime.node.replica.versions import Version, version_of
 from bloomish.targets.externals import find_external
@@ -68,6 +69,11 @@ def text_of(program: ir.Program) -> str:
     """Return a hosted program without the parts that may differ between machines."""
     collections = tuple(replace(one, doc="") for one in program.collections)
     return stored_text(replace(program, collections=collections, doc="", classes=(), modules=()))
+
+
+def portable_name(version: Version) -> str:
+    """Return a name of a version that is the same on all machines.  A replica's own name is."""
+    return digest(text_of(version.program))
 
 
 def keeper_of(hosted: Version) -> Version:

@@ -33,6 +33,7 @@ from bloomish.runtime.network.context import Context, Primary
 from bloomish.runtime.node.guards.needs import Rosters
 from bloomish.runtime.node.guards.rosters import SAME_NODES, difference, keep_rosters
 from bloomish.runtime.node.replica.peers import ask_all
+from bloomish.runtime.node.replica.waiting import Waiting
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 
@@ -79,11 +80,18 @@ def loss_cure(name: str) -> str:
 class Greetings:
     """What one node knows about its own disk and those of its peers.
 
-    With `waits`, a node with an empty disk begins only when all peers have answered.
+    With `waits`, a node with an empty disk begins only when all peers have answered.  Until then,
+    it takes the store of a restore that has the same `version` of the program.
     """
 
     def __init__(
-        self, context: Context, store: Store | None, needs: Needs, has_log: bool, waits: bool
+        self,
+        context: Context,
+        store: Store | None,
+        needs: Needs,
+        has_log: bool,
+        waits: bool,
+        version: str,
     ) -> None:
         self._context, self._store, self._rosters = context, store, needs.rosters
         self.on_loss: Callable[[], None] = lambda: None
@@ -111,6 +119,8 @@ class Greetings:
         self._is_guarded = needs.is_guarded and not has_log
         self._is_empty = store is not None and store.is_new and not has_log
         self._waits = waits and self._is_empty
+        path = store.path if store and self._waits and not context.primary else None
+        self.waiting = Waiting(context, (), (), path, path is not None, version)
         greets = store is not None and not has_log and (self._is_guarded or bool(needs.rosters))
         self._silent = self._peers if greets or self._waits or context.primary else []
         """The peers that this node has yet to greet."""
@@ -167,6 +177,8 @@ class Greetings:
     def greeting(self, peer: str) -> dict[str, Any]:
         """Return this node's greeting for a peer."""
         more = {"lost": bool(self._lost), "yours": self._known.get(peer, "")}
+        if self.waiting.is_taking or self.waiting.restored:  # no peer may remember this disk
+            more["disk"] = ""
         return self._own() | more | {"primary": self._context.primary}
 
     def greeted(self, peer: str, greeting: Mapping[str, Any] | None) -> str:
@@ -181,6 +193,10 @@ class Greetings:
         before = dict(self._known), dict(self._lost), self._history
         if why := self._note_history(peer, greeting.get("history")):
             return why
+        if self.waiting.is_on:
+            self.waiting.follow([self._history])
+        if self.waiting.restored:
+            return f"{self._context.address} is about to start with the store of a restore"
         if primary := greeting.get("primary"):
             self.on_primary(peer, Primary(int(primary[0]), str(primary[1])))
         self._note_own_disk(peer, yours)
@@ -254,10 +270,13 @@ class Greetings:
         """Ask the peers about an empty disk.  Raise BloomishError if the node must not begin."""
         if self._is_empty:
             self._silent = await self._greet(self._silent)
-            while self._waits and self._silent and not self._lost:
+            while self._waits and self._silent and not (self._lost or self.waiting.restored):
                 self._context.warn("founding", self.why_not_ready())
                 await asyncio.sleep(RETRY)
                 self._silent = await self._greet(self._silent)
+            self.waiting.end()
+            if self.waiting.restored:
+                return
             self._waits = False
             if self._lost:  # the peers that have just met this disk must forget it
                 await self._greet(self._peers)

@@ -108,7 +108,7 @@ class Founding:
             self._remember(context.address, token_hex(8))
         path = store.path if store is not None else None
         waits = waits and not self.begun
-        self.waiting = Waiting(context, self._others, self._neighbours, path, waits)
+        self.waiting = Waiting(context, self._others, self._neighbours, path, waits, version)
         self.is_member = False
         """Whether the log already has a member with this replica's name, but with another disk."""
 

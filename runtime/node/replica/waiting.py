@@ -6,6 +6,9 @@ supervisor provides the disks, as Kubernetes does, they would begin an empty clu
 A replica stops waiting as soon as another replica of its log has begun.  `founding.py` then says
 whether it is a founder.  So an operator's order takes effect at all replicas once it has reached
 one of them.  In the same way, once one replica has started with a restored store, all replicas do.
+
+A member of a group takes the store of its node, as a seed.  A node without a log can take a store
+for as long as it waits for its peers: see `guards/greetings.py`.
 """
 
 from __future__ import annotations
@@ -13,7 +16,7 @@ from __future__ import annotations
 import asyncio
 import re
 import shutil
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -39,7 +42,8 @@ CURE = (
 class Waiting:
     """One replica's wait for the founding.
 
-    `path` is its store, and `neighbours` are the replicas of the other logs.
+    `path` is its store, and `neighbours` are the replicas of the other logs.  `version` is that of
+    the program which it runs.
     """
 
     def __init__(
@@ -49,9 +53,10 @@ class Waiting:
         neighbours: Sequence[str],
         path: Path | None,
         is_on: bool,
+        version: str,
     ) -> None:
         self._context, self._others, self._neighbours = context, others, neighbours
-        self._path, self.is_on = path, is_on
+        self._path, self.is_on, self.version = path, is_on, version
         self._silent = list(others)
         self._is_ordered = False
         self.restored: Path | None = None
@@ -75,23 +80,37 @@ class Waiting:
         while self.is_on:
             known = await ask_all(self._context, [*self._others, *self._neighbours], identity_of)
             self._silent = [one for one in self._others if one not in known]
-            for folder in self._folders():
-                if folder.suffix[1:] in known.values():
-                    self.restored = self._arriving(folder.suffix[1:])
+            self.follow(known.values())
             has_begun = any(known.get(one) is not None for one in self._others)
             if self.restored or self._is_ordered or has_begun:
-                self.is_on = False
-            else:
-                await asyncio.sleep(LOOK)
+                break
+            await asyncio.sleep(LOOK)
+        self.end()
+
+    @property
+    def is_taking(self) -> bool:
+        """Whether a restore has begun to send a store, which may replace the empty one."""
+        return self.is_on and bool(self._folders())
+
+    def follow(self, identities: Collection[str | None]) -> None:
+        """Take the store of a restore with which another node has started."""
+        for folder in self._folders():
+            if folder.suffix[1:] in identities:
+                self.restored = self._arriving(folder.suffix[1:])
+
+    def end(self) -> None:
+        """Take no further order, and drop the store of a restore that has not come to an end."""
+        self.is_on = False
         if not self.restored:
             self._clear()
 
-    def install(self) -> None:
-        """Replace the empty store of the closed node by the restored one."""
+    def install(self, node: str) -> None:
+        """Make the restored store that of `node`: the closed node itself, or its group."""
         assert self.restored and self._path
+        path = self._path.with_stem(node)
         for ending in ENDINGS[1:-1]:
-            self._path.with_suffix(ending).unlink(missing_ok=True)
-        put_in_place(self.restored, self._path)
+            path.with_suffix(ending).unlink(missing_ok=True)
+        put_in_place(self.restored, path)
         self._clear()
 
     # -- orders; each may raise BloomishError or OSError

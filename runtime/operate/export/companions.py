@@ -22,8 +22,9 @@ USER = 10001
 HEAD = "# Made by `bloomish export kubernetes`, which replaces this file."
 OVERLAY = f"{HEAD} Put your changes into an overlay.\n"
 HOW_TO_RESTORE = f"""{HEAD}
-# It is no part of the kustomization. Start it with `kubectl create --filename`, when all replicas
-# wait with empty volumes. To choose a moment, add `- --until=TIME` to `args` in a copy.
+# It is no part of the kustomization. Start it with `kubectl create --filename`, when all nodes
+# wait with empty volumes. For an earlier moment of a continuous backup, add `- --until=TIME` to
+# `args` in a copy.
 """
 
 Manifest = dict[str, Any]
@@ -89,13 +90,13 @@ class Companions:
         hourly = _object("batch/v1", "CronJob", BACKUP, **timing, jobTemplate=job)
         return _text(OVERLAY, _backup_volume(), hourly)
 
-    def restore(self, memory: str | None) -> str:
-        """Return the Job that restores the newest moment of the backup.
+    def restore(self, source: str, memory: str | None) -> str:
+        """Return the Job that restores the newest moment of the backup at `source`.
 
         A restore holds all rows of a replica, so it requests a node's `memory`.  It gets no limit,
         because it has no guard that could stay below one.
         """
-        pod = self._with_backups(RESTORE, ["restore", BACKUPS, "--send"], memory or "512Mi")
+        pod = self._with_backups(RESTORE, ["restore", source, "--send"], memory or "512Mi")
         # Only one machine can have the volume.
         beside = {"topologyKey": "kubernetes.io/hostname", **_selecting(BACKUP)}
         wishes = [{"weight": 100, "podAffinityTerm": beside}]

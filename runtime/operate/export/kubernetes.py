@@ -23,9 +23,11 @@ from bloomish.runtime.operate.backup import Replicas
 from bloomish.runtime.operate.export.companions import (
     API,
     BACKUP,
+    BACKUPS,
     CLIENT,
     CONSOLE,
     FILES,
+    NEWEST,
     TOKEN,
     Companions,
 )
@@ -143,7 +145,8 @@ def kubernetes_files(
     if modules:
         maps.append(export.generate("configMap", f"program-{_digest(modules)}", modules))
     for role in running:
-        export.add(_service(role), _manifest(role, file, image, maps, memory))
+        waits = bool(log_prefixes(role.program) or (written.groups and role.durable))
+        export.add(_service(role), _manifest(role, file, image, maps, memory, waits))
     client = {"cluster.toml": replace(inside, tls=file.tls and ".").text()}
     if file.tls:
         certificates = certificate_files(file.tls, *services, "client")
@@ -158,9 +161,10 @@ def kubernetes_files(
     export.add(CONSOLE, companions.console())
     if _can_be_backed_up(replace(file, nodes=inside.nodes)):
         export.add(BACKUP, companions.backup())
-        export.files["jobs/restore.yaml"] = companions.restore(memory)
+        export.files["jobs/restore.yaml"] = companions.restore(BACKUPS, memory)
     elif written.groups and not any(role.program.service for role in written.roles):
         export.add(BACKUP, companions.hourly_backup())
+        export.files["jobs/restore.yaml"] = companions.restore(NEWEST, memory)
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     wheel, packed = own_wheel()
     return {
@@ -250,15 +254,15 @@ def _check_config_map(files: Mapping[str, str]) -> None:
 
 
 def _manifest(
-    role: Role, file: ClusterFile, image: str, maps: list[str], memory: str | None
+    role: Role, file: ClusterFile, image: str, maps: list[str], memory: str | None, waits: bool
 ) -> str:
     count = len(role.nodes)
     partition = role.program.service and role.program.service.partition
     conditions = {"tls" if file.tls else "insecure", "group" if partition else "single"}
     conditions.add("durable" if role.durable else "ephemeral")
     conditions.add("limited" if memory else "unlimited")
-    if log_prefixes(role.program):
-        conditions.add("log")
+    if waits:
+        conditions.add("waits")
     if count > 2:
         conditions.add("majority")
     spare = max(1, (count - 1) // 2)

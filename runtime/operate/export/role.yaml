@@ -87,8 +87,8 @@ spec:
             - --listen=0.0.0.0:7000
             - --http=0.0.0.0:7080
             - --data=/var/lib/bloomish  # if durable
-            # Replicas that have lost their volumes must not begin an empty cluster.  # if log
-            - --wait-for-founding  # if log
+            # Nodes that have lost their volumes must not begin an empty cluster.  # if waits
+            - --wait-for-founding  # if waits
             - --insecure  # if insecure
           env:
             - name: NODE

@@ -111,6 +111,8 @@ def test_exports_spread_the_members_of_each_group(tmp_path):
     pod = hourly["spec"]["jobTemplate"]["spec"]["template"]["spec"]
     assert hourly["kind"] == "CronJob" and pod["restartPolicy"] == "Never"
     assert pod["containers"][0]["args"] == ["backup", "/backup/all-nodes.backup"]
+    job = yaml.safe_load((folder / "jobs/restore.yaml").read_text())["spec"]["template"]["spec"]
+    assert job["containers"][0]["args"] == ["restore", "/backup/all-nodes.backup", "--send"]
     assert {"name": "backup", "mountPath": "/backup"} in pod["containers"][0]["volumeMounts"]
     claim = {"claimName": volume["metadata"]["name"]}
     assert {"name": "backup", "persistentVolumeClaim": claim} in pod["volumes"]

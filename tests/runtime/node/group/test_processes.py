@@ -4,19 +4,24 @@ import asyncio
 import io
 import signal
 from contextlib import redirect_stderr, redirect_stdout, suppress
+from functools import partial
+from pathlib import Path
 
 import pytest
 
-from bloomish import RequestFailed, launch
+from bloomish import RequestFailed, connect, launch
 from bloomish.cli.main import run
+from bloomish.runtime.operate import beginning
 from bloomish.runtime.operate.cluster.launcher import StartFailed
 from bloomish.runtime.operate.cluster.statuses import statuses_of
 from bloomish.runtime.web.console.history import History
 from bloomish.runtime.web.console.overview import overview
 from tests.runtime.node.group.bank import ACCOUNTS, START, TARGET, Customers, balances, eventually
+from tests.runtime.node.replica.test_founding import Pods
 
 pytestmark = pytest.mark.slow
 SHARDS = ("shard-0", "shard-1")
+CLUSTER = "cluster = Cluster(shard=replicated(Shard, 3) * 2, teller=Teller)"
 
 
 async def command(*words):
@@ -88,6 +93,42 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
         assert not (tmp_path / "new" / "shard-0.sqlite").exists()
 
     asyncio.run(story())
+
+
+@pytest.mark.parametrize("unordered", ["", "teller-0"])
+def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unordered):
+    names = (*(f"{shard}-{n}" for shard in SHARDS for n in range(3)), "teller-0")
+    program = Path(TARGET).read_text().partition("single =")[0] + CLUSTER
+    backup, request = tmp_path / "backup", beginning.request
+
+    async def ask(*words):
+        async with connect("teller-0", cluster=tmp_path / "cluster.toml", timeout=120) as teller:
+            assert (await teller.ask(*words, timeout=120)).word == "ok"
+
+    async def all_but_one_start(node, verb, order, *more):
+        if order != "start" or node.address != unordered:
+            return await request(node, verb, order, *more)
+
+    with Pods(tmp_path, capsys, monkeypatch, program, names, "coordinate = true\n") as pods:
+        pods.start(*names)
+        assert pods.run("found") == (0, "founded\n")
+        asyncio.run(ask("pay_in", 0, 100))
+        asyncio.run(ask("transfer", 0, 1, 30))
+        assert pods.run("backup", backup)[0] == 0
+        asyncio.run(ask("transfer", 0, 1, 70))
+        pods.lose(*names[:-1])
+        status, said = pods.run("restore", backup, "--send")
+        assert status == 2 and "no store is expected at teller-0\n" in said
+        assert not [*tmp_path.rglob(".*restored*")]
+
+        pods.lose("teller-0")
+        monkeypatch.setattr(beginning, "request", all_but_one_start)
+        status, said = pods.run("restore", backup, "--send")
+        assert status == 0 and said.startswith("restored as the new cluster"), said
+        asyncio.run(ask("transfer", 0, 1, 60))
+        pods.says("\nhealthy")
+        found = asyncio.run(balances(partial(connect, cluster=tmp_path / "cluster.toml")))
+        assert found == {0: 10, 1: 90}
 
 
 CELL = """

@@ -34,16 +34,16 @@ cluster = Cluster(replica=Guests * 3)
 
 
 class Pods(ExitStack):
-    """Three processes that start as the export starts them."""
+    """Processes that start as the export starts them."""
 
-    def __init__(self, folder, capsys, monkeypatch):
+    def __init__(self, folder, capsys, monkeypatch, program=GUESTS, names=(A, B, C), more=""):
         super().__init__()
         self.folder, self._capsys, self.running = folder, capsys, {}
-        ports = free_ports(6)
-        self.http = dict(zip((A, B, C), ports[3:], strict=True))
-        nodes = "".join(f'replica-{n} = "127.0.0.1:{ports[n]}"\n' for n in range(3))
-        (folder / "guests.py").write_text(GUESTS)
-        (folder / "cluster.toml").write_text(f'program = "guests.py"\n[nodes]\n{nodes}')
+        ports = free_ports(2 * len(names))
+        self.http = dict(zip(names, ports[len(names) :], strict=True))
+        nodes = "".join(f'{name} = "127.0.0.1:{ports[n]}"\n' for n, name in enumerate(names))
+        (folder / "guests.py").write_text(program)
+        (folder / "cluster.toml").write_text(f'program = "guests.py"\n{more}[nodes]\n{nodes}')
         monkeypatch.setenv("BLOOMISH_CLUSTER", str(folder / "cluster.toml"))
 
     def start(self, *names):
