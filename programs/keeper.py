@@ -6,7 +6,8 @@ claim to the next claim. The log takes a commit only from the present reign, and
 a deposed primary changes nothing, and it learns of that before it says anything.
 
 A *cell* holds one row of the node as bytes, under a hash of the row's key. A long row has several
-pieces. `runtime/node/group` makes the cells, the claims and the commits.
+pieces. Other cells hold the changes of a recent commit. `runtime/node/group` makes the cells, the
+claims and the commits.
 
 Sources: Oki, Liskov, "Viewstamped Replication" (PODC 1988); Bolosky and others, "Paxos Replicated
 State Machines as the Basis of a High-Performance Data Store" (NSDI 2011).
@@ -15,15 +16,15 @@ State Machines as the Basis of a High-Performance Data Store" (NSDI 2011).
 from typing import NamedTuple
 
 from bloomish import (
-    Address, Any, Key, Program, _, as_record, channel, each, either, field, here, input, notin,
-    protocol, scratch, table, use, variables,
+    Address, Any, Key, Program, _, as_record, channel, each, either, here, input, notin, protocol,
+    scratch, table, use, variables,
 )
 from bloomish.programs.log.ordering import ReplicatedPeer
 
 beats, cell, cells, command, content, holder, key, life, number, parts, peer = variables(
     "beats cell cells command content holder key life number parts peer"
 )
-is_last, patience, piece, reign, saved = variables("is_last patience piece reign saved")
+is_last, patience, piece, reign, row = variables("is_last patience piece reign row")
 
 CLAIM, COMMIT = "claim", "commit"
 GONE = -1
@@ -60,6 +61,30 @@ class Cell(NamedTuple):
     content: bytes
 
 
+class SavedHead(NamedTuple):
+    """The row of `head` in a snapshot."""
+
+    table: str
+    reign: int
+    holder: Address
+    life: str
+    number: int
+
+
+class SavedCell(NamedTuple):
+    """A row of `stored` or `staged` in a snapshot."""
+
+    table: str
+    key: bytes
+    piece: int
+    content: bytes
+
+
+as_claim, as_commit = as_record(command, Claim), as_record(command, Commit)
+as_cell = as_record(cell, Cell)
+saved_head, saved_cell = as_record(row, SavedHead), as_record(row, SavedCell)
+
+
 class Keeper(Program):
     order = use(ReplicatedPeer)
 
@@ -80,9 +105,9 @@ class Keeper(Program):
     claimed = scratch(claim=Claim)      # the log begins a reign
 
     order.submit(Claim(CLAIM, reign, here, life, patience)) <= claim(reign, life, patience)
-    claimed(as_record(command, Claim)) <= (
-        order.deliver(_, command) & (field(command, 0, str) == CLAIM)
-        & head(0, reign, _, _, _) & (field(command, 1, int) == reign + 1)
+    claimed(as_claim) <= (
+        order.deliver(_, command) & (as_claim.kind == CLAIM)
+        & head(0, reign, _, _, _) & (as_claim.reign == reign + 1)
     )
     head(0, command.reign, command.holder, command.life, 0) <+- claimed(command)
 
@@ -95,15 +120,13 @@ class Keeper(Program):
     order.submit(Commit(COMMIT, reign, number, cells, is_last)) <= (
         commit(reign, number, cells, is_last)
     )
-    taken(as_record(command, Commit).cells, as_record(command, Commit).is_last) <= (
-        order.deliver(_, command) & (field(command, 0, str) == COMMIT)
-        & head(0, reign, _, _, number) & (field(command, 1, int) == reign)
-        & (field(command, 2, int) == number + 1)
+    taken(as_commit.cells, as_commit.is_last) <= (
+        order.deliver(_, command) & (as_commit.kind == COMMIT)
+        & head(0, reign, _, _, number) & (as_commit.reign == reign)
+        & (as_commit.number == number + 1)
     )
     head(0, reign, holder, life, number + 1) <+- taken(_, _) & head(0, reign, holder, life, number)
-    arriving(
-        as_record(cell, Cell).key, as_record(cell, Cell).piece, as_record(cell, Cell).content
-    ) <= taken(cells, _) & each(cell, cells)
+    arriving(as_cell.key, as_cell.piece, as_cell.content) <= taken(cells, _) & each(cell, cells)
 
     staged(key, piece, content) <+ taken(_, False) & arriving(key, piece, content)
     written(key, piece, content) <= taken(_, True) & arriving(key, piece, content)
@@ -146,17 +169,18 @@ class Keeper(Program):
 
     # --- snapshots
 
-    order.part(("head", reign, holder, life, number)) <= (
+    order.part(SavedHead("head", reign, holder, life, number)) <= (
         order.copying(_) & head(0, reign, holder, life, number)
     )
-    head(
-        0, field(saved, 1, int), field(saved, 2, Address), field(saved, 3, str),
-        field(saved, 4, int),
-    ) <+- order.installed(_, parts) & each(saved, parts) & (field(saved, 0, str) == "head")
+    head(0, saved_head.reign, saved_head.holder, saved_head.life, saved_head.number) <+- (
+        order.installed(_, parts) & each(row, parts) & (saved_head.table == "head")
+    )
     for name, kept in (("stored", stored), ("staged", staged)):
-        order.part((name, key, piece, content)) <= order.copying(_) & kept(key, piece, content)
+        order.part(SavedCell(name, key, piece, content)) <= (
+            order.copying(_) & kept(key, piece, content)
+        )
         kept(key, piece, content) <- order.installed(_, _) & kept(key, piece, content)
-        kept(field(saved, 1, bytes), field(saved, 2, int), field(saved, 3, bytes)) <+ (
-            order.installed(_, parts) & each(saved, parts) & (field(saved, 0, str) == name)
+        kept(saved_cell.key, saved_cell.piece, saved_cell.content) <+ (
+            order.installed(_, parts) & each(row, parts) & (saved_cell.table == name)
         )
     del name, kept
