@@ -25,8 +25,7 @@ def with_groups(insertion: Insertion, system: System) -> Insertion:
 
 def as_groups(role: ir.Role, nodes: int | str) -> str:
     """Return the argument of `Cluster` that gives a role some replicated nodes."""
-    one = f"{role.name}={role_text(role.program.name, 1, 3)}"
-    return one if nodes == 1 else f"{one} * {nodes}"
+    return f"{role.name}={role_text(role.program.name, nodes, 3)}"
 
 
 def _awaited(insertion: Insertion, system: System) -> list[ir.Role]:

@@ -310,7 +310,7 @@ def aligned(rows: Sequence[Sequence[str]], underlined: bool = False) -> list[str
     return ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
 
 
-def role_text(program: str, size: int, members: int) -> str:
+def role_text(program: str, size: int | str, members: int) -> str:
     """Return a role as `Cluster` takes it: `replicated(Shard, 3) * 4`."""
     each = f"replicated({program}, {members})" if members else program
     return f"{each} * {size}" if size != 1 else each
