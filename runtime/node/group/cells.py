@@ -3,30 +3,45 @@
 A cell has the name of its table and its row, as MessagePack.  Its key is a hash of that name and of
 the row's key.  The notes of the node's store are the rows of a table without a name.  Stores keep
 the cells, so their form must not change.
+
+A cell for each changed row would cost all members much work, and most rows are soon changed again
+or deleted.  So a commit is usually one cell of the *journal*, with the changes as the evaluator has
+packed them.  When the journal is full, one commit *folds* it: that commit deletes the journal, and
+writes the cells of its net changes.  The first commit of a reign folds, too.  So the journal always
+belongs to the program that the notes name.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cache
 from hashlib import blake2b
+from types import MappingProxyType
 from typing import Any, NamedTuple
 
 import msgpack
 
 from bloomish import ir
+from bloomish.ir.json import stored_program
 from bloomish.ir.order import order_key
 from bloomish.ir.scalars import to_extension
-from bloomish.runtime.evaluate.changes import SET, unpack_changes
+from bloomish.runtime.evaluate.changes import SET, LongValues, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.store.tables import key_places
+from bloomish.runtime.store.database import PROGRAM
+from bloomish.runtime.store.net import NetChanges
+from bloomish.runtime.store.tables import stored_table
 
 NOTES = ""
 PART = 1 << 18
 """About how many bytes a command has at most.  A longer row is cut into pieces of this size."""
 GONE = -1
 """The piece number that deletes a row, as in `programs/keeper.py`."""
+ENTRIES = 256
+"""How many commits the journal holds.  Together they have at most `PART` bytes."""
+_NUMBER = 2
+"""How many bytes the key of a journal's cell has.  It is the number of its entry."""
 _OVERHEAD = 24
 """About how many bytes a cell needs beside its content."""
 
@@ -38,15 +53,33 @@ class Stored(NamedTuple):
 
     tables: Mapping[str, Iterable[Row]]
     notes: dict[str, str]
+    folding: Mapping[bytes, bytes] = MappingProxyType({})
+    """The contents that fold the journal.  `tables` has its changes already."""
 
 
 def stored_in(cells: Iterable[Any]) -> Stored:
     """Return what some cells hold."""
+    ordered, folding = sorted(cells), dict[bytes, bytes]()
+    if journal := [content for key, _, content in ordered if len(key) == _NUMBER]:
+        note = _key(msgpack.packb(NOTES) + msgpack.packb([PROGRAM]))
+        _, (_, text) = _rows(content for key, _, content in ordered if key == note)[0]
+        writes = Writes(stored_program(text), journal)
+        writes.fold()
+        folding = writes.contents
     tables = defaultdict[str, list[Any]](list)
-    for name, row in unpack_changes(b"".join([cell[2] for cell in sorted(cells)])):
+    kept = [content for key, _, content in ordered if key not in folding]
+    for name, row in _rows([*kept, *folding.values()]):
         tables[name].append(row)
     notes = dict(tables.pop(NOTES, ()))
-    return Stored(dict(tables), notes)
+    return Stored(dict(tables), notes, folding)
+
+
+def _rows(contents: Iterable[bytes]) -> list[tuple[str, Any]]:
+    return unpack_changes(b"".join(contents))
+
+
+def _key(packed: bytes) -> bytes:
+    return blake2b(packed, digest_size=16).digest()
 
 
 def _extension(value: object) -> msgpack.ExtType:
@@ -57,23 +90,48 @@ def _extension(value: object) -> msgpack.ExtType:
 
 
 class Writes:
-    """The net changes of the durable tables of some programs, as cells."""
+    """The changes of a program's durable tables, as cells.  The group has the `journal` already."""
 
-    def __init__(self, program: ir.Program) -> None:
+    def __init__(self, program: ir.Program, journal: Iterable[bytes] = ()) -> None:
         tables = (one for one in (*program.collections, *TABLES) if one.kind == "table")
-        self._places = {NOTES: [0]} | {one.name: key_places(one) for one in tables if one.durable}
+        self._tables = {one.name: stored_table(one, "", None) for one in tables if one.durable}
+        self._journal = [*journal]
         self._pack = msgpack.Packer(default=_extension).pack
         self.contents: dict[bytes, bytes] = {}
         """The new content for each key; empty if the row is deleted."""
 
     def change(self, table: str, removed: Iterable[Row], added: Iterable[Row]) -> None:
-        """Delete some rows of a table, and then put others."""
-        pack, places, contents = self._pack, self._places[table], self.contents
-        name = pack(table)
+        """Delete some rows of a table, and then put others.  The journal must have none of them."""
+        pack, contents = self._pack, self.contents
+        name, places = pack(table), [0] if table == NOTES else self._tables[table].key_places
         for rows, stay in ((removed, False), (added, True)):
             for row in rows:
-                key = blake2b(name + pack([row[n] for n in places]), digest_size=16).digest()
+                key = _key(name + pack([row[n] for n in places]))
                 contents[key] = name + pack(row) if stay else b""
+
+    def append(self, joined: bytes) -> None:
+        """Add the joined changes of a commit to the journal, or else fold it together with them."""
+        if not joined:
+            return
+        if len(self._journal) < ENTRIES and sum(map(len, self._journal)) + len(joined) <= PART:
+            self.contents[len(self._journal).to_bytes(_NUMBER)] = joined
+            self._journal.append(joined)
+        else:
+            self.fold(joined)
+
+    def fold(self, *more: bytes) -> None:
+        """Replace the journal by the cells of its net changes, and of some `more` commits."""
+        journal, self._journal, long = self._journal, [], LongValues()
+        net = NetChanges(self._tables, find := cache(long.find))
+        for joined in (*journal, *more):
+            net.add(long.take(joined))
+        changes = unpack_changes(b"".join(net.parts()), find)
+        # One key may occur twice, with different references to a long value.  So delete first.
+        for name, (removed, _) in changes:
+            self.change(name, removed, ())
+        for name, (_, added) in changes:
+            self.change(name, (), added)
+        self.contents |= {number.to_bytes(_NUMBER): b"" for number in range(len(journal))}
 
     def parts(self) -> Iterator[tuple[Cell, ...]]:
         """Yield the cells of each command of a commit, at least one, and forget them."""

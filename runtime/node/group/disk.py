@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 
 from bloomish.ir.json import stored_program
-from bloomish.runtime.evaluate.changes import join_changes, unpack_changes
+from bloomish.runtime.evaluate.changes import join_changes
 from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.node.group.cells import NOTES, Cell, Stored, Writes
 from bloomish.runtime.node.group.keeper import Head, text_of
@@ -64,6 +64,7 @@ class GroupDisk:
         self.is_new = BEGUN not in stored.notes
         if self._rows is not stored.tables:
             self._convert(stored)
+        self._writes.contents = {**stored.folding, **self._writes.contents}
         self.set_note(PROGRAM, text_of(version.program))
 
     def _convert(self, stored: Stored) -> None:
@@ -127,8 +128,7 @@ class GroupDisk:
         """Begin to commit all changes.  Without any, the commit only confirms the reign."""
         assert not self.is_committing, "one commit at a time"
         pending, self._pending = self._pending, []
-        for name, (removed, added) in unpack_changes(join_changes(*pending)):
-            self._writes.change(name, removed, added)
+        self._writes.append(join_changes(*pending))
         self._parts, self.is_committing = deque(self._writes.parts()), True
         self._submit_part()
 

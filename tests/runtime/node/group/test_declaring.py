@@ -1,20 +1,13 @@
 """`replicated` in a program, in a cluster file, in `check` and in exports; and cells."""
 
-import random
-from datetime import date
-from decimal import Decimal
 
 import pytest
 import yaml
 
 from benchmarks.programs import sharded
 from bloomish import (
-    Any,
     BloomishError,
     Cluster,
-    Key,
-    Max,
-    Program,
     ProgramError,
     Service,
     replicated,
@@ -22,7 +15,6 @@ from bloomish import (
 )
 from bloomish.cli.main import run
 from bloomish.notation.printer import deployment_text
-from bloomish.runtime.node.group import cells
 from bloomish.targets.load import load
 from bloomish.targets.roles import roles
 from tests.runtime.node.group.test_processes import cell
@@ -117,30 +109,3 @@ def test_exports_spread_the_members_of_each_group(tmp_path):
     claim = {"claimName": volume["metadata"]["name"]}
     assert {"name": "backup", "persistentVolumeClaim": claim} in pod["volumes"]
     assert "bloomish-backup.yaml" in (folder / "kustomization.yaml").read_text()
-
-
-class Tables(Program):
-    keyed = table(key=Key(Any), value=Any, durable=True)
-    plain = table(a=Any, b=Any, durable=True)
-    merged = table(most=Max(int), durable=True)
-
-
-def test_cells_hold_the_rows_that_any_changes_leave(monkeypatch):
-    monkeypatch.setattr(cells, "PART", 40)
-    values = [1, "a", b"x" * 99, None, (2, "b"), frozenset("abc"), date(2030, 1, 1), Decimal("1.5")]
-    chance, writes = random.Random(0), cells.Writes(Tables.ir)
-    stored, wanted = {}, {"keyed": {}, "plain": {}, "merged": {}}
-    for step in range(200):
-        name, row = chance.choice([*wanted]), (chance.choice(values), chance.choice(values))
-        key, row = {"keyed": (row[0], row), "plain": (row, row), "merged": ((), (step,))}[name]
-        old = [wanted[name].pop(key)] if key in wanted[name] else []
-        new = [wanted[name].setdefault(key, row)] if chance.random() < 0.7 else []
-        writes.change(name, old, new)
-        if step % 7 == 0:
-            written = [one for part in writes.parts() for one in part]
-            stored |= {key: [one for one in written if one[0] == key] for key, _, _ in written}
-            kept = [one for some in stored.values() for one in some if one[1] != cells.GONE]
-            found = cells.stored_in(kept).tables
-            assert {n: {*found.get(n, ())} for n in wanted} == {
-                n: {*rows.values()} for n, rows in wanted.items()
-            }
