@@ -227,6 +227,15 @@ class Outbound:
                 self._trim()
         self._update_congestion()
 
+    def send_all(self, bodies: Sequence[bytes]) -> None:
+        """Write some frames with one system call if possible, or queue them."""
+        if (connection := self.free_connection) is not None:
+            self.has_written(bodies)
+            connection.send_all(bodies)
+        else:
+            for body in bodies:
+                self.send(body)
+
     def write_queue(self) -> None:
         """Write queued frames for as long as the connection accepts them."""
         connection = self._connection

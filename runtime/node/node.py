@@ -127,7 +127,7 @@ class Node:
             context.gate = commits.leave
         self.gate = commits
         """Holds back what the node says until it may leave."""
-        sender = Sender(transport, commits, traffic, recorder, to_self)
+        self.sender = sender = Sender(transport, commits, traffic, recorder, to_self)
         self.upkeep = upkeep = Upkeep(self, store, program.service, core.erasures)
         self.commits = schedule = CommitSchedule(
             self, commits, sender, upkeep, context.counters, always_waits=trace is not None

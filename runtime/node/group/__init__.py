@@ -10,6 +10,7 @@ Each *member* is an ordinary replica of a log, and runs the *keeper*.  The prima
 | `disk.py` | the store of the hosted node, whose commits are commands; no I/O |
 | `commits.py` | holds back all that the hosted node says, until the group has confirmed its reign |
 | `member.py` | claims a reign, and starts and stops the hosted node |
+| `bundles.py` | lets a busy primary wake its followers less often |
 | `seeds.py` | lets a group begin with the store of a single node |
 | `single.py` | makes such a store from that of a member, for backups and tools |
 """

@@ -27,6 +27,7 @@ ROLE, LOG = "replica", "order.log."
 """The role of the members in the keeper's rules, and the path of its log."""
 CLAIM, COMMIT, HOSTING = "claim", "commit", "hosting"
 HEAD, STORED, VACANCY = "head", "stored", "vacancy"
+ACCEPT, DECIDE, SUSPECT = (LOG + name for name in ("accept", "decide", "detector.suspect"))
 """The collections of the keeper that the runtime uses."""
 PROGRAM = "hosted_program"
 """The const with the text of the hosted program."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import traceback
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -18,14 +18,18 @@ from bloomish.runtime.evaluate.evaluator import Row
 from bloomish.runtime.network.context import NOT_PRIMARY
 from bloomish.runtime.network.inbound import Inbound
 from bloomish.runtime.network.transport import Transport
+from bloomish.runtime.node.group.bundles import Bundles
 from bloomish.runtime.node.group.cells import stored_in
 from bloomish.runtime.node.group.commits import GroupCommits
 from bloomish.runtime.node.group.disk import BEGUN, GroupDisk, tables_for
 from bloomish.runtime.node.group.keeper import (
+    ACCEPT,
     CLAIM,
     COMMIT,
+    DECIDE,
     HOSTING,
     STORED,
+    SUSPECT,
     VACANCY,
     Head,
     hosted_text,
@@ -191,7 +195,10 @@ class Member:
         """Run the hosted node until this member is deposed, or loses touch with its group."""
         keeper, hosting = self._keeper, self._hosting
         self._has_ended = asyncio.Event()
-        watching = asyncio.create_task(self._step_down_if_cut_off())
+        wires = {one.name: one.wire for one in keeper.program.collections}
+        bundles = Bundles(keeper.address, wires[ACCEPT], wires[DECIDE], self._write)
+        keeper.sender.bundles = bundles
+        watching = asyncio.create_task(self._watch_commits(bundles))
         try:
             self._disk = disk = await self._prepared_disk(reign)
             disk.start_commit()
@@ -209,6 +216,8 @@ class Member:
                 keeper.stop(f"{hosting.node} has failed: {node.stopped}")
         finally:
             watching.cancel()
+            bundles.look(0, ())
+            keeper.sender.bundles = None
             ended, self._node, self._disk = self._node, None, None
             if keeper.stopped is None:
                 self._insert(HOSTING, (0,))
@@ -246,14 +255,27 @@ class Member:
                 "has not\n  help: start this member again when another one is the primary"
             )
 
-    async def _step_down_if_cut_off(self) -> None:
+    def _write(self, peer: str, bodies: Sequence[bytes]) -> None:
+        assert isinstance(self._keeper.transport, Transport)
+        self._keeper.transport.outbound_to(peer).send_all(bodies)
+
+    def _trusted_followers(self) -> list[str]:
+        """Return the other members, or none if one of them is suspected."""
+        keeper = self._keeper
+        others = sorted(keeper.core.members - {keeper.address})
+        return [] if keeper.evaluator.count(SUSPECT) else others
+
+    async def _watch_commits(self, bundles: Bundles) -> None:
         """End the reign if a command waits for too long.  Clients then look for another primary.
 
         This counts looks, so that the time in which the process was busy or paused does not count.
+        At each look, it also tells the `bundles` how many commits have got through.
         """
-        waiting, looks = None, 0
+        waiting, looks, commits = None, 0, 0
         while looks < STEP_DOWN:
             await asyncio.sleep(LOOK)
+            before, commits = commits, self._disk.number if self._disk else 0
+            bundles.look(commits - before, self._trusted_followers())
             command = self._disk.commands if self._disk and self._disk.is_committing else None
             waiting, looks = command, (looks + 1) * (command is not None and command == waiting)
         self._keeper.log.warning("the group takes no commit, so this member steps down")

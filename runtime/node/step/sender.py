@@ -9,6 +9,7 @@ from bloomish.ir.errors import counted
 from bloomish.runtime.evaluate.evaluator import FRAME_MAXIMUM
 from bloomish.runtime.network.context import NodeTransport
 from bloomish.runtime.network.framing import START_OF_DURABLE, count_rows
+from bloomish.runtime.node.group.bundles import Bundles
 from bloomish.runtime.node.status.recorder import Recorder
 from bloomish.runtime.node.status.traffic import Traffic
 from bloomish.runtime.node.step.commits import Commits
@@ -28,6 +29,8 @@ class Sender:
     ) -> None:
         self.leave = commits.answer
         """Lets an answer to clients wait in the same queue as the frames."""
+        self.bundles: Bundles | None = None
+        """Holds some frames back, at the primary of a group."""
         self._transport, self._commits = transport, commits
         self._traffic, self._recorder, self._to_self = traffic, recorder, to_self
 
@@ -58,7 +61,10 @@ class Sender:
                 continue
             counters.frames_out += 1
             counters.bytes_out += len(body)
-            outbound.send(body)
+            if self.bundles is None:
+                outbound.send(body)
+            else:
+                self.bundles.send(peer, body)
             if self._recorder is not None:
                 self._recorder.sent(peer, outbound.last_number, body, resend)
 
