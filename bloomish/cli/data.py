@@ -20,7 +20,9 @@ from bloomish.runtime.node.group.single import is_of_a_member
 from bloomish.runtime.node.replica.versions import Version, adopt
 from bloomish.runtime.node.start import node_program
 from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.imported import Reread, require_own_rows, signed
+from bloomish.runtime.operate.replacing import require_replaceable
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.transfer import export_rows, import_rows
 from bloomish.runtime.store.upgrade import is_format_2
@@ -72,6 +74,7 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             return 0
         if cluster_file is None:
             raise BloomishError("`import` needs the program\n  help: add `--cluster cluster.toml`")
+        require_replaceable(store, "store of a node", _is_store)
         file = ClusterFile.read(cluster_file)
         with closing(Reread(input_lines(), store.parent)) as lines:
             version = _version_for(file, store.stem, lines)
@@ -81,6 +84,12 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
         raise BloomishError(str(fault)) from fault
     click.echo(f"{store}: {counted(count, 'row')}", err=True)
     return 0
+
+
+def _is_store(path: Path) -> bool:
+    """Return whether a file is a store.  It may be damaged, if its commit marker is there."""
+    has_marker = path.with_suffix(".mark").exists()
+    return path.suffix == ".sqlite" and (has_marker or is_backup(path) or is_format_2(path))
 
 
 def _version_for(file: ClusterFile, node: str, lines: Iterable[str]) -> Version:

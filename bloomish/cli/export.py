@@ -18,6 +18,7 @@ from bloomish.ir.errors import BloomishError
 from bloomish.readers.text import read_text
 from bloomish.runtime.network.cluster_file import BadClusterFile, ClusterFile
 from bloomish.runtime.network.directory import host_port_text
+from bloomish.runtime.network.files import replace_file
 from bloomish.runtime.node.group.keeper import on_processes
 from bloomish.runtime.operate.export.kubernetes import (
     APPLY,
@@ -27,7 +28,7 @@ from bloomish.runtime.operate.export.kubernetes import (
 )
 from bloomish.runtime.operate.export.placement import crowded, placed
 from bloomish.runtime.operate.export.systemd import systemd_units
-from bloomish.runtime.operate.replacing import begins_with, replace_file, require_replaceable
+from bloomish.runtime.operate.replacing import begins_with, require_replaceable
 from bloomish.targets.roles import roles
 from bloomish.version import __version__
 

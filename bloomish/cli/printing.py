@@ -9,11 +9,11 @@ from pathlib import Path
 import click
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.files import replace_file
 from bloomish.runtime.operate.replacing import (
     PAGE,
     TRACE,
     begins_with,
-    replace_file,
     require_replaceable,
 )
 

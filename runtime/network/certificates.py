@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.files import replace_file
 
 AUTHORITY = "ca"
 YEARS = 10
@@ -30,7 +31,8 @@ def add_certificates(folder: Path, names: Iterable[str]) -> list[str]:
     missing = [name for name in wanted if not _is_there(folder, name)]
     if not missing:
         return []
-    if missing == wanted and not _path(folder, AUTHORITY, "pem").exists():
+    has_authority = _path(folder, AUTHORITY, "pem").exists() or _is_there(folder, AUTHORITY)
+    if missing == wanted and not has_authority:
         folder.mkdir(parents=True, exist_ok=True)
         authority = _Authority.create()
         _write(folder, AUTHORITY, authority.key, authority.certificate)
@@ -52,9 +54,8 @@ def renew_certificates(folder: Path, names: Iterable[str]) -> list[str]:
                 raise BloomishError(f"another tool has made the key of {name}, and must renew it")
             renewed[name] = authority.sign(key, name)
     for name, certificate in renewed.items():
-        draft = _path(folder, name, "pem.new")
-        draft.write_bytes(certificate.public_bytes(serialization.Encoding.PEM))
-        draft.replace(_path(folder, name, "pem"))
+        content = certificate.public_bytes(serialization.Encoding.PEM)
+        replace_file(_path(folder, name, "pem"), content)
     return list(renewed)
 
 
@@ -145,7 +146,7 @@ def _is_there(folder: Path, name: str) -> bool:
 def _write(
     folder: Path, name: str, key: ec.EllipticCurvePrivateKey, certificate: x509.Certificate
 ) -> None:
-    """Write a key that only its owner can read, and its certificate.  Overwrite nothing."""
+    """Write a key that only its owner can read, and its certificate.  Neither exists yet."""
     pem = serialization.Encoding.PEM
     private = key.private_bytes(
         pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
@@ -154,8 +155,7 @@ def _write(
         ("key", 0o600, private),
         ("pem", 0o644, certificate.public_bytes(pem)),
     ):
-        _path(folder, name, kind).touch(mode, exist_ok=False)
-        _path(folder, name, kind).write_bytes(content)
+        replace_file(_path(folder, name, kind), content, mode)
 
 
 def _name(text: str) -> x509.Name:

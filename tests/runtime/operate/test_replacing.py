@@ -9,7 +9,7 @@ import pytest
 
 from bloomish import launch
 from bloomish.cli.main import run
-from bloomish.runtime.operate.replacing import replace_file
+from bloomish.runtime.network.files import replace_file
 
 PROGRAM = """
 from bloomish import *

@@ -1,6 +1,5 @@
 """`replicated` in a program, in a cluster file, in `check` and in exports; and cells."""
 
-
 import pytest
 import yaml
 
