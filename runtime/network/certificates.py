@@ -17,6 +17,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.files import replace_file
 
 AUTHORITY = "ca"
 YEARS = 10
@@ -54,7 +55,7 @@ def renew_certificates(folder: Path, names: Iterable[str]) -> list[str]:
             renewed[name] = authority.sign(key, name)
     for name, certificate in renewed.items():
         content = certificate.public_bytes(serialization.Encoding.PEM)
-        _drafted(folder, name, "pem", content).replace(_path(folder, name, "pem"))
+        replace_file(_path(folder, name, "pem"), content)
     return list(renewed)
 
 
@@ -145,24 +146,16 @@ def _is_there(folder: Path, name: str) -> bool:
 def _write(
     folder: Path, name: str, key: ec.EllipticCurvePrivateKey, certificate: x509.Certificate
 ) -> None:
-    """Write a key that only its owner can read, and its certificate.  Neither may exist."""
+    """Write a key that only its owner can read, and its certificate.  Neither exists yet."""
     pem = serialization.Encoding.PEM
     private = key.private_bytes(
         pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )
-    contents = {"key": private, "pem": certificate.public_bytes(pem)}
-    drafts = {kind: _drafted(folder, name, kind, content) for kind, content in contents.items()}
-    for kind, draft in drafts.items():
-        draft.replace(_path(folder, name, kind))
-
-
-def _drafted(folder: Path, name: str, kind: str, content: bytes) -> Path:
-    """Write a file under another name, so that a full disk leaves no part of it under its own."""
-    draft = folder / f".{name}.{kind}.new"
-    draft.unlink(missing_ok=True)
-    draft.touch(0o600 if kind == "key" else 0o644)
-    draft.write_bytes(content)
-    return draft
+    for kind, mode, content in (
+        ("key", 0o600, private),
+        ("pem", 0o644, certificate.public_bytes(pem)),
+    ):
+        replace_file(_path(folder, name, kind), content, mode)
 
 
 def _name(text: str) -> x509.Name:

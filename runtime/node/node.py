@@ -81,6 +81,9 @@ class Node:
         self.program, self.evaluator, self.transport = program, evaluator, transport
         self.address, self.log, self.counters = context.address, context.log, context.counters
         self.founding, self.greetings = founding, greetings
+        beginner = founding or greetings
+        self.waiting = beginner.waiting if beginner else None
+        """Takes the store of a restore, while the node waits with an empty disk."""
         self.latencies = latencies = Latencies()
         self.begun = False
         self.stopped: str | None = None
@@ -124,7 +127,7 @@ class Node:
             context.gate = commits.leave
         self.gate = commits
         """Holds back what the node says until it may leave."""
-        sender = Sender(transport, commits, traffic, recorder, to_self)
+        self.sender = sender = Sender(transport, commits, traffic, recorder, to_self)
         self.upkeep = upkeep = Upkeep(self, store, program.service, core.erasures)
         self.commits = schedule = CommitSchedule(
             self, commits, sender, upkeep, context.counters, always_waits=trace is not None
