@@ -11,6 +11,7 @@ import click
 
 from bloomish.cli.answers import Table
 from bloomish.cli.editing import PATIENCE, why_not_done
+from bloomish.cli.printing import print_warning
 from bloomish.cli.sources import CLUSTER, NODE, PROGRAM, Place
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import OutcomeUnknown, RequestFailed
@@ -78,6 +79,8 @@ def exec(
 async def _run(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> int:
     await editor.catch_up()
     draft = await _drafted(editor, texts)
+    for warning in dict.fromkeys(draft.warnings):
+        print_warning(warning)
     pairs, fingerprint = draft.pairs(), draft.fingerprint()
     for table, some in pairs.items():
         click.echo(f"{table}:")

@@ -148,6 +148,7 @@ class Typing(Walker[Typed | None]):
         if name in ("sum", "avg", "total", "neg", "abs") and parts:
             return self._amount(node, name, parts[0])
         self._check_arguments(node)
+        self._check_pattern(node)
         if name == "time_shift":
             return self._collate(self._note(node, self._shifted(*parts)))
         if isinstance(node, exp.JSONExtractScalar):
@@ -266,6 +267,16 @@ class Typing(Walker[Typed | None]):
                 raise _refuse(
                     f"`{_short(frame)}` cannot be computed: a RANGE counts in numbers",
                     "order the window by `julianday(x)` for days, or by `unixepoch(x)` for seconds",
+                )
+
+    def _check_pattern(self, node: exp.Expr) -> None:
+        """Warn of a pattern whose backslash would be an escape in PostgreSQL."""
+        if isinstance(node, exp.Like) and not node.find_ancestor(exp.Escape):
+            pattern = node.expression
+            if pattern.is_string and ("\\%" in pattern.name or "\\_" in pattern.name):
+                self.warnings.append(
+                    f"in {pattern.sql('sqlite')}, the backslash is an ordinary character\n"
+                    "  help: to match a % or a _ itself, add ESCAPE '\\' after the pattern"
                 )
 
     def _spell_out(self, value: exp.Expr) -> None:

@@ -28,6 +28,7 @@ class Draft:
     def __init__(self, editor: Editor, seconds: float) -> None:
         self.editor, self.seconds, self._service = editor, seconds, editor.service
         self.values = editor.source.values()
+        self.warnings: list[str] = []
         self._pairs: dict[str, dict[object, Pair]] = {}
         self._anew: dict[str, set[object]] = {}
         """The keys whose rows were deleted and inserted again, in tables with hidden columns."""

@@ -18,7 +18,6 @@ from bloomish.ir.errors import BloomishError
 from bloomish.ir.hidden import ANEW, HIDDEN_SHAPES
 from bloomish.ir.service import REPLY, VERSION, Written
 from bloomish.ir.text import row_text
-from bloomish.programs.serving.functions import LARGEST
 from bloomish.programs.serving.records import (
     CHANGED,
     EDIT,
@@ -30,10 +29,13 @@ from bloomish.programs.serving.records import (
     TableChange,
 )
 from bloomish.runtime.client.client import RemoteNode
+from bloomish.runtime.client.requests import QUESTION_MAXIMUM
 from bloomish.runtime.client.service.answers import Refused
 from bloomish.runtime.inspect.query.source import Source
 from bloomish.runtime.network.framing import packer
 
+LARGEST = QUESTION_MAXIMUM - (32 << 10)
+"""How many bytes of rows one command takes.  The rest is for its note, and the ids of its parts."""
 SHOWN = 3
 """How many rows a message names."""
 
@@ -167,7 +169,7 @@ class Editor:
 
     async def _send(self, kind: str, changes: Sequence[PackedChange], note: Note) -> None:
         parts = []
-        if sum(one.size for one in changes) > 2 * LARGEST:
+        if sum(one.size for one in changes) > LARGEST:
             for ahead in (part.as_sent() for one in changes for part in one.parts()):
                 parts.append(await self._call(Edit(PART, self.version, note, [ahead], ())))
             changes = [PackedChange(one.table, (), ()) for one in changes]

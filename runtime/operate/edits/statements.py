@@ -145,6 +145,7 @@ async def _answer(
         declared = collections[numbered]
         collections[numbered] = replace(declared, columns=(*declared.columns, _NUMBER))
     select = Select(text_of(query.transform(_in_backticks)), collections, draft.values)
+    draft.warnings += select.warnings
     for name in select.unknown:
         draft.editor.source.collection(name)
     for name in select.tables:

@@ -35,7 +35,7 @@ def site(running):
 @pytest.fixture
 def small_steps(monkeypatch):
     monkeypatch.setattr(loading, "STEP", 100)
-    monkeypatch.setattr(editor, "LARGEST", 100)
+    monkeypatch.setattr(editor, "LARGEST", 200)
 
 
 def lines(header, rows):
@@ -150,6 +150,14 @@ def test_exec_changes_only_with_yes_and_only_the_expected_rows(site):
     site.nodes["replica-0"].ask("rename", 1, "ann")
     assert site.run("exec", update, "--yes", "--expect", expect)[0] == 0
     assert site.rows("authors") == [(1, "ANN", 1970), (2, "bob", 1980)]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("count", [1200, 2500])
+def test_exec_changes_more_rows_than_one_command_takes(site, count):
+    assert site.load(authors=lines("author,name", [(n, "x" * 1000) for n in range(count)]))[0] == 0
+    status, said = site.run("exec", "DELETE FROM authors WHERE name NOT LIKE '%\\%%'", "--yes")
+    assert status == 0 and not site.rows("authors") and "add ESCAPE" in said
 
 
 def test_no_row_changes_if_one_has_changed_since_it_was_shown(site, monkeypatch):
