@@ -23,7 +23,7 @@ from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.imported import Reread, require_own_rows, signed
 from bloomish.runtime.operate.replacing import require_replaceable
-from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.errors import IN_USE, StoreError
 from bloomish.runtime.store.transfer import export_rows, import_rows
 from bloomish.runtime.store.upgrade import is_format_2
 
@@ -38,7 +38,11 @@ from bloomish.runtime.store.upgrade import is_format_2
     help="The cluster file, to know the program of the node. `import` needs it. `export` takes "
     "the types of a store of format 2 from it.",
 )
-@click.option("--allow-empty", is_flag=True, help="Let `import` of no rows empty the store.")
+@click.option(
+    "--allow-empty",
+    is_flag=True,
+    help="Let `import` take no rows at all, or none of the log that the store has.",
+)
 def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) -> int:
     """Write the durable tables of a stopped node as text, or read them back.
 
@@ -69,8 +73,7 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             if cluster_file is not None and is_format_2(store):
                 file = ClusterFile.read(cluster_file)
                 running = node_program(file, store.stem, store.parent)[1].program
-            for line in signed(export_rows(store, TABLES, running), store):
-                write_data(f"{visible(line)}\n")
+            _write_lines(map(visible, signed(export_rows(store, TABLES, running), store)))
             return 0
         if cluster_file is None:
             raise BloomishError("`import` needs the program\n  help: add `--cluster cluster.toml`")
@@ -84,12 +87,22 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
         file = ClusterFile.read(cluster_file)
         with closing(Reread(input_lines(), store.parent)) as lines:
             version = _version_for(file, store.stem, lines)
-            require_own_rows(lines, store, version.program)
+            require_own_rows(lines, store, version.program, allow_empty)
             count = import_rows(store, version.program, TABLES, lines, adopt(version), allow_empty)
     except StoreError as fault:
-        raise BloomishError(str(fault)) from fault
+        in_use = "its node is running\n  help: stop the node first"
+        raise BloomishError(str(fault).replace(IN_USE, in_use)) from fault
     click.echo(f"{store}: {counted(count, 'row')}", err=True)
     return 0
+
+
+def _write_lines(lines: Iterable[str]) -> None:
+    """Print lines so that an interrupted export ends inside a line, which `import` refuses."""
+    rest = ""
+    for line in lines:
+        write_data(rest + line[:-1])
+        rest = f"{line[-1]}\n"
+    write_data(rest)
 
 
 def _is_store(path: Path) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import gc
 import os
 import sys
@@ -216,7 +217,9 @@ def run(arguments: Sequence[str] | None = None) -> int:
         _discard_output()
         return 141
     except OSError as error:  # such as a full disk
-        _report(error, "reading or writing failed")
+        is_full = error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+        cure = "make room on the disk, and run the command again" if is_full else ""
+        _report(error, "reading or writing failed", cure)
         return INPUT_OUTPUT_ERROR
     except Exception as error:
         _report(error, "this is a bug in bloomish")
@@ -228,12 +231,9 @@ def _discard_output() -> None:
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
 
-def _report(error: Exception, what: str) -> None:
-    """Report an unexpected exception, and say how to see its traceback."""
+def _report(error: Exception, what: str, cure: str = "") -> None:
+    """Report an unexpected exception, with its cure or else the way to see its traceback."""
     if os.environ.get(TRACEBACK):
         traceback.print_exception(error)
-    click.echo(
-        f"bloomish: {what}: {type(error).__name__}: {error}\n"
-        f"  help: set {TRACEBACK}=1 to see the traceback",
-        err=True,
-    )
+    cure = cure or f"set {TRACEBACK}=1 to see the traceback"
+    click.echo(f"bloomish: {what}: {type(error).__name__}: {error}\n  help: {cure}", err=True)

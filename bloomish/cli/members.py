@@ -103,6 +103,11 @@ async def _run(file: ClusterFile, action: str, name: str, patience: float, force
 
     async with AsyncExitStack() as stack:
         logs = await find_logs(file, stack, name, partial(click.echo, err=True), patience)
+        if not logs and [*file.nodes] == [name]:
+            raise BloomishError(
+                f"{name} is the only node, so no other replica can change the members\n"
+                "  help: add a replica first.  After a lost disk, use `bloomish restore`"
+            )
         if not logs:
             empty = f". If {name} has no log and has lost its disk, add `--empty`"
             raise BloomishError(

@@ -21,6 +21,7 @@ from bloomish.runtime.node.listener import node_listener
 from bloomish.runtime.node.replica.versions import ChangedFunction
 from bloomish.runtime.node.start import NodeOptions, serve
 from bloomish.runtime.node.step import event_loop
+from bloomish.runtime.operate.replacing import TRACE, begins_with, require_replaceable
 from bloomish.runtime.store.shapes import UpgradeRefused
 
 WAY_BACK = "  help: if you have just gone back to this version, apply the newer version again"
@@ -154,6 +155,8 @@ def node(
     file = ClusterFile.read(cluster_file)
     if tls is not None:
         file = replace(file, tls=str(tls))
+    if trace is not None:
+        require_replaceable(Path(trace), "trace", begins_with(TRACE))
     options = NodeOptions(
         data=data,
         in_memory=in_memory,

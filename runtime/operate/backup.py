@@ -44,6 +44,7 @@ from bloomish.runtime.operate.backup_files import (
     archived,
     member,
     opened_backup,
+    require_same_origin,
 )
 from bloomish.runtime.operate.regrouping import SETBACKS
 from bloomish.runtime.store.copies import require_whole, sync_file
@@ -182,6 +183,7 @@ async def take_backup(
         progress("checking the rows")
         rows, position = await in_thread(_check, replicas, paths, target, pause)
         draft = await in_thread(_as_one_file, paths)
+        await in_thread(require_same_origin, draft, target)
         draft.replace(target)
         sync_folder(target.absolute().parent)
     sources = ", ".join(node.address for node in nodes)

@@ -67,19 +67,28 @@ class Reread:
                 self._file.close()
 
 
-def require_own_rows(lines: Iterable[str], store: Path, program: ir.Program) -> None:
-    """Raise BloomishError if the lines of an import belong to another replica."""
+def require_own_rows(
+    lines: Iterable[str], store: Path, program: ir.Program, allow_empty: bool
+) -> None:
+    """Raise BloomishError if the lines of an import belong to another replica, or to none."""
     tables = membership_inputs(program, *OWN_TO_A_DISK)
     if not tables:
         return
     tables += tuple(sender + RESERVED for sender in senders(program))
     theirs = _lines_of(tables, lines)
     is_own = all(line["node"] == store.stem for line in theirs if "node" in line)
+    ours = []
     try:
         ours = _lines_of(tables, export_rows(store, TABLES))
         is_own &= _rows(ours) == _rows(theirs)
     except (BloomishError, StoreError):  # there is no store to compare with
         is_own &= any("node" in line for line in theirs)
+    if ours and not (theirs or allow_empty):
+        raise BloomishError(
+            f"these lines lack the rows of the log that {store.stem} has, so they are only a part "
+            "of an export\n  help: export again.  To replace the whole store by these rows, add "
+            "`--allow-empty`"
+        )
     if theirs and not is_own:
         raise BloomishError(
             f"these are not the latest rows of {store.stem}, so it would forget its votes\n"

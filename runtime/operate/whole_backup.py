@@ -37,7 +37,12 @@ from bloomish.runtime.node.status.groups import primaries
 from bloomish.runtime.node.status.health import Statuses, has_votes
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import fetch_all, in_thread
-from bloomish.runtime.operate.backup_files import NODES, opened_backup, without_warnings
+from bloomish.runtime.operate.backup_files import (
+    NODES,
+    opened_backup,
+    require_same_origin,
+    without_warnings,
+)
 from bloomish.runtime.operate.backup_restore import move_store, require_no_store
 from bloomish.runtime.operate.beginning import require_waiting, send_stores
 from bloomish.runtime.operate.cluster.statuses import as_operator, statuses_of
@@ -209,6 +214,7 @@ def _archive(declared: Roles, sources: Sequence[str], folder: Path, target: Path
         about = {"format": FORMAT, "nodes": nodes, "rosters": _rosters(declared)}
         archive.writestr(NODES, json.dumps(about))
     sync_file(draft)
+    require_same_origin(draft, target)
     draft.replace(target)
     sync_folder(target.absolute().parent)
     return rows

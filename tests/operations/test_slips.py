@@ -106,9 +106,10 @@ def test_a_wrong_folder_or_a_foreign_cluster_costs_no_file(kept, tmp_path):
     (other := tmp_path / "other").mkdir()
     with site_of(other, version(tmp_path), "book-0") as site:
         pay(site, "foreign")
-        for path in before.keys() - {kept / "nightly.backup"}:
-            if before[path]:
-                assert site.run("backup", path)[0] == 2, path
+        for path in (one for one in before if before[one]):
+            assert site.run("backup", path)[0] == 2, path
+        assert "backup of another cluster" in site.run("backup", kept / "nightly.backup")[1]
+        assert site.run("node", "book-0", "--trace", kept / "cluster.toml")[0] == 2
         assert site.run("restore", kept / "backups", "--data", kept / "book-0")[0] == 2
         assert site.run("export", "kubernetes", kept, "--insecure")[0] == 2
         with pytest.raises(BloomishError, match="backup of another cluster"):
@@ -121,6 +122,21 @@ def test_a_wrong_folder_or_a_foreign_cluster_costs_no_file(kept, tmp_path):
             assert site.run("certificates", folder)[0] == 0
             assert site.run("export", "systemd", folder, "--insecure")[0] == 0
     assert files(kept).items() >= before.items()
+    with restored(tmp_path, kept / "nightly.backup") as site:
+        assert site.run("backup", kept / "nightly.backup")[0] == 0
+
+
+def test_an_export_that_was_cut_short_is_not_imported(kept, monkeypatch):
+    store, file, pieces = kept / "book-0" / "book-0.sqlite", kept / "cluster.toml", []
+    with monkeypatch.context() as patch:
+        patch.setattr("bloomish.cli.data.write_data", pieces.append)
+        command("data", "export", store)
+    whole = "".join(pieces)
+    interrupted = ["".join(pieces[:count]) for count in (1, len(pieces) // 2, len(pieces) - 1)]
+    for given in (*interrupted, whole.splitlines(keepends=True)[0]):
+        assert command("data", "import", store, "--cluster", file, given=given)[0] == 2
+    assert command("data", "export", store) == (0, whole)
+    assert command("data", "import", store, "--cluster", file, given=whole)[0] == 0
 
 
 def test_no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store(kept, tmp_path):
