@@ -206,7 +206,7 @@ class Ledger:
 
     def _partly_aborted(self, sender: Shadow) -> Iterator[Objection]:
         """Yield an objection for each transaction with one part committed and one aborted."""
-        role, aborted = sender.role, self._counts["aborted"]
+        role, taken, aborted = sender.role, self._counts["taken"], self._counts["aborted"]
         indirect = {
             wire_of(channel)
             for channel, rule in role.sending()
@@ -217,8 +217,9 @@ class Ledger:
         }
         for parts in self._parts(sender).values() if aborted else ():
             parts = [p for p in parts if len(self._senders[p]) == 1 and p.wire not in indirect]
-            rest = [one for one in parts if self._counts["taken"][one] and not aborted[one]]
-            if rest and (failed := [one for one in parts if aborted[one]]):
+            rest = [one for one in parts if taken[one] and not aborted[one]]
+            # A part that was taken, too, is only equal to a part of some aborted transaction.
+            if rest and (failed := [one for one in parts if aborted[one] and not taken[one]]):
                 text = f"it was committed, although {failed[0]} was aborted"
                 yield self._objection("torn transaction:", rest[0], text)
 

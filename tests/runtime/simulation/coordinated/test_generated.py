@@ -50,6 +50,7 @@ RARE = {
     "the same, if rows share a tick": 194,
     "two rules send one row to two copies": 2030,
     "two nodes forward equal rows": 237,
+    "equal parts of two transactions": 297,
 }
 
 
