@@ -2,7 +2,8 @@
 
 Each record is one row, and is read without regard to the others.  So a source can go on anywhere,
 and a bad record spoils no other one.  Records are read column by column, which is fast.  If that
-fails, they are read one by one, which finds the reason.
+fails, they are read one by one, which finds the reason.  The engine has a still faster reader for
+plain lines, in `lines.rs`.
 """
 
 from __future__ import annotations
@@ -20,17 +21,22 @@ from bloomish import ir
 from bloomish.ir.errors import BloomishError, counted
 from bloomish.lattices.values import Values, are_simple
 from bloomish.runtime.evaluate.evaluator import MIB, Row
+from bloomish.runtime.evaluate.evaluators import engine_built
 from bloomish.runtime.input.cells import JSON, Numbers, cell_parser, may_be_empty, parse_json
 from bloomish.runtime.input.layout import find_layout
 from bloomish.runtime.input.records import not_json
 from bloomish.runtime.input.row_text import RowReader
 from bloomish.runtime.input.times import Times
 
+if ENGINE := engine_built():
+    from bloomish import _engine
+
 LONGEST = 4 * MIB
 """A longer record is unreadable, so that a batch always fits a message."""
 FEW = 32
 """A batch with a bad record is halved until it has at most this many records."""
 _SIMPLE: dict[ir.Type, type] = {ir.Plain("int"): int, ir.Plain("str"): str}
+_NATIVE: dict[ir.Type, str] = {ir.Plain(name): name for name in ("int", "float", "bool", "str")}
 _PADDING = " \t\r\u00a0"
 
 
@@ -80,11 +86,31 @@ class RecordReader:
         found = [*map(self._row, records)]
         return found, all(type(row) is tuple for row in found)
 
+    def native(self, columns: Sequence[ir.Column], time: int | None) -> _engine.Lines | None:
+        """Return the engine's reader of rows with these columns, if it knows their types.
+
+        A column that the records lack gets their numbers.  `time` is the place of the time column.
+        """
+        is_known = all(one.type in _NATIVE and not may_be_empty(one) for one in columns)
+        if not (ENGINE and is_known) or (time is not None and _NATIVE[columns[time].type] != "int"):
+            return None
+        names, separator = self._reader.names.names, None
+        places = {name: place for place, name in enumerate(names)}
+        if self._header:
+            if not self._dialect.separator.isascii() or len(self._dialect.separator) != 1:
+                return None
+            places = dict(zip(names, self._order, strict=True))
+            names, separator = [""] * self._width, ord(self._dialect.separator)
+        kinds = [
+            (_NATIVE[x.type], places[x.name]) if x.name in places else ("id", 0) for x in columns
+        ]
+        return _engine.Lines(kinds, names, separator, time)
+
     # -- column by column
 
     def _json_columns(self, records: Sequence[Any]) -> list[Sequence[Any]]:
         if {*map(type, records)} == {str}:
-            texts = [*map(str.strip, records)]
+            texts = [*map(str.strip, records, repeat(" \t\r\n"))]
             records, ends = zip(*map(JSON.scan_once, texts, repeat(0)), strict=True)  # type: ignore[attr-defined]
             if [*ends] != [*map(len, texts)]:
                 raise ValueError("a text is more than one value")
@@ -109,7 +135,7 @@ class RecordReader:
         text = separator.join(lines)
         if '"' in text or {*map(str.count, lines, repeat(separator))} != {width - 1}:
             raise ValueError("some cells are quoted or missing")
-        if not all(lines):
+        if not all(map(str.strip, lines)):
             raise ValueError("a line is blank")
         cells = text.split(separator)
         if _has_padding(text, separator):

@@ -16,6 +16,7 @@
 //! | read a question, pack its answer | `node/requests.rs`, `answers.rs` | `runtime/node/clients/questions.py` |
 //! | check the arguments of a call | `python/arguments.rs` | `runtime/client/service/wire.py` |
 //! | read and write frames | `values/wire.rs` | `runtime/evaluate/reference/frames.py` |
+//! | read the lines of a source | `python/lines.rs` | `runtime/input/stream_records.py` |
 //! | find what is left of a full journal | `store/changes.rs` | `runtime/store/net.py` |
 //! | write rows for SQLite, and digests | `store/sql.rs`, `json.rs`, `digest.rs` | `runtime/store/tables.py` |
 //! | read a store | `store/pages.rs` | `sqlite3` |
@@ -135,6 +136,7 @@ mod python {
     pub mod arguments;
     pub mod batches;
     pub mod delivery;
+    pub mod lines;
     pub mod native_core;
     #[cfg(target_os = "linux")]
     pub mod native_loop;
@@ -168,6 +170,7 @@ fn _engine(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_function(wrap_pyfunction!(python::questions::answered, module)?)?;
     module.add_class::<python::arguments::Forms>()?;
     module.add_class::<python::batches::Batches>()?;
+    module.add_class::<python::lines::Lines>()?;
     module.add_class::<store::changes::Net>()?;
     module.add_class::<store::pages::Pages>()?;
     module.add_class::<store::sql::Translator>()?;

@@ -16,6 +16,7 @@ from typing import Any
 
 from bloomish import ir
 from bloomish.ir.pipes import outbox
+from bloomish.ir.waits import ORDER
 from bloomish.runtime.evaluate.selection import Comparison, Selection
 from bloomish.runtime.network.context import ClientConnection
 from bloomish.runtime.network.framing import pack
@@ -36,6 +37,7 @@ class Sinks:
         names = {one.name for one in program.collections}
         paths = {one.name: outbox(one.name) for one in program.collections if one.sink}
         self._paths = {name: path for name, path in paths.items() if f"{path}.started" in names}
+        self._has_queue = f"{ORDER}.ripe" in names
         self._heard: dict[str, float] = {}
         """For each output: when its sink has last asked."""
         identity = token_hex(8)
@@ -88,10 +90,17 @@ class Sinks:
         reply(client, request, [identity, results])
 
     def _backlog(self, client: ClientConnection, request: int) -> None:
-        """Reply how many results wait for a sink, and about how many messages for each peer."""
+        """Reply how many results wait for a sink, and about how many messages for each peer.
+
+        Also reply how many rows the queue in the order of time has, unless all of them wait for a
+        watermark.  A source that waited for those would wait for ever.
+        """
         waiting = {name: self._waiting(name) for name in self._paths}
         first, last = self._core.delivery.unacknowledged(), self._core.delivery.last_numbers()
-        reply(client, request, [waiting, {peer: last[peer] - first[peer] + 1 for peer in first}])
+        messages = {peer: last[peer] - first[peer] + 1 for peer in first}
+        is_working = self._has_queue and self._evaluator.count(f"{ORDER}.ripe")
+        queued = self._evaluator.count(f"{ORDER}.held") if is_working else 0
+        reply(client, request, [waiting, messages, queued])
 
     def _waiting(self, output: str) -> int:
         return self._evaluator.count(f"{self._paths[output]}.waiting")

@@ -14,16 +14,18 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
+from functools import cached_property
 from typing import Any, NamedTuple
 
 from bloomish import ir
 from bloomish.ir.pipes import DECLARE_IDLE, IDLE, MOVED, POSITIONS, PUT_ASIDE
 from bloomish.ir.waits import PREFIX, flat
 from bloomish.ir.walk import atoms_of
-from bloomish.runtime.evaluate.evaluator import Evaluator, Row, RowRefused
+from bloomish.runtime.evaluate.evaluator import Evaluator, Row
 from bloomish.runtime.input.end_of_input import EndInput, beyond, end_inputs
 from bloomish.runtime.input.partitions import MOVED_ON, PASSED, Partition, partition_name
 from bloomish.runtime.network.context import ClientConnection
+from bloomish.runtime.network.framing import unpack_value
 from bloomish.runtime.node.clients.client_session import ClientSession
 from bloomish.runtime.node.clients.reading import RequestError
 from bloomish.runtime.node.clients.replies import reply
@@ -32,6 +34,29 @@ from bloomish.runtime.node.status.frontiers import time_text
 
 Positions = dict[str, tuple[int, Sequence[Any]]]
 """For each source: the version of its position, and its partitions as tuples."""
+
+
+class PackedRows(Sequence[Row]):
+    """An array of rows in MessagePack.  The engine reads its bytes; all others get Python values."""
+
+    def __init__(self, packed_rows: bytes) -> None:
+        self.packed_rows = packed_rows
+
+    @cached_property
+    def _rows(self) -> Sequence[Row]:
+        return tuple(unpack_value(self.packed_rows))
+
+    def __bool__(self) -> bool:
+        return self.packed_rows != b"\x90"
+
+    def __len__(self) -> int:
+        return len(self._rows)
+
+    def __iter__(self) -> Iterator[Row]:
+        return iter(self._rows)
+
+    def __getitem__(self, place: Any) -> Any:
+        return self._rows[place]
 
 
 class _Feeder(NamedTuple):
@@ -134,7 +159,7 @@ class Sources:
         source: str,
         versions: tuple[int, int],
         state: Sequence[Row],
-        rows: Sequence[Row],
+        packed: bytes,
         earliest: Any,
         aside: Sequence[Row],
     ) -> None:
@@ -146,6 +171,7 @@ class Sources:
         if earliest is not None and (floor := self._floor(input)) is not None and earliest < floor:
             raise RequestError(PASSED)
         feeders = self._feeders(positions | {source: (new, state)}, self._rows(IDLE, DECLARE_IDLE))
+        rows = PackedRows(packed)
         entries = [((order, *entry),) for order, entry in enumerate(aside)]
         own = (MOVED, [(source, new, state)]), (PUT_ASIDE, entries), (input, rows)
         self._put([*own, *self._marks(feeders, input)])
@@ -157,7 +183,7 @@ class Sources:
         try:
             for collection, rows in (one for one in inserts if one[1]):
                 self._clients.put(collection, rows)
-        except (RequestError, RowRefused):
+        except Exception:
             self._evaluator.set_arrivals(before)
             raise
 

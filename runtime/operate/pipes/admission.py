@@ -11,10 +11,12 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import accumulate, count
+from itertools import accumulate, chain, count
 from operator import itemgetter, sub
-from typing import Any
+from typing import Any, NamedTuple
 from zlib import crc32
+
+from msgpack import Packer
 
 from bloomish import ir
 from bloomish.ir.text import value_text
@@ -23,10 +25,13 @@ from bloomish.runtime.input.jumps import Held, Jumps, span_like
 from bloomish.runtime.input.partitions import Partition, partition_name, source_name
 from bloomish.runtime.input.stream_records import FEW, RecordReader, Unreadable
 from bloomish.runtime.input.times import Times
+from bloomish.runtime.network.framing import pack
 from bloomish.runtime.operate.pipes.interface import Chunk, Source
 
 SHOWN = 1_000
 """How many characters of an unreadable record are kept."""
+HALVED = 128
+"""If the engine cannot take all records of a chunk, it is halved until it has at most so many."""
 
 
 @dataclass(frozen=True)
@@ -45,17 +50,53 @@ class Reading:
         return max(3_600, 100 * (self.lateness or 0)) if self.max_jump is None else self.max_jump
 
 
+class Spread(NamedTuple):
+    """The times of some rows, beside the greatest time before each of them."""
+
+    least: Any
+    newest: Any
+    behind: Any
+    """How far a time is at most behind that greatest time."""
+    ahead: Any
+
+
+class Packed(NamedTuple):
+    """Rows that the engine has read: their bytes in MessagePack, their number and least time."""
+
+    data: bytes
+    rows: int
+    least: int
+
+
 @dataclass
 class Batch:
     """What one commit of a node gets from a source."""
 
     rows: list[Row] = field(default_factory=list)
+    packed: list[Packed] = field(default_factory=list)
+    """Further rows."""
     aside: list[tuple[str, Row, str]] = field(default_factory=list)
     """The input, the row and the reason."""
     counts: Counter[str] = field(default_factory=Counter)
     """How many records were late, implausible and unreadable."""
     firsts: dict[tuple[str, str], tuple[Row, str]] = field(default_factory=dict)
     """For each of these kinds and each partition: the first such row, and the reason."""
+
+    @property
+    def size(self) -> int:
+        """The number of all rows."""
+        return len(self.rows) + sum(one.rows for one in self.packed)
+
+    def earliest(self, time: int) -> Any:
+        """Return the least value that a row has in its time column, or None."""
+        times = chain(map(itemgetter(time), self.rows), (one.least for one in self.packed))
+        return min(times, default=None)
+
+    def all_rows(self) -> bytes:
+        """Return all rows as an array in MessagePack."""
+        header = Packer().pack_array_header
+        others = pack(self.rows).removeprefix(header(len(self.rows)))
+        return b"".join([header(self.size), others, *(one.data for one in self.packed)])
 
 
 class Admission:
@@ -67,23 +108,49 @@ class Admission:
         self._source, self._input = source_name(input.name, source.name), input
         self._place_name, self._skips_blanks = source.place_name, source.skips_blanks
         self._time, self._reading = time, reading
-        self._readers: dict[str, RecordReader] = {}
+        self._readers: dict[str, tuple[RecordReader, Any]] = {}
+        """For each header: the reader, and that of the engine or None."""
         self.floor: Any = None
         """The node's watermark.  It is ahead of a partition's mark only after that was idle."""
 
     def admit(self, state: Partition, chunk: Chunk, batch: Batch) -> Partition:
         """Add the records of a chunk to a batch.  Return the state of their partition."""
-        before = batch.counts.copy()
-        rows, are_rows = self._rows(state, chunk)
-        places = chunk.places or range(state.records + 1, state.records + len(rows) + 1)
+        before, first = batch.counts.copy(), state.records + 1
+        if chunk.records:
+            places = chunk.places or range(first, first + len(chunk.records))
+            state = self._with_records(state, chunk.header, [*chunk.records], places, batch)
+        state = state._replace(position=json.dumps(chunk.position), has_ended=False)
+        return _counted(state, batch.counts - before)
+
+    def _with_records(
+        self,
+        state: Partition,
+        header: str,
+        records: list[Any],
+        places: Sequence[object],
+        batch: Batch,
+    ) -> Partition:
+        """Admit records in the fastest way that works.  All ways have the same result."""
+        (reader, native), after = self._readers_of(header), state.records + len(records)
+        if native and isinstance(records[0], str | bytes):
+            if found := native.read(records, self._next_id(state), state.newest or 0):
+                data, spread = found[0], Spread(*found[1])
+                if passed := self._if_within(state, spread):
+                    batch.packed.append(Packed(data, len(records), spread.least))
+                    return passed._replace(records=after)
+            if len(records) > HALVED:
+                for half in (slice(len(records) // 2), slice(len(records) // 2, None)):
+                    state = self._with_records(state, header, records[half], places[half], batch)
+                return state
+        rows, are_rows = reader.rows(records)
+        rows = self._with_ids(state, rows)
         if are_rows and (passed := self._if_all_pass(state, rows)):
             state = passed
             batch.rows += rows
         else:  # most parts of the chunk still pass as a whole
             for part in (slice(start, start + FEW) for start in range(0, len(rows), FEW)):
-                state = self._with_some(state, chunk.records[part], rows[part], places[part], batch)
-        state = state._replace(position=json.dumps(chunk.position), has_ended=False)
-        return _counted(state._replace(records=state.records + len(rows)), batch.counts - before)
+                state = self._with_some(state, records[part], rows[part], places[part], batch)
+        return state._replace(records=after)
 
     def _with_some(
         self,
@@ -123,42 +190,54 @@ class Admission:
         state = self._with_decided(state, decide(jumps), batch)
         return _counted(state._replace(held=tuple(map(tuple, jumps.held))), batch.counts - before)
 
-    def _rows(self, state: Partition, chunk: Chunk) -> tuple[list[Any], bool]:
-        if not chunk.records:
-            return [], True
-        columns, own = self._input.columns, self._reading.id_column
-        if chunk.header not in self._readers:
-            given = [one for one in columns if one.name != own]
-            self._readers[chunk.header] = RecordReader(
-                self._source, self._input.name, given, self._reading.times, chunk.header
-            )
-        rows, are_rows = self._readers[chunk.header].rows(chunk.records)
-        if own:  # 23 bits tell the partitions apart, and 40 bits count the records of each
-            at = [one.name for one in columns].index(own)
-            name = partition_name(self._source, state.name).encode()
-            numbers = count(((crc32(name) >> 9) << 40) + state.records + 1)
-            rows = [
-                (*row[:at], number, *row[at:]) if type(row) is tuple else row
-                for row, number in zip(rows, numbers, strict=False)
-            ]
-        return rows, are_rows
+    def _readers_of(self, header: str) -> tuple[RecordReader, Any]:
+        if header not in self._readers:
+            given = [one for one in self._input.columns if one.name != self._reading.id_column]
+            times = self._reading.times
+            reader = RecordReader(self._source, self._input.name, given, times, header)
+            self._readers[header] = reader, reader.native(self._input.columns, self._time)
+        return self._readers[header]
+
+    def _next_id(self, state: Partition) -> int:
+        """Return the next record's number: 23 bits tell the partitions apart, and 40 bits count."""
+        name = partition_name(self._source, state.name).encode()
+        return ((crc32(name) >> 9) << 40) + state.records + 1
+
+    def _with_ids(self, state: Partition, rows: list[Any]) -> list[Any]:
+        if not self._reading.id_column:
+            return rows
+        at = [one.name for one in self._input.columns].index(self._reading.id_column)
+        return [
+            (*row[:at], number, *row[at:]) if type(row) is tuple else row
+            for row, number in zip(rows, count(self._next_id(state)), strict=False)
+        ]
 
     def _if_all_pass(self, state: Partition, rows: Sequence[Row]) -> Partition | None:
         """Return the state after some rows, if none is late or jumps.  This is the usual case."""
-        if self._time is None or not rows:
+        if self._time is None:
             return state
-        if state.newest is None or state.held:
+        if state.newest is None:
             return None
         times: list[Any] = [*map(itemgetter(self._time), rows)]
         newest = [*accumulate(times, max, initial=state.newest)]
-        behind, lateness = [*map(sub, newest, times)], self._reading.lateness
-        if lateness is not None and max(behind) > span_like(state.newest, lateness):
+        behind = [*map(sub, newest, times)]
+        return self._if_within(state, Spread(min(times), newest[-1], max(behind), -min(behind)))
+
+    def _if_within(self, state: Partition, spread: Spread) -> Partition | None:
+        """Return what `_if_all_pass` returns for rows whose times have this spread."""
+        if self._time is None:
+            return state
+        if state.newest is None or state.held:
             return None
-        if -min(behind) > span_like(state.newest, self._reading.jump):
+        lateness = self._reading.lateness
+        if lateness is not None and spread.behind > span_like(state.newest, lateness):
             return None
-        if self.floor is not None and min(times) < self.floor:
+        if spread.ahead > span_like(state.newest, self._reading.jump):
             return None
-        return self._at(state, newest[-1])
+        # The mark is ahead of what follows from the lateness if an earlier run had a smaller one.
+        if any(bound is not None and spread.least < bound for bound in (self.floor, state.mark)):
+            return None
+        return self._at(state, spread.newest)
 
     def _with_decided(
         self, state: Partition, decided: Iterable[tuple[Held, bool]], batch: Batch

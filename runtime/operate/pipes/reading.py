@@ -12,7 +12,6 @@ import time
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from operator import itemgetter
 from typing import NamedTuple
 
 from bloomish import ir
@@ -38,7 +37,10 @@ KEPT = 1_000
 """A node keeps only so many of the rows that were set aside, so a batch brings no more."""
 MESSAGES = 64
 """A source waits while a node has more messages than this for a peer that has not taken them."""
-LOOK, ROWS_PER_LOOK, NAP = 0.5, 50_000, 0.1
+QUEUED = 3_000
+"""A source waits while a node works on a queue of more rows than this.  A longer queue would be
+written to disk, and leave the processor's cache."""
+LOOK, ROWS_PER_LOOK, NAP = 0.5, 5_000, 0.1
 """A source looks at the backlogs after LOOK seconds, or so many rows.  If it has found no record,
 it sleeps for NAP seconds."""
 NOTE_EVERY = 60.0
@@ -237,21 +239,19 @@ class _Reader:
     async def _commit(self, partitions: dict[str, Partition], batch: Batch) -> None:
         """Let the node store a batch and the position behind it, or raise RequestFailed."""
         versions = self._version, max(self._version + 1, time.time_ns())
-        earliest = None
-        if self._time is not None:
-            earliest = min(map(itemgetter(self._time), batch.rows), default=None)
+        earliest = None if self._time is None else batch.earliest(self._time)
         state, aside = [*map(tuple, partitions.values())], batch.aside[-KEPT:]
         rejected, reasons = await self._nodes.ask(
-            self.node, "insert_at", self.name, versions, state, batch.rows, earliest, aside
+            self.node, "insert_at", self.name, versions, state, batch.all_rows(), earliest, aside
         )
         self._version, self._partitions = versions[1], partitions
-        self._rows_since += len(batch.rows)
+        self._rows_since += batch.size
         for row, reason in reasons[:1]:
             batch.firsts["rejected", ""] = row, f"rejected: {' '.join(reason.split())}"
         for subject, (row, reason) in batch.firsts.items():
             text = f"{reason}\n  {row_text(self._feeding.input, row)}"
             self._notes.once((self.name, *subject), text)
-        self._counts.update(batch.counts, inserted=len(batch.rows) - rejected, rejected=rejected)
+        self._counts.update(batch.counts, inserted=batch.size - rejected, rejected=rejected)
 
     async def _tell_lag(self) -> None:
         await self._nodes.ask(self.node, "lag", self.name, self._source.lag_unit, self._lags)
@@ -261,27 +261,32 @@ class _Reader:
         most = min(ROWS_PER_LOOK, self._stop.max_waiting)
         if time.monotonic() - self._looked < LOOK and self._rows_since < most:
             return
+        nap = NAP / 8
         while True:
             await self._tell_lag()
             if not (why := await self._backlog()):
                 break
-            if time.monotonic() >= self._next_note:  # a busy cluster lets it wait again and again
+            # A busy cluster lets it wait again and again, but seldom for long.
+            if nap == NAP and time.monotonic() >= self._next_note:
                 self._notes.say(f"waiting: {why}")
                 self._next_note = time.monotonic() + NOTE_EVERY
-            await asyncio.sleep(NAP)
+            await asyncio.sleep(nap)
+            nap = min(2 * nap, NAP)
         self._looked, self._rows_since = time.monotonic(), 0
 
     async def _backlog(self) -> str:
         """Return why the cluster should get no rows now, or ""."""
         for name in self._nodes.names:
             try:
-                results, messages = await self._nodes.ask(name, "backlog")
+                results, messages, queued = await self._nodes.ask(name, "backlog")
             except NodeUnavailable:
                 continue  # its senders have a backlog if that matters
             for output in (one for one in results if results[one] > self._stop.max_waiting):
                 return f"{name} keeps {counted(results[output], 'result')} for the sink of {output}"
             for peer in (one for one in messages if messages[one] > MESSAGES):
                 return f"{peer} has not yet taken the rows of {name}"
+            if queued > QUEUED:
+                return f"{name} works on a queue of {counted(queued, 'row')} in the order of time"
         return ""
 
 

@@ -17,7 +17,7 @@ use crate::values::interner::Interner;
 use crate::values::word::Word;
 
 /// Buffers up to this many words are kept for reuse, and at most `KEPT_BUFFERS` of them.
-const KEPT_ROOM: usize = 1 << 13;
+const KEPT_ROOM: usize = 1 << 15;
 const KEPT_BUFFERS: usize = 4;
 
 /// The flags of a relation. `CHANGED`: it has changed in this tick. `USED`: it has rows, or had

@@ -163,17 +163,24 @@ impl Fixpoint<'_, '_> {
         group: &[Word],
         changes: usize,
     ) -> Run<()> {
-        if self.update_by_summary(rule, aggregate, group).is_some() {
+        let mut rows = self.work.buffer();
+        if self.update_by_summary(rule, aggregate, group, &mut rows).is_some() {
+            self.work.give_back(rows);
             return Ok(());
         }
+        rows.clear();
         let plan = self.plan;
         let spec = &plan.rules[rule];
         let found = self.group_matches(rule, bound, group)?;
         let matches: Vec<&[Word]> = found.chunks_exact(spec.args.len()).collect();
-        let mut rows = self.work.buffer();
         group_rows(&mut self.env, rule, aggregate, &matches, &mut rows)?;
         self.replace_group(spec.head, aggregate, group, &rows);
-        let is_large = matches.len() > plan.few.saturating_mul(1 + changes / 8);
+        // A group that has lost its least or greatest value is often a queue, and will soon lose
+        // the next one. So its summary pays sooner.
+        let is_extreme =
+            |one: &AggregateColumn| matches!(one.name, AggregateName::Min | AggregateName::Max);
+        let few = if aggregate.columns.iter().all(is_extreme) { plan.few / 4 } else { plan.few };
+        let is_large = matches.len() > few.saturating_mul(1 + changes / 8);
         let summary = (is_large && spec.counts_changes)
             .then(|| Summary::of(&mut self.env, aggregate, &matches));
         if let Some(mut summary) = summary.flatten() {
@@ -187,23 +194,25 @@ impl Fixpoint<'_, '_> {
         Ok(())
     }
 
-    /// Update the rows of a group. Return `None` if it has no summary that can tell them.
+    /// Update the rows of a group. Return `None` if it has no summary that can tell them. `row` is
+    /// an empty buffer.
     fn update_by_summary(
         &mut self,
         rule: usize,
         aggregate: &AggregatePlan,
         group: &[Word],
+        row: &mut Vec<Word>,
     ) -> Option<()> {
         let head = self.plan.rules[rule].head;
         let kept = self.work.matches[rule].as_mut()?.groups.get_mut(group)?;
         match kept.summary.as_mut()? {
             Summary::Row(states) => {
-                let mut row = group.to_vec();
+                row.extend_from_slice(group);
                 for (state, column) in states.iter().zip(&aggregate.columns) {
                     row.push(state.result(&mut self.env, column.name, kept.count)?);
                 }
                 row.extend(aggregate.running.then(|| self.env.interner.int(kept.count)));
-                self.replace_group(head, aggregate, group, &row);
+                self.replace_group(head, aggregate, group, row);
             }
             Summary::Ranks(ranks) => {
                 let [lost, gained] = ranks.renumber(self.env.interner, group);

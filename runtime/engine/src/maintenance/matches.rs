@@ -14,12 +14,12 @@ use crate::execution::env::Env;
 use crate::maintenance::summary::Summary;
 use crate::plan::program::AggregatePlan;
 use crate::values::interner::Interner;
-use crate::values::word::Word;
-use std::collections::HashMap;
+use crate::values::word::{Mixer, Word};
+use hashbrown::HashMap;
 
 #[derive(Default)]
 pub struct Matches {
-    pub groups: HashMap<Box<[Word]>, Group>,
+    pub groups: HashMap<Box<[Word]>, Group, Mixer>,
     /// Set if `groups` has every group of the rule.
     pub is_whole: bool,
     /// How many rows the backward queries have visited in vain. After a failed attempt to keep all

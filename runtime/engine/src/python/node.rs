@@ -24,7 +24,7 @@ use crate::values::convert::{from_python, quick, row_to_python, to_python, Share
 use crate::values::interner::Interner;
 use crate::values::lattice::Type;
 use crate::values::references::{LongValues, Packer};
-use crate::values::wire::put_array;
+use crate::values::wire::{put_array, require, Odd, Reader};
 use crate::values::word::{Mixer, Word};
 use hashbrown::HashMap;
 use pyo3::exceptions::{PyKeyError, PyRuntimeError, PyValueError};
@@ -271,6 +271,8 @@ impl Node {
                     return Ok(None);
                 }
             }
+        } else if let Some(packed) = packed_form(rows) {
+            return Ok(packed_rows(engine, packed.as_bytes(), types).ok());
         } else {
             for row in rows.try_iter()? {
                 if !quick_row(&mut engine.interner, &row?, types, &mut words) {
@@ -322,6 +324,29 @@ fn words_of(interner: &mut Interner, rows: &Bound<'_, PyAny>, arity: usize) -> P
         }
     }
     Ok(words)
+}
+
+/// Return the bytes of `PackedRows`: see `runtime/node/pipes/sources.py`.
+fn packed_form<'py>(rows: &Bound<'py, PyAny>) -> Option<Bound<'py, PyBytes>> {
+    if rows.is_instance_of::<PyTuple>() {
+        return None;
+    }
+    rows.getattr_opt(pyo3::intern!(rows.py(), "packed_rows")).ok()??.cast_into().ok()
+}
+
+/// Read an array of rows in MessagePack, unless some value must be converted.
+fn packed_rows(engine: &mut Engine, packed: &[u8], types: &[Type]) -> Result<Vec<Word>, Odd> {
+    let mut reader = Reader::new(packed);
+    let rows = reader.array()?;
+    let mut words = Vec::with_capacity(packed.len().min(rows * types.len()));
+    for _ in 0..rows {
+        require(reader.array()? == types.len())?;
+        for type_ in types {
+            let word = reader.value(&mut engine.interner, type_)?;
+            words.push(engine.normal(word, type_).ok_or(Odd)?);
+        }
+    }
+    require(reader.at_end()).map(|()| words)
 }
 
 /// Append a row that has the right types already. Return false if some value must be converted.

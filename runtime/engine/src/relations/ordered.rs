@@ -54,7 +54,13 @@ impl Ordered {
     }
 
     pub fn add(&mut self, interner: &Interner, pair: Pair) {
-        let (chunk, at) = self.place(interner, &pair);
+        // In a queue, most values come after all others, and the first one leaves.
+        let (chunk, at) = match self.chunks.last() {
+            Some(last) if interner.cmp_rows(&last[last.len() - 1].pair, &pair).is_lt() => {
+                (self.chunks.len() - 1, last.len())
+            }
+            _ => self.place(interner, &pair),
+        };
         if self.chunks.is_empty() {
             self.chunks.push(Vec::new());
         }
@@ -74,7 +80,8 @@ impl Ordered {
 
     /// Remove a pair once. Return its entry after that, or `None` if there is no such pair.
     pub fn remove(&mut self, interner: &Interner, pair: Pair) -> Option<Entry> {
-        let (chunk, at) = self.place(interner, &pair);
+        let is_first = self.chunks.first()?[0].pair == pair;
+        let (chunk, at) = if is_first { (0, 0) } else { self.place(interner, &pair) };
         let entries = self.chunks.get_mut(chunk)?;
         let entry = entries.get_mut(at).filter(|entry| entry.pair == pair)?;
         entry.count -= 1;

@@ -657,6 +657,17 @@ impl Interner {
     }
 
     fn cmp_values(&self, a: Word, b: Word) -> Ordering {
+        // The first items of two tuples mostly decide.
+        if let ([x, ..], [y, ..]) = (self.tuple_items(a), self.tuple_items(b)) {
+            if let Some(order) = cmp_at_sight(*x, *y).filter(|order| order.is_ne()) {
+                return order;
+            }
+        }
+        self.cmp_any(a, b)
+    }
+
+    #[inline(never)]
+    fn cmp_any(&self, a: Word, b: Word) -> Ordering {
         let (left, right) = (self.value(a), self.value(b));
         match (&left, &right) {
             (Value::Bool(x), Value::Bool(y)) => x.cmp(y),

@@ -25,6 +25,7 @@ def admitted(records, sizes):
         start += len(some)
         admission = Admission(SOURCE, INPUT, 1, READING)
         state = Partition(*unpack_value(pack(admission.admit(state, Chunk(some, start), batch))))
+    batch.rows, batch.packed = sorted(unpack_value(batch.all_rows())), []
     return state, batch
 
 
