@@ -11,6 +11,7 @@ import pytest
 
 from bloomish import connect
 from bloomish.cli.main import run
+from bloomish.runtime.operate.pipes.reading import QUEUED
 from tests.analysis.streams import test_rest
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
@@ -96,6 +97,63 @@ def test_a_sink_refuses_a_restored_node_until_it_is_told_the_time(tmp_path):
         assert "was restored or replaced" in pipeline.run(*OUT, status=1)
         assert "2 results stored, 4 skipped" in pipeline.run(*OUT, "--from", "window=4")
         assert pipeline.stored("out.jsonl") == [(window, 10) for window in range(6)]
+
+
+def test_a_pipeline_goes_on_from_a_backup(tmp_path):
+    records = clicks(2_000)
+    read, store = (*SOURCE, "--until-quiet"), ("sink", f"busiest={tmp_path}/out.jsonl")
+    with Pipeline(tmp_path / "old") as old:
+        old.append("clicks.jsonl", records[:700])
+        old.run(*read)
+        old.run("backup", tmp_path / "backup")  # it has open windows, and results that wait
+        old.append("clicks.jsonl", records[700:1_400])
+        old.run(*read)
+        old.run(*store, "--until-quiet")
+    lacking = 1 + max(minute for minute, _, _ in old.stored("../out.jsonl"))
+    new = Pipeline(tmp_path / "new")
+    new.run("restore", tmp_path / "backup", "--data", "state")
+    with new:
+        new.append("clicks.jsonl", records)
+        assert "1,300 rows inserted" in new.run(*SOURCE, "--end")
+        assert "restored or replaced" in new.run(*store, "--until-quiet", status=1)
+        new.run(*store, "--until-quiet", "--from", f"minute={lacking}")
+    assert new.stored("../out.jsonl") == busiest(records)
+
+
+def test_an_upgrade_keeps_the_position_the_open_window_and_the_waiting_results(tmp_path):
+    with single(tmp_path) as pipeline:
+        pipeline.append("given.jsonl", rows(range(15)))
+        pipeline.run(*GIVEN)
+        assert pipeline.run(*OUT).endswith("1 result stored\n")
+        pipeline.append("given.jsonl", rows(range(15, 25)))
+        pipeline.run(*GIVEN)
+        wait_until(lambda: node_status(pipeline)["sinks"][0]["lag"] == 1)
+        pipeline.kill("node-0")
+        more = "ids = output(id=int, sink=True); ids(i) <= given(i, _, _)"
+        changed = PROGRAM.format(more=more).replace("count())", "sum_(t))")
+        (tmp_path / "program.py").write_text(changed)
+        pipeline.start("node-0")
+        pipeline.append("given.jsonl", rows(range(25, 31)))
+        assert "6 rows inserted" in pipeline.run(*GIVEN)
+        pipeline.run(*OUT)
+        pipeline.run("sink", "ids=ids.jsonl", "--until-quiet")
+        assert pipeline.stored("out.jsonl") == [(0, 10), (1, 10), (2, sum(range(20, 30)))]
+        assert pipeline.stored("ids.jsonl") == [(n,) for n in range(25, 31)]
+
+
+def test_a_source_waits_for_a_queue_unless_the_queue_waits_for_it(tmp_path):
+    more = (  # each row starts a timer that comes again and again
+        "timer = channel(to=Address, id=int, time=int); last = table(id=Key(int), time=int); "
+        "timer(here, i, t + 1) <~ given(i, _, t); timer(here, i, t + 1) <~ timer(_, i, t); "
+        "last(i, t) <+- timer(_, i, t)"
+    )
+    with single(tmp_path, more) as pipeline:
+        for first in (0, QUEUED + 1):
+            pipeline.append("given.jsonl", (f"[{first + n}, 1, 0]" for n in range(QUEUED + 1)))
+            assert "queue" not in pipeline.run(*GIVEN)
+        pipeline.append("given.jsonl", rows([10**9]))
+        pipeline.start("source", *GIVEN[:-1], "--max-jump", "inf")
+        wait_until(lambda: "node-0 works on a queue of" in pipeline.log("source"))
 
 
 def test_a_source_and_a_sink_follow_a_replicated_node_to_its_new_primary(tmp_path):
