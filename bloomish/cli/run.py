@@ -29,7 +29,7 @@ from bloomish.deprecated.running import directory_option
 from bloomish.ir.errors import BloomishError
 from bloomish.programs.log.interface import SWITCH
 from bloomish.runtime.client.client import Change, NodeUnavailable, RemoteNode, RequestFailed, Watch
-from bloomish.runtime.input.end_of_input import EndOfInput
+from bloomish.runtime.input.end_of_input import EndOfInput, is_too_great
 from bloomish.runtime.input.times import Times
 from bloomish.runtime.network.tls import Credentials, CredentialsMissing
 from bloomish.runtime.node.replica.membership import membership_inputs
@@ -493,6 +493,11 @@ class _Session:
         if len(self.output.problems) == problems:
             with suppress(RequestFailed):  # these rows are counted as late in any case
                 await insert(self.marks.rest(), nodes, self.output.problem)
+        for latest in filter(is_too_great, ends.latest.values()):
+            self.output.problem(
+                f"a row has the time {latest}, which is so great that its window may never close\n"
+                "  help: correct that time, or remove the row"
+            )
 
     async def _take_typed_rows(self, cluster: RunningCluster, nodes: dict[str, RemoteNode]) -> None:
         """Insert each row that the user types.  After Ctrl-D, end the run once it is at rest."""

@@ -7,11 +7,11 @@ import asyncio
 import click
 
 from bloomish.cli.options import CLUSTER_FILE
-from bloomish.cli.source import say
-from bloomish.ir.errors import BloomishError, counted
+from bloomish.cli.source import counting, say
+from bloomish.ir.errors import BloomishError
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.places import sink_at
-from bloomish.runtime.operate.pipes.writing import OtherHistory, run_sink
+from bloomish.runtime.operate.pipes.writing import Incomplete, run_sink
 
 
 @click.command()
@@ -42,7 +42,8 @@ def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool
     own. The sink stores its cursors in the same transaction as the results. So after a kill, run
     the same command again. The command waits for nodes that are down.
 
-    Exit status: 0 if it has stored all results, 1 if its cursors do not fit the cluster.
+    Exit status: 0 if it has stored all results, 1 if its cursors do not fit the cluster, or
+    if --until-quiet finds that a rule fails on the stored rows.
     """
     output, _, place = pair.partition("=")
     if not (output and place) or "/" in output:
@@ -51,10 +52,9 @@ def sink(pair: str, cluster_file: str, table: str, since: str, until_quiet: bool
         )
     file, target = ClusterFile.read(cluster_file), sink_at(place, table)
     try:
-        counts = asyncio.run(run_sink(file, output, target, since, until_quiet, say))
-    except OtherHistory as refusal:
+        with counting("result", "stored", "skipped") as counts:
+            asyncio.run(run_sink(file, output, target, since, until_quiet, say, counts))
+    except Incomplete as refusal:
         say(f"bloomish: {refusal}")
         return 1
-    skipped = f", {counts['skipped']:,} skipped" if counts["skipped"] else ""
-    click.echo(f"{counted(counts['stored'], 'result')} stored{skipped}")
     return 0

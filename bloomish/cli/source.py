@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+import signal
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from datetime import tzinfo
 
 import click
@@ -24,6 +27,34 @@ NOT_INSERTED = ("late", "implausible", "unreadable", "rejected")
 def say(text: str) -> None:
     """Print a line for people.  It may have the text of a record."""
     click.echo(visible(text), err=True)
+
+
+@contextmanager
+def counting(noun: str, first: str, *others: str) -> Iterator[Counter[str]]:
+    """Yield some counts.  Print them at the end, also if Ctrl-C or SIGTERM ends the command."""
+    counts = Counter[str]()
+
+    def tell() -> None:
+        more = (f"{counts[kind]:,} {kind}" for kind in others if counts[kind])
+        click.echo(", ".join([f"{counted(counts[first], noun)} {first}", *more]))
+
+    def terminate(number: int, _: object) -> None:
+        signal.signal(number, signal.SIG_DFL)
+        try:
+            tell()
+        finally:
+            signal.raise_signal(number)
+
+    with ExitStack() as stack:
+        with suppress(ValueError):  # only the main thread gets signals
+            stack.callback(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, terminate))
+        try:
+            yield counts
+        except BaseException:
+            if counts.total():
+                tell()
+            raise
+    tell()
 
 
 @click.command()
@@ -102,9 +133,9 @@ def source(
     feedings[0].source.name = name or feedings[0].source.name
     reading = Reading(lateness, max_jump, Times(time_zone, time_unit), id_column)
     stop, file = Stop(until_quiet or end, end, max_waiting), ClusterFile.read(cluster_file)
-    counts = asyncio.run(run_sources(file, feedings, reading, stop, say))
-    others = [f"{counts[kind]:,} {kind}" for kind in NOT_INSERTED if counts[kind]]
-    click.echo(", ".join([f"{counted(counts['inserted'], 'row')} inserted", *others]))
+    with counting("row", "inserted", *NOT_INSERTED) as counts:
+        asyncio.run(run_sources(file, feedings, reading, stop, say, counts))
+    others = any(counts[kind] for kind in NOT_INSERTED)
     if others:
         say(f"  help: `bloomish rejected --cluster {cluster_file}` prints the latest of these rows")
     return 1 if others else 0

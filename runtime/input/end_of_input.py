@@ -81,6 +81,13 @@ def beyond(time: Any) -> Any:
     return time + min(max(abs(time), FAR), LAST_TIME - min(time, LAST_TIME))
 
 
+def is_too_great(time: Any) -> bool:
+    """Return whether no watermark can lie far beyond a time, so that its window may never close."""
+    if isinstance(time, date | timedelta):
+        return bool(beyond(time) == time)
+    return bool(time > LAST_TIME - FAR)
+
+
 @dataclass
 class EndOfInput:
     """Records what is inserted into the nodes, and returns the rows that mark its end."""

@@ -37,7 +37,7 @@ Positions = dict[str, tuple[int, Sequence[Any]]]
 
 
 class PackedRows(Sequence[Row]):
-    """An array of rows in MessagePack.  The engine reads its bytes; all others get Python values."""
+    """An array of rows in MessagePack.  The engine reads its bytes; others get Python values."""
 
     def __init__(self, packed_rows: bytes) -> None:
         self.packed_rows = packed_rows

@@ -26,6 +26,8 @@ from bloomish.runtime.node.step.rejected_rows import Recovery
 
 HIDDEN = " (`--log-rows` shows the values)"
 """The suffix of a log message that leaves out values."""
+CAUSES = {"overflow": " with an overflow", "by zero": " with a division by zero"}
+"""Words in the message of a failure, and what the log says of it without showing a value."""
 KEPT = " (`rejected_rows()` of a client shows the row)"
 
 
@@ -57,7 +59,10 @@ class Observer:
 
     def explained(self, failure: TickFailed) -> str:
         """Return why a tick has failed, for the log."""
-        return str(failure) if self._context.log_rows else f"{failure.place} fails{HIDDEN}"
+        if self._context.log_rows:
+            return str(failure)
+        cause = next((CAUSES[words] for words in CAUSES if words in failure.message), "")
+        return f"{failure.place} fails{cause}{HIDDEN}"
 
     def event(self, what: str, text: str = "") -> None:
         """Write an event other than a tick into the trace, if the node has a trace."""

@@ -21,6 +21,7 @@ from msgpack import Packer
 from bloomish import ir
 from bloomish.ir.text import value_text
 from bloomish.runtime.evaluate.evaluator import Row
+from bloomish.runtime.input.end_of_input import is_too_great
 from bloomish.runtime.input.jumps import Held, Jumps, span_like
 from bloomish.runtime.input.partitions import Partition, partition_name, source_name
 from bloomish.runtime.input.stream_records import FEW, RecordReader, Unreadable
@@ -170,6 +171,9 @@ class Admission:
                 self._set_aside(batch, state, (_text(record),), place, "unreadable", row.reason)
             elif row is not None and self._time is None:
                 batch.rows.append(row)
+            elif row is not None and is_too_great(row[self._time]):
+                why = "its time is so great that its window could never close"
+                self._set_aside(batch, state, row, place, "implausible", why)
             elif row is not None:
                 decided = jumps.take(row[self._time], (row, str(place)))
                 state = self._with_decided(state, decided, batch)
@@ -227,7 +231,7 @@ class Admission:
         """Return what `_if_all_pass` returns for rows whose times have this spread."""
         if self._time is None:
             return state
-        if state.newest is None or state.held:
+        if state.newest is None or state.held or is_too_great(spread.newest):
             return None
         lateness = self._reading.lateness
         if lateness is not None and spread.behind > span_like(state.newest, lateness):

@@ -106,7 +106,10 @@ class _TableSink(Sink):
             delete = f"DELETE FROM bloomish_cursors WHERE target = {mark} RETURNING "
             found = database.execute(delete + "node, identity, number, since", [self._target])
             if {*found.fetchall()} != self._cursors:
-                raise Unreachable(f"another sink has written to the table {self._target}")
+                raise Unreachable(
+                    f"another sink has written to the table {self._target}\n"
+                    "  help: run only one sink for an output"
+                )
             insert = f"INSERT INTO bloomish_cursors VALUES ({', '.join([mark] * 5)})"
             database.cursor().executemany(insert, [(self._target, *one) for one in cursors])
             if results.rows:
@@ -211,6 +214,9 @@ class PostgresqlSink(_TableSink):
 
     def _begin(self) -> None:
         self._database.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+        # Two sinks that begin together have no cursors yet, whose locks would make one wait.
+        lock = "SELECT pg_advisory_xact_lock(hashtext('bloomish_cursors'), hashtext(%s))"
+        self._database.execute(lock, [self._target])
 
     def _create(self, table: str, statement: str) -> None:
         """Create a table only if it is missing, so that a user without that right can write."""

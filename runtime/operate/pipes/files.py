@@ -64,6 +64,11 @@ class FileSource(Source):
             if self._is_table and end and not self._header:
                 file.seek(0)
                 self._header = file.readline(LONGEST).decode("utf-8-sig", "replace").strip("\r\n")
+        if "\r" in self._header:  # all rows would count as a part of the header
+            raise BloomishError(
+                f"the lines of {self._path} end in a carriage return alone\n"
+                "  help: save the file with the line breaks of Unix or Windows"
+            )
         self._line += len(lines)
         if is_first and self._is_table:
             del lines[:1]

@@ -147,20 +147,20 @@ class KafkaSource(Source):
             self._id = str(described.topic_id)
             if any(topic_id != self._id for _, topic_id in stored.values()):
                 raise BloomishError(
-                    f"the topic {self.name} was made anew, or is in another Kafka, so the stored "
-                    "offsets mean nothing\n  help: read it with another --name, and declare the "
-                    "partitions of the old source idle"
+                    f"the topic {self._topic.name} was made anew, or is in another Kafka, so the "
+                    "stored offsets mean nothing\n  help: read it with another --name, and declare "
+                    "the partitions of the old source idle"
                 )
             wanted = {*map(int, filter(None, self._topic.partitions.split(",")))}
             if missing := wanted - {one.id for one in described.partitions}:
-                raise BloomishError(f"the topic {self.name} has no partition {min(missing)}")
+                raise BloomishError(f"the topic {self._topic.name} has no partition {min(missing)}")
             for number in sorted(wanted or {one.id for one in described.partitions}):
                 self._offsets[number] = stored[number][0] if number in stored else None
             starts = (
                 (n, OFFSET_BEGINNING if at is None else at) for n, at in self._offsets.items()
             )
             self._consumer = self._topic.consumer()
-            self._consumer.assign([TopicPartition(self.name, *one) for one in starts])
+            self._consumer.assign([TopicPartition(self._topic.name, *one) for one in starts])
         self._asked: Any = None
         self._refreshed = time.monotonic()
 
@@ -170,13 +170,15 @@ class KafkaSource(Source):
             asked, self._asked, self._refreshed = self._asked, None, time.monotonic()
             described = asked.result()
             if str(described.topic_id) != self._id:
-                raise Unreachable(f"the topic {self.name} was made anew")
+                raise Unreachable(f"the topic {self._topic.name} was made anew")
             numbers = {one.id for one in described.partitions}
             if not self._topic.partitions and numbers - self._offsets.keys():
-                raise Unreachable(f"the topic {self.name} has new partitions")
+                raise Unreachable(f"the topic {self._topic.name} has new partitions")
         elif self._asked is None and time.monotonic() - self._refreshed > REFRESH:
-            topics = TopicCollection([self.name])
-            self._asked = self._admin.describe_topics(topics, request_timeout=PATIENCE)[self.name]
+            topics = TopicCollection([self._topic.name])
+            self._asked = self._admin.describe_topics(topics, request_timeout=PATIENCE)[
+                self._topic.name
+            ]
 
     def read(self) -> Sequence[Chunk]:
         values, places = defaultdict[int, list[Any]](list), defaultdict[int, list[int]](list)
@@ -205,7 +207,7 @@ class KafkaSource(Source):
             self._at_end.add(partition)
         elif error.code() == KafkaError._AUTO_OFFSET_RESET:
             raise BloomishError(
-                f"partition {partition} of the topic {self.name} no longer has the offset "
+                f"partition {partition} of the topic {self._topic.name} no longer has the offset "
                 f"{self._offsets.get(partition)}: Kafka has deleted records that were not read\n"
                 "  help: to go on without them, add `?auto.offset.reset=earliest` to the URL, once"
             )
@@ -218,7 +220,7 @@ class KafkaSource(Source):
         if partition in self._at_end:
             return 0
         ends = self._consumer.get_watermark_offsets(
-            TopicPartition(self.name, partition), cached=True
+            TopicPartition(self._topic.name, partition), cached=True
         )
         return max(1, int(ends[1]) - (self._offsets[partition] or 0))
 

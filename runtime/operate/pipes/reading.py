@@ -68,10 +68,15 @@ class Stop:
 
 
 async def run_sources(
-    file: ClusterFile, feedings: Sequence[Feeding], reading: Reading, stop: Stop, say: Say
-) -> Counter[str]:
-    """Run some sources.  Return how many rows they have inserted, and how many they have not."""
-    notes, counts = Notes(say), Counter[str]()
+    file: ClusterFile,
+    feedings: Sequence[Feeding],
+    reading: Reading,
+    stop: Stop,
+    say: Say,
+    counts: Counter[str],
+) -> None:
+    """Run some sources.  Count the rows that they insert, and those that they do not."""
+    notes = Notes(say)
     nodes = Nodes(file, notes)
     readers = [_Reader(one, nodes, notes, stop, counts) for one in feedings]
     tasks: list[asyncio.Task[None]] = []
@@ -93,7 +98,6 @@ async def run_sources(
         await nodes.close()
         for reader in readers:
             reader.close()
-    return counts
 
 
 class _Reader:

@@ -31,35 +31,42 @@ QUIET = 0.5
 """Seconds without news after which a cluster is at rest."""
 
 
-class OtherHistory(BloomishError):
-    """The cursors of a sink do not fit the results of the nodes."""
+class Incomplete(BloomishError):
+    """A sink cannot get all results: its cursors do not fit the nodes, or a rule fails."""
 
 
 async def run_sink(
-    file: ClusterFile, output: str, sink: Sink, since: str, until_quiet: bool, say: Say
-) -> Counter[str]:
-    """Run the sink of `[WHO:]OUTPUT`.  Return how many results it has stored and skipped.
+    file: ClusterFile,
+    output: str,
+    sink: Sink,
+    since: str,
+    until_quiet: bool,
+    say: Say,
+    counts: Counter[str],
+) -> None:
+    """Run the sink of `[WHO:]OUTPUT`.  Count the results that it stores and skips.
 
     `since` is `COLUMN=VALUE`: the time from which to follow a cluster that the sink does not know.
     """
     notes = Notes(say)
     nodes = Nodes(file, notes)
-    writer = _Writer(output.rpartition(":")[2], sink, nodes, notes)
+    writer = _Writer(output.rpartition(":")[2], sink, nodes, notes, counts)
     try:
         await writer.prepare(output.rpartition(":")[0], since)
         await writer.run(until_quiet)
     finally:
         await nodes.close()
         writer.close()
-    return writer.counts
 
 
 class _Writer:
-    def __init__(self, output: str, sink: Sink, nodes: Nodes, notes: Notes) -> None:
+    def __init__(
+        self, output: str, sink: Sink, nodes: Nodes, notes: Notes, counts: Counter[str]
+    ) -> None:
         self._output, self._sink, self._nodes, self._notes = output, sink, nodes, notes
         self._in_thread, self._is_open = Thread(), False
         self._cursors: dict[str, Cursor] = {}
-        self.counts = Counter[str]()
+        self._counts = counts
 
     async def prepare(self, who: str, since: str) -> None:
         """Find the nodes, and compare them with the cursors.  Raise BloomishError."""
@@ -112,8 +119,8 @@ class _Writer:
         since = next((one.since for one in self._cursors.values()), "")
         return self._cursors.get(name) or Cursor(name, "", 0, since)
 
-    def _refusal(self, why: str) -> OtherHistory:
-        return OtherHistory(
+    def _refusal(self, why: str) -> Incomplete:
+        return Incomplete(
             f"the sink of {self._output} does not fit this cluster: {why}\n"
             "  help: run only one sink for an output. After a restore or a replay, name the first "
             "time whose results the sink lacks, as in `--from minute=120`. That must not be the "
@@ -174,7 +181,7 @@ class _Writer:
             numbers = [n for n, row in zip(numbers, rows, strict=True) if is_wanted(row)]
             rows = [*filter(is_wanted, rows)]
         await self._write(Results(name, identity, numbers, rows), self._cursors | {name: moved})
-        self.counts.update(stored=len(rows), skipped=moved.number - cursor.number - len(rows))
+        self._counts.update(stored=len(rows), skipped=moved.number - cursor.number - len(rows))
         return moved.number - cursor.number
 
     async def _is_done(self, rest: Rest) -> bool:
@@ -184,7 +191,15 @@ class _Writer:
             statuses = {name: await self._nodes.ask(name, "status") for name in self._nodes.names}
             own = (one for name in self._names for one in statuses[name]["sinks"])
             is_empty = not any(one["lag"] for one in own if one["output"] == self._output)
-            return rest.is_reached(statuses, asked, time.monotonic()) and is_empty
+            if not (rest.is_reached(statuses, asked, time.monotonic()) and is_empty):
+                return False
+            for name in (name for name in statuses if statuses[name].get("suspended")):
+                raise Incomplete(
+                    f"results may be missing: a rule of {name} fails on the stored rows, so "
+                    f"{statuses[name]['suspended'][0]} is suspended\n  help: that node's log names "
+                    "the rule. Change it, and start the node again"
+                )
+            return True
         return False
 
 

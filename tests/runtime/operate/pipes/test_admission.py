@@ -1,6 +1,7 @@
 """Which records are set aside depends on their order, and not on batches or restarts."""
 
 import json
+import math
 from random import Random
 from types import SimpleNamespace
 
@@ -57,6 +58,26 @@ def test_a_held_row_passes_at_the_end_unless_a_later_row_is_behind_it():
     assert [time for _, time in batch.rows] == [1, 2, 3, 7000]
     assert (state.implausible, state.has_ended, state.held) == (1, True, ())
     assert batch.aside[0][2].endswith("offset 3: 1 later row stayed far behind its time")
+
+
+@pytest.mark.parametrize(
+    ("type_", "usual", "great"),
+    [
+        ("datetime", "2030-01-31T10:00:00Z", "9999-12-31T00:00:00Z"),
+        ("date", "2030-01-31", "9999-12-31"),
+        ("int", 7, 2**63 - 1),
+        ("float", 0.5, "Infinity"),
+    ],
+)
+def test_a_time_whose_window_cannot_close_is_implausible(type_, usual, great):
+    input = ir.Collection("click", "input", (ir.Column("time", ir.Plain(type_)),))
+    for max_jump in (None, math.inf):
+        admission = Admission(SOURCE, input, 0, Reading(5, max_jump))
+        state, batch = Partition("0"), Batch()
+        for time in (usual, usual, great, great, great):
+            state = admission.admit(state, Chunk([json.dumps([time])], 0), batch)
+        state = admission.end(state, batch)
+        assert (batch.size, state.implausible) == (2, 3) and "never close" in batch.aside[0][2]
 
 
 def test_an_empty_record_is_unreadable():

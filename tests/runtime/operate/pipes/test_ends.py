@@ -45,6 +45,12 @@ def test_a_file_is_read_up_to_its_last_line_break(tmp_path):
     assert read_all(path, position, is_whole=True)[0] == [(3, "3,4"), (4, "5,6")]
 
 
+def test_a_table_without_line_feeds_is_refused(tmp_path):
+    (file := tmp_path / "old.csv").write_bytes(b"id,time,more\r1,2,3\r")
+    with pytest.raises(BloomishError, match="end in a carriage return alone"):
+        FileSource(str(file), is_whole=True).read()
+
+
 def test_a_line_may_be_longer_than_a_read(tmp_path):
     (path := tmp_path / "rows.jsonl").write_text(f"{'1' * 300_000}\n{'2' * 9_000_000}\n3\n")
     first, second, third = (line for _, line in read_all(path, None)[0])

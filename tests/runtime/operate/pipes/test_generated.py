@@ -8,6 +8,7 @@ import json
 import math
 import re
 import threading
+from collections import Counter
 from datetime import UTC, datetime, timedelta
 from random import Random
 
@@ -102,7 +103,7 @@ class Struck(FileSink):
 async def again_and_again(command, *arguments):
     while True:
         try:
-            return await command(*arguments)
+            return await command(*arguments, Counter())
         except Killed:
             continue
 
@@ -133,18 +134,18 @@ def trial(seed, folder):
     outputs = {n: role for role, all in batch.declared.items() for n in all if all[n].sink}
 
     async def run(file):
-        def sink(name, until_quiet):
-            target = Struck(folder / f"{name}.jsonl", Faults(pipeline, f"{seed}{name}"))
-            return again_and_again(run_sink, file, name, target, "", until_quiet, print)
-
         feedings = [Feeding(*place, topic) for place, topic in topics.items()]
         options = Reading(LATENESS, math.inf), Stop(when_read=True, ends_input=True), print
-        sinks = [asyncio.create_task(sink(name, False)) for name in outputs]
-        await again_and_again(run_sources, file, feedings, *options)
-        for task in sinks:
-            assert task.cancel(), task.result()
-        await asyncio.wait(sinks)
-        await asyncio.gather(*(sink(name, True) for name in outputs))
+        sources = asyncio.create_task(again_and_again(run_sources, file, feedings, *options))
+
+        async def sink(name):
+            target = Struck(folder / f"{name}.jsonl", Faults(pipeline, f"{seed}{name}"))
+            has_ended = False
+            while not has_ended:
+                has_ended = sources.done()
+                await again_and_again(run_sink, file, name, target, "", True, print)
+
+        await asyncio.gather(sources, *map(sink, outputs))
 
     with pipeline:
         asyncio.run(run(ClusterFile.read(pipeline.file)))

@@ -2,6 +2,7 @@
 
 import json
 import re
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
@@ -58,6 +59,7 @@ def read_all(url, positions, count):
         return len(found) >= count and not any(one.lag for one in chunks)
 
     with closing(KafkaSource(url)) as source:
+        source.name = "given by --name"
         source.open(positions)
         wait_until(is_read)
     return found
@@ -154,6 +156,21 @@ def test_postgresql_gets_each_type_and_one_of_two_sinks(postgresql):
             other.write(*batch)
         assert other.open("out", columns) == batch[1]
     assert postgresql.rows('SELECT * FROM "All Types"') == [(*values.values(), [1], "\ufffd")]
+
+
+def test_of_two_sinks_that_begin_together_one_is_told_of_the_other(postgresql):
+    def meet(target, rows):
+        second.append(pool.submit(other.write, *batch))
+        wait_until(lambda: postgresql.rows("SELECT 1 FROM pg_locks WHERE NOT granted"))
+
+    batch, second = (Results("node-0", "life", [1], [(1, "a")]), [Cursor("n", "l", 1)]), []
+    sinks = [PostgresqlSink(postgresql.url, "together") for _ in range(2)]
+    with closing(sinks[0]) as one, closing(sinks[1]) as other, ThreadPoolExecutor(1) as pool:
+        assert one.open("out", COLUMNS) == other.open("out", COLUMNS) == []
+        one._insert = meet
+        one.write(*batch)
+        with pytest.raises(Unreachable, match="run only one sink"):
+            second[0].result()
 
 
 def test_the_guide_gives_the_rows_of_a_batch_while_each_process_is_killed(

@@ -1,8 +1,10 @@
 """Sources and sinks on real processes, with files at both ends."""
 
+import asyncio
 import json
 import re
 import shutil
+import signal
 import sqlite3
 from contextlib import closing
 from urllib.request import urlopen
@@ -11,7 +13,9 @@ import pytest
 
 from bloomish import connect
 from bloomish.cli.main import run
+from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.pipes.reading import QUEUED
+from bloomish.runtime.web.console.monitor import Monitor
 from tests.analysis.streams import test_rest
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
@@ -189,6 +193,8 @@ def test_bad_rows_and_silent_inputs_are_named(tmp_path):
             metrics = answer.read().decode()
         assert 'bloomish_sink_lag{sink="out"} 14.0' in metrics
         assert 'bloomish_source_lag{source="given:given.jsonl"} 0.0' in metrics
+        shown = asyncio.run(Monitor(lambda: ClusterFile.read(pipeline.file)).state(0))["sources"]
+        assert ("given:given.jsonl", 0) in [(one["name"], one["lag"]) for one in shown]
         pipeline.restart("node-0")
         pipeline.append("other.jsonl", rows([100, 101, 160]))
         said = pipeline.run("source", "other=other.jsonl", *GIVEN[2:], status=1)
@@ -203,6 +209,24 @@ def test_bad_rows_and_silent_inputs_are_named(tmp_path):
             assert reason in listed
         assert "unreadable: given:given.jsonl, line 153" in listed and "4711" in listed
         assert "late: other:other.jsonl, line 2: the watermark had gone on to 149" in listed
+        lines = map(json.loads, pipeline.run("rejected", "--format", "json").splitlines())
+        parts = {(one["kind"], one["partition"], one["place"]) for one in lines}
+        assert {("implausible", "given:given.jsonl", 3), ("late", None, None)} < parts
+
+
+def test_a_failing_rule_is_named_and_a_stopped_source_prints_its_counts(tmp_path):
+    program = PROGRAM.format(more="").replace("count()) <= rows(_, _,", "sum_(k)) <= rows(_, k,")
+    with Pipeline(tmp_path, program, ["node-0"]) as pipeline:
+        pipeline.append("given.jsonl", ["[0, 5, 0]", f"[1, {2**63 - 1}, 1]", *rows([2, 25]), "{"])
+        pipeline.start("source", *GIVEN[:-1])
+        wait_until(lambda: "fails with an overflow" in pipeline.log("node-0"))
+        assert "results may be missing: a rule of node-0 fails" in pipeline.run(*OUT, status=1)
+        # The source has counted a batch before it reads the next one.
+        pipeline.append("given.jsonl", ["", ""])
+        wait_until(lambda: node_status(pipeline)["sources"][0]["records"] == 7)
+        pipeline.processes["source"].terminate()
+        assert pipeline.processes["source"].wait() == -signal.SIGTERM
+        assert pipeline.log("source").endswith("4 rows inserted, 1 unreadable\n")
 
 
 def test_a_slow_sink_slows_the_source(tmp_path):
@@ -288,6 +312,14 @@ def test_a_feed_sets_aside_a_row_that_jumps(tmp_path, capsys):
     out, err = capsys.readouterr()
     assert sorted(out.splitlines()) == sorted(f"node-0  out({w}, 10)" for w in range(14))
     assert "implausible" in err and str(10**12) in err and "late" not in err.splitlines()[-1]
+
+
+def test_a_feed_reports_a_time_whose_window_cannot_close(tmp_path, capsys):
+    (tmp_path / "program.py").write_text(PROGRAM.format(more=""))
+    (tmp_path / "given.jsonl").write_text("\n".join(rows([0, 1, 2**63 - 1])))
+    options = ["--feed", f"given={tmp_path / 'given.jsonl'}", "--coordinate", "--until-quiet"]
+    assert run(["run", str(tmp_path / "program.py"), *options]) == 1
+    assert f"the time {2**63 - 1}, which is so great" in capsys.readouterr().err
 
 
 def test_the_console_shows_the_lag_of_a_sink(tmp_path, browser):
