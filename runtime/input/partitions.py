@@ -45,5 +45,5 @@ def parts_of(reason: str) -> dict[str, Any]:
     """Return the kind of a row that a node has not taken, and its partition and place, if any."""
     found = _ASIDE.match(reason)
     kind, partition, place = found.groups() if found else ("rejected", None, None)
-    is_number = place is not None and place.isdecimal()
-    return {"kind": kind, "partition": partition, "place": int(place) if is_number else place}
+    at = int(place) if place and place.isdecimal() else place
+    return {"kind": kind, "partition": partition, "place": at}

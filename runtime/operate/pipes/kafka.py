@@ -117,10 +117,10 @@ class _Topic:
                 raise Unreachable(f"{where} has no topic {self.name}\n  help: create it") from None
             raise Unreachable(f"{where}: {error.str()}") from None
 
-    def described(self, admin: Any) -> Any:
-        """Return the id and the partitions of the topic."""
+    def ask(self, admin: Any) -> Any:
+        """Return a future for the id and the partitions of the topic."""
         asked = admin.describe_topics(TopicCollection([self.name]), request_timeout=PATIENCE)
-        return asked[self.name].result()
+        return asked[self.name]
 
 
 class KafkaSource(Source):
@@ -143,7 +143,7 @@ class KafkaSource(Source):
         self._at_end, self._unread = set[int](), deque[Any]()
         with self._topic.errors():
             self._admin = AdminClient(self._topic.settings)
-            described = self._topic.described(self._admin)
+            described = self._topic.ask(self._admin).result()
             self._id = str(described.topic_id)
             if any(topic_id != self._id for _, topic_id in stored.values()):
                 raise BloomishError(
@@ -175,10 +175,7 @@ class KafkaSource(Source):
             if not self._topic.partitions and numbers - self._offsets.keys():
                 raise Unreachable(f"the topic {self._topic.name} has new partitions")
         elif self._asked is None and time.monotonic() - self._refreshed > REFRESH:
-            topics = TopicCollection([self._topic.name])
-            self._asked = self._admin.describe_topics(topics, request_timeout=PATIENCE)[
-                self._topic.name
-            ]
+            self._asked = self._topic.ask(self._admin)
 
     def read(self) -> Sequence[Chunk]:
         values, places = defaultdict[int, list[Any]](list), defaultdict[int, list[int]](list)
@@ -241,7 +238,7 @@ class KafkaSink(Sink):
         self._cursor_topic = f"{topic.name}.{output}.cursors"
         with topic.errors():
             admin = AdminClient(topic.settings)
-            topic.described(admin)
+            topic.ask(admin).result()
             self._create_cursor_topic(admin)
             own = {"transactional.id": self._cursor_topic, "queue.buffering.max.messages": 0}
             self._producer = Producer(topic.settings | own)

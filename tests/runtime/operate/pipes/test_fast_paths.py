@@ -2,16 +2,23 @@
 
 import json
 from collections import Counter
+from datetime import UTC, datetime
+from decimal import Decimal
 from random import Random
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
 from bloomish import ir
+from bloomish.notation.columns import column_type
+from bloomish.runtime.evaluate.evaluator import RowRefused
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.input import stream_records
 from bloomish.runtime.input.partitions import Partition
 from bloomish.runtime.input.stream_records import RecordReader
-from bloomish.runtime.network.framing import unpack_value
+from bloomish.runtime.network.framing import pack, unpack_value
+from bloomish.runtime.node.pipes.sources import PackedRows
 from bloomish.runtime.operate.pipes import admission
 from bloomish.runtime.operate.pipes.admission import Admission, Batch, Reading
 from bloomish.runtime.operate.pipes.interface import Chunk
@@ -146,3 +153,28 @@ def test_a_greater_lateness_does_not_take_a_mark_back():
         admit = Admission(source, input, 0, Reading(lateness)).admit
         state = admit(state, Chunk(records, lateness), Batch())
     assert (state.late, state.mark) == (1, 10)
+
+
+@pytest.mark.parametrize(
+    "type_", [int, float, bool, str, bytes, datetime, Decimal, int | None, list[int], Any], ids=str
+)
+def test_a_node_takes_packed_rows_as_it_takes_others(type_):
+    def taken(rows):
+        evaluator.set_arrivals([])
+        try:
+            evaluator.insert("given", rows)
+        except RowRefused as refusal:
+            return str(refusal), evaluator.arrivals()
+        return "", repr(evaluator.arrivals())
+
+    input = ir.Collection("given", "input", (ir.Column("value", column_type(type_)),))
+    evaluator, deep = make_evaluator(ir.Program("Node", (input,), ())), ()
+    values = [None, True, 1, 2**63, -0.0, 1.5, float("nan"), "é", b"1", (1, 2), ("a",), {"a": 1}]
+    values += [
+        Decimal("1.50"),
+        datetime(2030, 1, 1, tzinfo=UTC),
+        *(deep := (deep,) for _ in range(70)),
+    ]
+    for row in [(), (1, 2), *zip(values)]:
+        packed = pack([row])
+        assert taken(PackedRows(packed)) == taken([*unpack_value(packed)]), row
