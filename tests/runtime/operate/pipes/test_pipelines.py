@@ -1,8 +1,10 @@
 """Sources and sinks on real processes, with files at both ends."""
 
+import asyncio
 import json
 import re
 import shutil
+import signal
 import sqlite3
 from contextlib import closing
 from urllib.request import urlopen
@@ -11,6 +13,9 @@ import pytest
 
 from bloomish import connect
 from bloomish.cli.main import run
+from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.operate.pipes.reading import QUEUED
+from bloomish.runtime.web.console.monitor import Monitor
 from tests.analysis.streams import test_rest
 from tests.pages import ROOT
 from tests.runtime.node.replicas import free_port
@@ -98,6 +103,63 @@ def test_a_sink_refuses_a_restored_node_until_it_is_told_the_time(tmp_path):
         assert pipeline.stored("out.jsonl") == [(window, 10) for window in range(6)]
 
 
+def test_a_pipeline_goes_on_from_a_backup(tmp_path):
+    records = clicks(2_000)
+    read, store = (*SOURCE, "--until-quiet"), ("sink", f"busiest={tmp_path}/out.jsonl")
+    with Pipeline(tmp_path / "old") as old:
+        old.append("clicks.jsonl", records[:700])
+        old.run(*read)
+        old.run("backup", tmp_path / "backup")  # it has open windows, and results that wait
+        old.append("clicks.jsonl", records[700:1_400])
+        old.run(*read)
+        old.run(*store, "--until-quiet")
+    lacking = 1 + max(minute for minute, _, _ in old.stored("../out.jsonl"))
+    new = Pipeline(tmp_path / "new")
+    new.run("restore", tmp_path / "backup", "--data", "state")
+    with new:
+        new.append("clicks.jsonl", records)
+        assert "1,300 rows inserted" in new.run(*SOURCE, "--end")
+        assert "restored or replaced" in new.run(*store, "--until-quiet", status=1)
+        new.run(*store, "--until-quiet", "--from", f"minute={lacking}")
+    assert new.stored("../out.jsonl") == busiest(records)
+
+
+def test_an_upgrade_keeps_the_position_the_open_window_and_the_waiting_results(tmp_path):
+    with single(tmp_path) as pipeline:
+        pipeline.append("given.jsonl", rows(range(15)))
+        pipeline.run(*GIVEN)
+        assert pipeline.run(*OUT).endswith("1 result stored\n")
+        pipeline.append("given.jsonl", rows(range(15, 25)))
+        pipeline.run(*GIVEN)
+        wait_until(lambda: node_status(pipeline)["sinks"][0]["lag"] == 1)
+        pipeline.kill("node-0")
+        more = "ids = output(id=int, sink=True); ids(i) <= given(i, _, _)"
+        changed = PROGRAM.format(more=more).replace("count())", "sum_(t))")
+        (tmp_path / "program.py").write_text(changed)
+        pipeline.start("node-0")
+        pipeline.append("given.jsonl", rows(range(25, 31)))
+        assert "6 rows inserted" in pipeline.run(*GIVEN)
+        pipeline.run(*OUT)
+        pipeline.run("sink", "ids=ids.jsonl", "--until-quiet")
+        assert pipeline.stored("out.jsonl") == [(0, 10), (1, 10), (2, sum(range(20, 30)))]
+        assert pipeline.stored("ids.jsonl") == [(n,) for n in range(25, 31)]
+
+
+def test_a_source_waits_for_a_queue_unless_the_queue_waits_for_it(tmp_path):
+    more = (  # each row starts a timer that comes again and again
+        "timer = channel(to=Address, id=int, time=int); last = table(id=Key(int), time=int); "
+        "timer(here, i, t + 1) <~ given(i, _, t); timer(here, i, t + 1) <~ timer(_, i, t); "
+        "last(i, t) <+- timer(_, i, t)"
+    )
+    with single(tmp_path, more) as pipeline:
+        for first in (0, QUEUED + 1):
+            pipeline.append("given.jsonl", (f"[{first + n}, 1, 0]" for n in range(QUEUED + 1)))
+            assert "queue" not in pipeline.run(*GIVEN)
+        pipeline.append("given.jsonl", rows([10**9]))
+        pipeline.start("source", *GIVEN[:-1], "--max-jump", "inf")
+        wait_until(lambda: "node-0 works on a queue of" in pipeline.log("source"))
+
+
 def test_a_source_and_a_sink_follow_a_replicated_node_to_its_new_primary(tmp_path):
     program = PROGRAM.format(more="").replace("node=Node", "node=replicated(Node, 3)")
     with Pipeline(tmp_path, program, [f"node-0-{n}" for n in range(3)]) as pipeline:
@@ -131,6 +193,8 @@ def test_bad_rows_and_silent_inputs_are_named(tmp_path):
             metrics = answer.read().decode()
         assert 'bloomish_sink_lag{sink="out"} 14.0' in metrics
         assert 'bloomish_source_lag{source="given:given.jsonl"} 0.0' in metrics
+        shown = asyncio.run(Monitor(lambda: ClusterFile.read(pipeline.file)).state(0))["sources"]
+        assert ("given:given.jsonl", 0) in [(one["name"], one["lag"]) for one in shown]
         pipeline.restart("node-0")
         pipeline.append("other.jsonl", rows([100, 101, 160]))
         said = pipeline.run("source", "other=other.jsonl", *GIVEN[2:], status=1)
@@ -145,6 +209,24 @@ def test_bad_rows_and_silent_inputs_are_named(tmp_path):
             assert reason in listed
         assert "unreadable: given:given.jsonl, line 153" in listed and "4711" in listed
         assert "late: other:other.jsonl, line 2: the watermark had gone on to 149" in listed
+        lines = map(json.loads, pipeline.run("rejected", "--format", "json").splitlines())
+        parts = {(one["kind"], one["partition"], one["place"]) for one in lines}
+        assert {("implausible", "given:given.jsonl", 3), ("late", None, None)} < parts
+
+
+def test_a_failing_rule_is_named_and_a_stopped_source_prints_its_counts(tmp_path):
+    program = PROGRAM.format(more="").replace("count()) <= rows(_, _,", "sum_(k)) <= rows(_, k,")
+    with Pipeline(tmp_path, program, ["node-0"]) as pipeline:
+        pipeline.append("given.jsonl", ["[0, 5, 0]", f"[1, {2**63 - 1}, 1]", *rows([2, 25]), "{"])
+        pipeline.start("source", *GIVEN[:-1])
+        wait_until(lambda: "fails with an overflow" in pipeline.log("node-0"))
+        assert "results may be missing: a rule of node-0 fails" in pipeline.run(*OUT, status=1)
+        # The source has counted a batch before it reads the next one.
+        pipeline.append("given.jsonl", ["", ""])
+        wait_until(lambda: node_status(pipeline)["sources"][0]["records"] == 7)
+        pipeline.processes["source"].terminate()
+        assert pipeline.processes["source"].wait() == -signal.SIGTERM
+        assert pipeline.log("source").endswith("4 rows inserted, 1 unreadable\n")
 
 
 def test_a_slow_sink_slows_the_source(tmp_path):
@@ -230,6 +312,14 @@ def test_a_feed_sets_aside_a_row_that_jumps(tmp_path, capsys):
     out, err = capsys.readouterr()
     assert sorted(out.splitlines()) == sorted(f"node-0  out({w}, 10)" for w in range(14))
     assert "implausible" in err and str(10**12) in err and "late" not in err.splitlines()[-1]
+
+
+def test_a_feed_reports_a_time_whose_window_cannot_close(tmp_path, capsys):
+    (tmp_path / "program.py").write_text(PROGRAM.format(more=""))
+    (tmp_path / "given.jsonl").write_text("\n".join(rows([0, 1, 2**63 - 1])))
+    options = ["--feed", f"given={tmp_path / 'given.jsonl'}", "--coordinate", "--until-quiet"]
+    assert run(["run", str(tmp_path / "program.py"), *options]) == 1
+    assert f"the time {2**63 - 1}, which is so great" in capsys.readouterr().err
 
 
 def test_the_console_shows_the_lag_of_a_sink(tmp_path, browser):
