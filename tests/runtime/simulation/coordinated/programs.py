@@ -45,6 +45,8 @@ class Table:
     is_keyed: bool = False
     is_own: bool = False
     """Whether its rows depend on the node."""
+    counter: str = ""
+    """A table that numbers its rows, and so has the same intent."""
 
 
 @dataclass
@@ -153,7 +155,8 @@ class _Composer:
             )
             kind = "copies" if is_copy else "varies"
             self.features.add("some copies" if is_copy and "two" in role.routes else kind)
-            role.declare(f'assume("{kind}", {table.name})')
+            for name in filter(None, (table.name, table.counter)):
+                role.declare(f'assume("{kind}", {name})')
 
     def state_messages(self, role):
         """Say of each channel whether it carries transactions.  A FIFO channel cannot."""
@@ -371,6 +374,7 @@ class _Composer:
     def journal(self, event):
         role, last, body = event.role, self.name("last"), self.body(event)
         rows = self.table(role, "place=Key(int), key=int, n=int", "_, k, m", "_, k, _")
+        role.tables[-1].counter = last
         role.declare(f"{last} = table(one=Key(int), place=int, durable=True)")
         role.rules += [
             f"{last} <= [(0, 0)]",
