@@ -233,7 +233,8 @@ class Ladder:
         ways = self.copies(logs_of(insertions)).ways
         by_entry: Mapping[str, str] = {e: one.mechanism for one in insertions for e in one.entries}
         for role in logs_of(insertions):
-            for visit in _from_replicas(ways, role) if self.system.sizes[role] > 1 else ():
+            spoken = (*_from_replicas(ways, role), *_among_replicas(ways, role))
+            for visit in spoken if self.system.sizes[role] > 1 else ():
                 is_voiced = any(
                     one.mechanism == "one voice" and visit.arrival in one.entries
                     for one in insertions
@@ -293,12 +294,21 @@ def _may_go_back(ways: Ways, visit: Visit) -> bool:
 
 def _from_replicas(ways: Ways, role: str) -> list[Visit]:
     """Return the unsigned messages that each replica behind a log sends once to another role."""
-    return [
-        visit
-        for visit in ways.visits
-        if visit.role != role and not (visit.is_signed or visit.is_repeated or visit.table)
-        if any(cause.role == role and ways.is_logged(cause) for cause in visit.causes)
-    ]
+    return [visit for visit, _ in _sent_behind_a_log(ways, role) if visit.role != role]
+
+
+def _among_replicas(ways: Ways, role: str) -> list[Visit]:
+    """Return the unsigned messages that all replicas send to their own role for one command."""
+    sent = _sent_behind_a_log(ways, role)
+    return [v for v, causes in sent if v.role == role and any(one.is_for_all for one in causes)]
+
+
+def _sent_behind_a_log(ways: Ways, role: str) -> Iterator[tuple[Visit, list[Visit]]]:
+    """Yield each unsigned message that is sent once, with the role's commands that cause it."""
+    for visit in ways.visits:
+        causes = [cause for cause in visit.causes if cause.role == role and ways.is_logged(cause)]
+        if causes and not (visit.is_signed or visit.is_repeated or visit.table):
+            yield visit, causes
 
 
 def _reasons_for_one_voice(ways: Ways, spoken: Sequence[Visit]) -> dict[str, str]:

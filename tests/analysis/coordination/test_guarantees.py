@@ -278,3 +278,17 @@ def test_status_warns_of_a_half_full_outbox_and_fails_for_a_gap():
     found = health({"server-0": speaker, "worker-0": receiver})
     assert "keeps 5 messages for worker-0" in found.warnings[0]
     assert "worker-0: has missed 3 messages" in found.problems[0]
+
+
+@pytest.mark.slow
+def test_a_plan_warns_if_all_replicas_send_one_row_to_their_own_role():
+    text = """  server * 2:
+    first = scratch(x=Address); first(min_(x)) <= servers(x)
+    value(k, v) <+- a(_, k, v)
+    b(x, k, v) <~ a(_, k, v) & first(x)
+    other(k, v) <+- b(_, k, v)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+    made = coordinate(cluster(text), "paxos")
+    assert made.status == 1 and "takes each row up to 2 times" in made.plan.warnings[0]
