@@ -157,6 +157,18 @@ class Schedule:
 
 
 @dataclass(frozen=True, slots=True)
+class Reading:
+    """What the text of a report says about some runs."""
+
+    why: str = ""
+    """A reason for their end that these very runs show, or "" if none is known."""
+    cause: OneOf["order", "repeat", "timeout"] = "order"
+    """What decides how they end.  Coordination only settles an order."""
+    leaves: str = ""
+    """What may still happen after coordination."""
+
+
+@dataclass(frozen=True, slots=True)
 class Counterexample:
     """What refutes a verdict.
 
@@ -170,6 +182,7 @@ class Counterexample:
     """The rows that come from outside, as text."""
     shares_an_id: bool = False
     """Whether the runs differ only because two requests have one id."""
+    reading: Reading = field(default=Reading(), compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -289,6 +302,7 @@ class Report(Displayed):
     `only_unproved` names the flagged collections that lack a proof although no race is known.
     `searched` names the flagged collections for which runs were tried; it is None without a search.
     `harms` has the runs that are wrong by themselves, the worst first.
+    `convergent_races` has two runs for each `convergent` collection whose rows a timer decides.
     `services` has the reports on the services, whose operations also have verdicts.
     `source` has the other roles as data, from which a notebook draws the picture.
     """
@@ -310,6 +324,7 @@ class Report(Displayed):
     harms: tuple[Harm, ...] = ()
     services: tuple[Explained, ...] = field(default=(), compare=False)
     source: ir.Program | ir.Deployment | None = field(default=None, compare=False)
+    convergent_races: tuple[Counterexample, ...] = ()
 
     @property
     def needs_coordination(self) -> bool:

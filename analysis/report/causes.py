@@ -26,17 +26,21 @@ GLOSSED = {PointKind.EXPORT.value: "export (sends rows that may change)"}
 REUSED = ", if a `Key` of an input comes twice"
 FAILURES: tuple[HarmKind, ...] = ("endless tick", "failing tick")
 _FAULTS = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
+_UNORDERED = (*_FAULTS, PointKind.CLOCK.value)
+AGREED = "`convergent` allows that runs differ"
 
 
 @dataclass(frozen=True, slots=True)
 class Cause:
-    """A harm, a point of order, or both.  With neither, it is a `verdict` that two runs refute."""
+    """A harm, a point of order, or both.  With neither, it is a `verdict` whose runs differ."""
 
     point: Point | None = None
     harm: Harm | None = None
     verdict: Verdict | None = None
     label: str = ""
     """What the title says in place of the id of the point."""
+    race: Counterexample | None = None
+    """The runs of a `convergent` verdict.  They differ, but do not refute it."""
 
     @property
     def span(self) -> ir.Span:
@@ -55,7 +59,15 @@ class Cause:
     def evidence(self) -> Counterexample | None:
         """The runs that show this cause, if there are any."""
         subject = self.harm or self.point or self.verdict
-        return subject.counterexample if subject else None
+        return self.race or (subject.counterexample if subject else None)
+
+    @property
+    def why(self) -> str:
+        """The reason for the end of the runs, or "" if they show none."""
+        if self.verdict and not self.race:
+            return "" if self.verdict.flags else self.verdict.proof
+        why = self.evidence.reading.why if self.evidence else ""
+        return f"{why}; {AGREED}" if self.race else why
 
     @property
     def title(self) -> str:
@@ -72,6 +84,15 @@ class Cause:
         place = where(self.span) or (self.point.rule if self.point else "")
         title = ": ".join(filter(None, (place, *words)))
         return f"{self.label or self.point.id}  {title}" if self.point else title
+
+
+def left_by_order(report: Report, point: Point, evidence: Counterexample | None) -> list[str]:
+    """Return the races that stay if the rows of a point's rule get an order, one clause each."""
+    own = [one.reading.leaves for one in (evidence, point.counterexample) if one]
+    if evidence and evidence.inputs[1:]:
+        own.append("a log still lets either request come first")
+    others = [p.id for p in report.rivals(point) if p.role != point.role or p.kind in _UNORDERED]
+    return [*filter(None, own)][:1] + [f"an order here leaves {', '.join(others)}"] * bool(others)
 
 
 def harm_title(harm: Harm) -> str:
@@ -105,6 +126,7 @@ def causes(report: Report) -> list[Cause]:
         *found,
         *(Cause(point) for point in others if point.counterexample),
         *(Cause(verdict=verdict) for verdict in refuted),
+        *(Cause(verdict=report.verdict(r.collection), race=r) for r in report.convergent_races),
         *(Cause(point) for point in others if not point.counterexample),
     ]
 

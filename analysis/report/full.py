@@ -13,7 +13,14 @@ from itertools import groupby
 
 from bloomish.analysis.modes import label_of
 from bloomish.analysis.report import table
-from bloomish.analysis.report.causes import Cause, causes, harm_title, has_race_in, summary
+from bloomish.analysis.report.causes import (
+    Cause,
+    causes,
+    harm_title,
+    has_race_in,
+    left_by_order,
+    summary,
+)
 from bloomish.analysis.report.fields import (
     WIDTH,
     field,
@@ -27,6 +34,7 @@ from bloomish.analysis.report.fields import (
     way,
 )
 from bloomish.analysis.result import Derivation, Fix, Flag, Harm, Hop, Point, Report, Verdict
+from bloomish.analysis.rules.head import REJECTING
 from bloomish.analysis.verdicts.evidence import FLAGGED
 from bloomish.ir.errors import where
 
@@ -130,13 +138,14 @@ def _causes(report: Report, found: Iterable[Cause], explained: bool) -> Iterator
             flags = [f for one in report.verdicts for f in one.flags if f.point.id == point.id]
             flags.sort(key=lambda flag: any(hop.collection in inner for hop in flag.path[-1:]))
             harms = [harm for harm in report.harms if point.id in harm.points]
-            yield from ("", *_point(flags, harms, told, explained)) if flags else ()
+            left = "; ".join(left_by_order(report, point, cause.evidence))
+            yield from ("", *_point(flags, harms, told, explained, left)) if flags else ()
         elif cause.harm:
             yield from ("", cause.title, *_source(cause.span.text), *runs(cause.evidence))
             yield from field("fix", cause.harm.fix.text) if cause.harm.fix else ()
         elif cause.verdict:
             yield from ("", cause.title, *runs(cause.evidence))
-            yield from field("why", HIDDEN if cause.verdict.flags else cause.verdict.proof)
+            yield from field("why", HIDDEN if cause.verdict.flags else cause.why)
 
 
 def _source(text: str) -> Iterator[str]:
@@ -144,21 +153,30 @@ def _source(text: str) -> Iterator[str]:
 
 
 def _point(
-    flags: Sequence[Flag], harms: Collection[Harm], told: dict[object, str], explained: bool
+    flags: Sequence[Flag],
+    harms: Collection[Harm],
+    told: dict[object, str],
+    explained: bool,
+    left: str = "",
 ) -> Iterator[str]:
     """Yield the lines for a point of order, with its path to each collection.
 
-    `told` maps the runs and fixes that were already printed to the ids of their points.
+    `told` maps the runs and fixes that were already printed to the ids of their points.  `left`
+    says which races an order leaves.
     """
     point = flags[0].point
     is_open = point.rule and not (point.counterexample or point.guards or harms)
     yield Cause(point).title + " (not proved)" * bool(is_open)
     yield from _source(point.text)
-    yield from field("why", point.why if harms else point.reason)
+    shown = (
+        one.reading.why for one in (point.counterexample, *(h.counterexample for h in harms)) if one
+    )
+    why = next(filter(None, shown), "") if point.counterexample or harms else point.reason
+    yield from field("why", why) if why else ()
     if point.guards:
         yield from field("guarded", "by " + ", ".join(point.guards))
         return
-    if not harms and point.reason != point.why:
+    if not why.startswith(point.why.removesuffix(REJECTING)):
         yield from field("risk", point.why)
     for harm in harms:
         yield from field("harm", harm_title(harm))
@@ -175,6 +193,8 @@ def _point(
     if lines := tuple(_fixes(point.fixes)):
         first = told.setdefault(lines, point.id)
         yield from lines if first == point.id else field("fix", f"as for {first}")
+    if left and any(fix.cost == "consensus" for fix in point.fixes):
+        yield from field("leaves", left)
 
 
 def _folded(path: tuple[Hop, ...]) -> tuple[Hop, ...]:

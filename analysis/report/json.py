@@ -11,6 +11,8 @@ from bloomish.deprecated import json_keys
 
 VERSION = 1
 """Increased when a field is removed or changes its meaning, not when one is added."""
+OMITTED = ("protocols", "reading")
+"""The fields of a place in the source, and of a counterexample, that JSON does not have."""
 
 
 def render(report: Report) -> str:
@@ -39,8 +41,8 @@ def as_data(report: Report) -> dict[str, Any]:
 
 
 def as_json(value: Any) -> dict[str, Any]:
-    """Return a dataclass as data.  A place in the source is shown without its protocols."""
-    return asdict(value, dict_factory=lambda pairs: {k: v for k, v in pairs if k != "protocols"})
+    """Return a dataclass as data."""
+    return asdict(value, dict_factory=lambda pairs: {k: v for k, v in pairs if k not in OMITTED})
 
 
 def _verdict(verdict: Verdict) -> dict[str, Any]:

@@ -7,15 +7,13 @@ of their run, or else one line.
 from __future__ import annotations
 
 import textwrap
-from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import chain
 
 from bloomish import ir
-from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report import table
-from bloomish.analysis.report.causes import Cause, causes, summary, without_twins
+from bloomish.analysis.report.causes import Cause, causes, left_by_order, summary, without_twins
 from bloomish.analysis.report.fields import (
     WIDTH,
     field,
@@ -41,7 +39,6 @@ ROWS = 10
 verdicts are flagged.  Otherwise the verdicts with the same word share a line."""
 REMARKS = 2
 """The most warnings, the most invariants, and the most notes."""
-TIMED = "; so it matters when this rule runs: a timeout may expire before a late message comes"
 TIMEOUTS = (
     "coordination only makes the nodes agree on what the clock has decided. It cannot tell a slow "
     "node from a dead one, so a timeout needs rules that are safe in both cases"
@@ -152,12 +149,9 @@ def _whole(report: Report, cause: Cause) -> Iterator[str]:
     else:
         yield cause.title
         yield from source_line(cause.span.text or (cause.point.text if cause.point else ""))
-        if cause.point and not (cause.harm and cause.harm.kind != "copies differ"):
-            is_timed = cause.point.kind == PointKind.CLOCK.value
-            yield from field("why", cause.point.why + TIMED * is_timed)
+        if cause.why and not (cause.harm and cause.harm.kind == "lost message"):
+            yield from field("why", cause.why)
         yield from _runs(evidence)
-        if cause.verdict and not cause.verdict.flags:
-            yield from field("why", cause.verdict.proof)
     if fix := _fix(report, cause):
         yield from field("fix", fix)
 
@@ -179,22 +173,15 @@ def _fix(report: Report, cause: Cause) -> str:
     if fix.is_coordination and not fix.edits:
         if fix.cost == "watermark":
             return f"{fix.cost}: {fix.text}"
-        if cause.point.kind == PointKind.CLOCK.value:
-            return TIMEOUTS
-        if cause.point.kind == PointKind.OVERWRITE.value and _has_a_repeat(cause.evidence):
-            return REPEATS
+        if cause.evidence and cause.evidence.reading.cause != "order":
+            return TIMEOUTS if cause.evidence.reading.cause == "timeout" else REPEATS
         # Only the plan knows which mechanism is the cheapest for the whole program.
         per = f" {gate(cause.point)}" if cause.point.gate else ""
-        return f"add coordination{per}: the plan of `coordinate` says which kind, and its price"
+        text = f"add coordination{per}, of the kind that `coordinate` picks"
+        return "; ".join((text, *left_by_order(report, cause.point, cause.evidence)))
     others = (one.id for one in report.rivals(cause.point) if one.kind != cause.point.kind)
     leaves = fix.leaves if fix.confirmed else tuple(others) if fix.edits else ()
     return f"{fix.cost}: {fix_text(replace(fix, confirmed=True, leaves=leaves))}"
-
-
-def _has_a_repeat(evidence: Counterexample | None) -> bool:
-    """Return whether two runs differ only in how often they take the same step."""
-    steps = [Counter(one.ticks) for one in evidence.schedules] if evidence else []
-    return len(steps) == 2 and steps[0] != steps[1] and steps[0].keys() == steps[1].keys()
 
 
 def _sure_fix(point: Point, cause: Cause) -> Fix | None:

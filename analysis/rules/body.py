@@ -23,6 +23,7 @@ from bloomish.analysis.rules.case import Case
 from bloomish.ir.walk import variables_of
 
 CHOICES = ("argmax", "argmin", "choose", "index")
+STAMPED = "now() flows into data from a channel or input"
 
 
 def t4_threshold(case: Case) -> None:
@@ -149,7 +150,7 @@ def t13_clock(case: Case) -> None:
     Source: Alvaro et al., "Dedalus: Datalog in Time and Space" (2010), section 3.3.
     """
     if "now()" in case.clock_terms and not case.local:
-        case.flag(PointKind.CLOCK, "T13", "now() flows into data from a channel or input")
+        case.flag(PointKind.CLOCK, "T13", STAMPED)
     timer = ""
     for use in case.unit.positives:
         pulse = case.known.lineage.pulse(use.node)

@@ -21,6 +21,8 @@ from bloomish.ir.walk import variables_of
 INSERTS = ("<=", "<+", "<~")
 REJECTING = ", and the other is rejected"
 """The end of the message about a key race that can cause a key conflict."""
+LAST_WINS = "the last one to arrive wins"
+"""Part of the message about an overwrite whose new row does not depend on the old one."""
 
 
 def t5_irreversible(case: Case) -> None:
@@ -252,7 +254,7 @@ def t8_overwrite(case: Case) -> None:
         case.become(FLUX if case.has_facts else GROW, "R4", "all rows of a key are equal")
         return
     name = case.head.collection.name
-    why = f"if two rows have the same key in {name}, the last one to arrive wins"
+    why = f"if two rows have the same key in {name}, {LAST_WINS}"
     if _reads_its_head(case):
         why = (
             f"the new row of {name} depends on the old one, so it may matter which message is first"

@@ -22,6 +22,7 @@ from bloomish.analysis.result import (
     Flag,
     Harm,
     Hop,
+    Reading,
     Report,
     Schedule,
     Verdict,
@@ -32,7 +33,7 @@ from bloomish.checks.endless import endless_warnings
 from bloomish.ir.externals import Externals
 from bloomish.ir.limits import tick_limit
 from bloomish.ir.text import row_text
-from bloomish.ir.walk import mentions
+from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.elaborate import Compiled
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.explorer import explore as explored
@@ -139,7 +140,9 @@ def quick_check(
     # An invariant that merging may break is in danger even if no verdict is flagged.
     has_protocol = any(program.guards for program, _ in source.programs)
     is_doubtful = not has_protocol and not all(one.confluent for one in report.invariants)
-    return _with_runs(report, target, seeks_harms=bool(report.status) or is_doubtful)
+    return _with_runs(
+        report, target, seeks_harms=bool(report.status) or is_doubtful, with_convergent=True
+    )
 
 
 def without_refuted(report: Report, target: Checkable) -> Report:
@@ -148,16 +151,54 @@ def without_refuted(report: Report, target: Checkable) -> Report:
 
 
 @tick_limit(SEARCH_VALUES)
-def _with_runs(report: Report, target: Checkable, seeks_harms: bool) -> tuple[Report, list[Race]]:
+def _with_runs(
+    report: Report, target: Checkable, seeks_harms: bool, with_convergent: bool = False
+) -> tuple[Report, list[Race]]:
     promising = [verdict for verdict in report.verdicts if verdict.word in ONE_OUTCOME | AGREEMENT]
     clusters, failures = _clusters(target) if promising or seeks_harms else [], Failures()
     report, races = _with_races(report, clusters if seeks_harms else [], failures)
     planned = _plan(promising, clusters, failures)
     found = planned.run(STATES // 2 if report.status else STATES)
     verdicts = tuple(_witnessed(one, found.get(one.collection)) for one in report.verdicts)
+    timed = (
+        _convergent_races(verdicts, clusters[-1], failures) if clusters and with_convergent else ()
+    )
     harms = sorted((*report.harms, *failures.harms), key=lambda one: HARMS.index(one.kind))
     too_large = tuple(sorted(planned.too_large))
-    return replace(report, verdicts=verdicts, too_large=too_large, harms=tuple(harms)), races
+    report = replace(report, verdicts=verdicts, too_large=too_large, harms=tuple(harms))
+    return replace(report, convergent_races=timed), races
+
+
+def _convergent_races(
+    verdicts: Sequence[Verdict], cluster: SimulatedCluster, failures: Failures
+) -> tuple[Counterexample, ...]:
+    """Return the races of `convergent` collections in which a timer or the clock decides.
+
+    Such a verdict allows that runs differ.  An author expects that of messages, but seldom of time.
+    """
+    if not (convergent := [one for one in verdicts if one.word == "convergent"]):
+        return ()
+    dependencies = Dependencies(cluster)
+    timed = [
+        one
+        for one in convergent
+        if _acts_on_time(only(cluster, _needed(one, cluster, dependencies)))
+    ]
+    races = _plan(timed, [cluster], failures).races([], FIRST_TICKS) if timed else []
+    return tuple(one for one in map(_as_text, races) if one.reading.cause == "timeout")
+
+
+def _acts_on_time(cluster: SimulatedCluster) -> bool:
+    """Return whether a rule reads the clock, or uses a timer for more than to send rows again."""
+    for program in (member.program for member in cluster.members):
+        timers = {one.name for one in program.collections if one.kind == "periodic"}
+        for rule in program.rules:
+            atoms = [*atoms_of(rule)]
+            is_resent = rule.op == "<~" and not mentions(rule, ir.Aggregate)
+            is_resent &= not any(atom.negated for atom in atoms)
+            if mentions(rule, ir.Now) or (not is_resent and timers & {a.collection for a in atoms}):
+                return True
+    return False
 
 
 @tick_limit(SEARCH_VALUES)
@@ -177,7 +218,7 @@ def _with_races(
     best_last = sorted(races, key=lambda race: (race.shares_an_id, race.length))[::-1]
     of_point = {id: race for race in best_last for id in race.points}
     points = {
-        point.id: replace(point, counterexample=_as_text(of_point[point.id]))
+        point.id: replace(point, counterexample=_as_text(of_point[point.id], point.id))
         for point in report.points
         if point.id in of_point
     }
@@ -457,8 +498,8 @@ def _target(target: Checkable) -> Target | None:
     return target if runs else None
 
 
-def _as_text(race: Race) -> Counterexample:
-    found = _two_schedules(race.witness)
+def _as_text(race: Race, point: str = "") -> Counterexample:
+    found = replace(_two_schedules(race.witness), reading=race.readings.get(point, Reading()))
     return replace(found, collection=race.collection, shares_an_id=race.shares_an_id)
 
 

@@ -16,8 +16,8 @@ from typing import NamedTuple
 
 from bloomish import ir
 from bloomish.analysis.coordination.intent import line_text, written
-from bloomish.analysis.findings import PointKind
-from bloomish.analysis.result import HARMS, Counterexample, Fix, Harm, Point, Schedule
+from bloomish.analysis.findings import CHOOSING, PointKind
+from bloomish.analysis.result import HARMS, Counterexample, Fix, Harm, Point, Reading, Schedule
 from bloomish.checks.ephemeral import is_ephemeral
 from bloomish.ir.order import order_key
 from bloomish.runtime.simulation.explore import sightings
@@ -38,7 +38,8 @@ from bloomish.runtime.simulation.explore.races import (
     feeding,
     heads_of,
 )
-from bloomish.runtime.simulation.explore.replay import replays
+from bloomish.runtime.simulation.explore.readings import borne_out
+from bloomish.runtime.simulation.explore.replay import Replayed, replays
 from bloomish.runtime.simulation.explore.scripts import (
     ANSWER,
     Delivery,
@@ -47,8 +48,8 @@ from bloomish.runtime.simulation.explore.scripts import (
     ScriptWalker,
 )
 from bloomish.runtime.simulation.explore.sightings import Sighting, View
-from bloomish.runtime.simulation.explore.witness import schedule_of
-from bloomish.runtime.simulation.world.relevant import NodeCollection
+from bloomish.runtime.simulation.explore.witness import WitnessSchedule, schedule_of
+from bloomish.runtime.simulation.world.relevant import Dependencies, NodeCollection
 from bloomish.runtime.simulation.world.scenarios import Scenario, scenarios
 from bloomish.runtime.simulation.world.workload import Insert
 
@@ -114,6 +115,7 @@ class HarmSearch:
             for one, other in combinations(stated, 2)
             if one[1] == other[1] and self._program(one[0]) == self._program(other[0])
         ]
+        self._dependencies = Dependencies(self._cluster)
         self._readers = cache(self._points_reading)
         self._ways: set[Hashable] = set()
         self._whole: set[tuple[str, frozenset[str]]] = set()
@@ -344,10 +346,15 @@ class HarmSearch:
             for one in self._view.differing(run, other)
         }
 
-        def distance(node: str, point: Point) -> tuple[int, bool]:
-            head = node, self._rule(node, point).head
+        upstream = self._dependencies.causes(sighting.places)
+
+        def distance(node: str, point: Point) -> tuple[int, bool, bool]:
+            rule = self._rule(node, point)
+            head = node, rule.head
             far = 0 if head in sighting.places else 1 if head in differing else 2
-            return far, point.kind != PointKind.OVERWRITE.value
+            far = far if head in upstream or rule.op == "<~" else 3
+            # No timeout expires in these runs, so a clock is the last to blame.
+            return far, point.kind != PointKind.OVERWRITE.value, point.kind == PointKind.CLOCK.value
 
         if run is serial and sighting.kind == "broken invariant":
             return ()
@@ -398,24 +405,53 @@ class HarmSearch:
         full = replays(search.nodes, rows, schedules)
         if full is None or not (end := sighting.describe(full)):
             return None
-        schedules = fewest(
-            search.nodes,
-            rows,
-            schedules,
-            lambda runs: sighting.describe(runs) == end,
-            sighting.unit,
-        )
+        # Copies differ for good only if each has got the messages that were sent to it.
+        read = {
+            (self._cluster.nodes.index(node), name)
+            for node, copy in (sighting.places if sighting.kind == "copies differ" else ())
+            for rule in self._program(node).rules
+            if rule.head == copy
+            for name in feeding(self._program(node), rule.name)
+        }
+        messages = space.registry.messages
+        due = {n for n in full[0].heard if (messages[n].receiver, messages[n].collection) in read}
+
+        def holds(runs: Sequence[Replayed]) -> bool:
+            sent = set[int]().union(*runs[0].sent.values())
+            return sighting.describe(runs) == end and sent & due <= runs[0].heard
+
+        schedules = fewest(search.nodes, rows, schedules, holds, sighting.unit)
         runs = replays(search.reference, rows, schedules)
         if runs is None or sighting.describe(runs) != end:
             return None
         runs[0].hurried.clear()  # only rules that do not matter here keep a node busy
         shown = runs[0].brief(schedules[0], keeps_idle=False, timed=())
         evidence = Counterexample((Schedule(shown.texts, end),), inputs=shown.inputs(rows))
-        evidence = replace(evidence, shares_an_id=not self._is_honest(rows))
+        if found.is_interference and len(evidence.inputs) < 2:
+            return None  # one request alone ends so, as when a timer repeats its message
+        reading = self._reading(found, runs[0], shown)
+        evidence = replace(evidence, shares_an_id=not self._is_honest(rows), reading=reading)
         ids = tuple(point.id for point in found.points[:1])
         return Harm(
             sighting.kind, sighting.subject, self._span(found), evidence, ids, self._fix(found)
         )
+
+    def _reading(self, found: Found, run: Replayed, shown: WitnessSchedule) -> Reading:
+        """Return what the run of a harm says about its point of order."""
+        if not found.points:
+            return Reading()
+        point, heads = found.points[0], [*heads_of(found.points[0], self._search.whole)]
+        if found.sighting.kind == "lost message":
+            return Reading(point.why)
+        if found.sighting.kind == "copies differ":
+            own = [one for one in heads if one[0] in dict(found.sighting.places)]
+            is_of_order = own and PointKind(point.kind) not in (PointKind.CLOCK, *CHOOSING)
+            return Reading(borne_out(point, own, [run]) if is_of_order else "")
+        is_of_two = found.sighting.kind in ("broken invariant", "interference")
+        # A queue only keeps rows from sharing a tick.
+        if is_of_two and all(len(tick.taken) < 2 for tick in shown.ticks):
+            return Reading(leaves="a mere queue at each node still allows this run")
+        return Reading()
 
     def _span(self, found: Found) -> ir.Span:
         """Return the rule that is to blame, or else the rule of the collection that is wrong."""

@@ -184,7 +184,11 @@ class ExploredNode:
         self.fifo = fifo_channels(program)
         self.durable = [c.name for c in program.collections if c.kind == "table" and c.durable]
         kept = _as_tables(program)
-        self.at_rest, self.events = _observed_collections(kept, ephemeral_collections(kept))
+        self.ephemeral = ephemeral_collections(kept)
+        scratches = (c.name for c in program.collections if c.kind == "scratch")
+        self.passing = self.ephemeral.intersection(scratches)
+        """The scratches whose rows last for one tick."""
+        self.at_rest, self.events = _observed_collections(kept, self.ephemeral)
         self.final_views = _final_views(program)
         self.last_fact = max((facts.at or 0 for facts in program.facts), default=0)
         named = (atom.at or 0 for rule in program.rules for atom in atoms_of(rule))
@@ -198,6 +202,7 @@ class ExploredNode:
         self._fresh = self.evaluator.snapshot()
         self._contents: dict[int, dict[str, tuple[Any, ...]]] = {}
         self._filled: dict[int, frozenset[str]] = {}
+        self._keys: dict[tuple[int, str], frozenset[Any]] = {}
 
     def watch(self, collection: str) -> None:
         """Make a collection part of the outcome, although rules read it.  Call this first.
@@ -208,8 +213,7 @@ class ExploredNode:
             self._merged.add(collection)
         declared = {c.name: c.kind for c in self.member.program.collections}
         if declared.get(collection) in ("channel", "scratch"):
-            is_event = collection in ephemeral_collections(_as_tables(self.member.program))
-            watched = self.events if is_event else self.at_rest
+            watched = self.events if collection in self.ephemeral else self.at_rest
             watched += {collection} - {*watched}
 
     # ------------------------------------------------------------------ steps
@@ -416,6 +420,12 @@ class ExploredNode:
         """Return what a collection held in the tick that led to a state."""
         self.evaluator.restore(self.states[state].snapshot)
         return self.evaluator.contents(collection)
+
+    def keys(self, state: int, collection: str) -> frozenset[Any]:
+        """Return the order keys of the `rows`."""
+        if (state, collection) not in self._keys:
+            self._keys[state, collection] = frozenset(map(order_key, self.rows(state, collection)))
+        return self._keys[state, collection]
 
     def filled(self, state: int) -> frozenset[str]:
         """Return the collections that have rows in a state, or have output rows before it."""

@@ -9,22 +9,36 @@ ticks and all its choices are seeded, so a program always gets the same report.
 from __future__ import annotations
 
 import random
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cache, cached_property, partial
 from itertools import chain, islice
 
 from bloomish import ir
 from bloomish.analysis.findings import PointKind
-from bloomish.analysis.result import Point, Verdict
+from bloomish.analysis.result import Point, Reading, Verdict
 from bloomish.analysis.rules.head import REJECTING
-from bloomish.ir.order import Key, order_key
+from bloomish.ir.order import order_key
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.runtime.simulation.explore.failures import Failures
 from bloomish.runtime.simulation.explore.fewest import fewest
-from bloomish.runtime.simulation.explore.nodes import Clock, ExploredNodes, explored_nodes
+from bloomish.runtime.simulation.explore.nodes import (
+    Clock,
+    ExploredNodes,
+    explored_nodes,
+    timers_of,
+)
 from bloomish.runtime.simulation.explore.outcomes import ExploredOutcome
 from bloomish.runtime.simulation.explore.promises import has_failed, honest, keeps_assumptions
+from bloomish.runtime.simulation.explore.readings import (
+    Time,
+    borne_out,
+    compete,
+    contrast,
+    first_rows,
+    loses_a_row,
+    reading,
+)
 from bloomish.runtime.simulation.explore.replay import Replayed, replay, replays
 from bloomish.runtime.simulation.explore.walks import (
     LONGEST_DELAY,
@@ -32,6 +46,7 @@ from bloomish.runtime.simulation.explore.walks import (
     Faults,
     Style,
     Walker,
+    is_time,
     part_of,
 )
 from bloomish.runtime.simulation.explore.witness import (
@@ -81,8 +96,6 @@ SPARE = 300
 """
 DELIVERY = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
 """The kinds of points of order that only a fault can show."""
-REMOVING = (PointKind.OVERWRITE.value, PointKind.DELETE_RACE.value)
-"""The kinds of points of order that a run shows only if it replaces, rejects or deletes a row."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +109,8 @@ class Race:
     """Whether a message is lost, or a node crashes."""
     shares_an_id: bool = False
     """Whether the race needs two different requests with one id."""
+    readings: Mapping[str, Reading] = field(default_factory=dict, compare=False)
+    """What the runs say about each of the `points`.  The key "" is for the collection."""
 
     @property
     def title(self) -> str:
@@ -196,11 +211,15 @@ class RaceSearch:
         ]
         points = {point.id: point for goal in self._of_verdicts for point in goal.points}
         self._key_races = [one for one in points.values() if one.kind == PointKind.KEY_RACE.value]
-        self._of_points = {
+        self._points = points
+        self.judged = {one for goal in self._of_verdicts for one in goal.wanted}
+        of_rules = {
             id: self._goal_of(point) for id, point in points.items() if point.kind not in DELIVERY
         }
-        self.judged = {one for goal in self._of_verdicts for one in goal.wanted}
-        self.nodes = self._watching(part, "auto")
+        self._watched = self.judged.union(*(goal.wanted for goal in of_rules.values()))
+        self.nodes = self._watch(explored_nodes(part, clock=clock))
+        self._passing = {(node.name, name) for node in self.nodes[0] for name in node.passing}
+        self._of_points = {id: self._lasting(goal) for id, goal in of_rules.items()}
         self._without = cache(self._nodes_without)
         self._moves = 0
 
@@ -287,6 +306,16 @@ class RaceSearch:
         wanted = receivers({c.wire or c.name for _, c in heads if c.kind == "channel"}, self.part)
         wanted = wanted or frozenset((node, head.name) for node, head in heads)
         return Goal(point.entry[-1].collection, wanted, (point,), needs_a_point=True)
+
+    def _lasting(self, goal: Goal) -> Goal:
+        """Return a goal whose difference lasts.
+
+        Nobody sees a scratch that has its rows for one tick, so a verdict's collection must differ.
+        """
+        if not (goal.wanted & self._passing) - self.judged:
+            return goal
+        affected = (one.wanted for one in self._of_verdicts if goal.points[0] in one.points)
+        return replace(goal, wanted=frozenset[NodeCollection]().union(*affected))
 
     def _faults(self, goal: Goal) -> Faults:
         def heads(kind: PointKind) -> Iterator[tuple[str, ir.Collection]]:
@@ -414,15 +443,18 @@ class RaceSearch:
     @cached_property
     def reference(self) -> ExploredNodes:
         """The nodes of the whole program, on the reference evaluator."""
-        return self._watching(self.whole, "reference")
+        return self._watch(explored_nodes(self.whole, evaluator="reference", clock=self._clock))
 
-    def _watching(self, cluster: SimulatedCluster, evaluator: str) -> ExploredNodes:
-        """Return the nodes of `cluster`, whose outcomes include the collections of all goals."""
-        nodes, registry = explored_nodes(cluster, evaluator=evaluator, clock=self._clock)
-        goals = (*self._of_verdicts, *self._of_points.values())
-        for name, collection in sorted({one for goal in goals for one in goal.wanted}):
-            nodes[cluster.nodes.index(name)].watch(collection)
-        return nodes, registry
+    @cached_property
+    def _timeless(self) -> ExploredNodes:
+        """The nodes of the search, with a clock that stands still."""
+        return self._watch(explored_nodes(self.part, clock=lambda ticks: 0.0))
+
+    def _watch(self, known: ExploredNodes) -> ExploredNodes:
+        """Let the outcomes of new nodes include the collections of all goals.  Return the nodes."""
+        for name, collection in sorted(self._watched):
+            next(node for node in known[0] if node.name == name).watch(collection)
+        return known
 
     def _replayed(self, goal: Goal, runs: Runs) -> Race | None:
         """Return the race of a goal with its shortest runs, if these differ for good."""
@@ -432,6 +464,8 @@ class RaceSearch:
         if not runs.is_final(race.witness, (difference.node, difference.collection)):
             return None
         race = self._shortest(goal, race)
+        if goal.needs_a_point and not race.points:
+            return None
         witness = race.witness
         taken = {
             (t.node, *one) for t in (*witness.first.ticks, *witness.second.ticks) for one in t.taken
@@ -469,7 +503,9 @@ class RaceSearch:
             if (runs := replays(self.reference, inserts, some)) is None or not differ(runs):
                 continue
             witness, points = Witness(inserts, some[0], some[1], (difference,)), race.points
-            if has_point and some is shortest:
+            if not has_point:  # it has only happened at nodes that the report leaves out
+                points = tuple(id for id in points if self._points[id] not in goal.points)
+            elif some is shortest:
                 points = tuple(one.id for one in shown(runs) if self._takes_part(one, witness))
                 if not points:
                     continue
@@ -480,9 +516,39 @@ class RaceSearch:
             first, second = (r.brief(s, is_hurried, timed) for r, s in zip(runs, some, strict=True))
             if first.texts == second.texts:  # then only the idle ticks tell the runs apart
                 first, second = (r.brief(s, True, timed) for r, s in zip(runs, some, strict=True))
+            time = self._time(witness) if timed else ""
             witness = replace(witness, first=first, second=second).at(difference.node, True)
-            return replace(race, witness=witness, points=points)
-        return replace(race, witness=cut)
+            return self._read(replace(race, witness=witness, points=points), runs, time)
+        uncut = replays(self.reference, inserts, (race.witness.first, race.witness.second))
+        assert uncut is not None
+        is_timed = self._timed((difference.node, difference.collection))
+        return self._read(
+            replace(race, witness=cut), uncut, self._time(race.witness) if is_timed else ""
+        )
+
+    def _time(self, witness: Witness) -> Time:
+        """Return how the difference between two runs depends on the clock."""
+        (difference,) = witness.differences
+        place, rows = (difference.node, difference.collection), difference.first + difference.second
+        runs = replays(self._timeless, witness.inserts, (witness.first, witness.second))
+        if runs and runs[0].end(*place) != runs[1].end(*place):
+            return ""
+        return "stamp" if any(map(is_time, chain(*rows))) else "timeout"
+
+    def _read(self, race: Race, runs: Sequence[Replayed], time: Time) -> Race:
+        """Return a race with what its runs say about its collection, and about each point."""
+        schedules, (difference,) = (
+            (race.witness.first, race.witness.second),
+            race.witness.differences,
+        )
+        timers = {(self.whole.nodes[index], name) for index, name, _ in timers_of(self.whole)}
+        readings = {"": reading(contrast(schedules, difference.node, timers, time))}
+        for point in (self._points[id] for id in race.points):
+            heads = [*heads_of(point, self.whole)]
+            busy = [tick.node for tick in schedules[0].ticks if tick.node in dict(heads)]
+            found = contrast(schedules, (difference.node, *busy)[-1], timers, time)
+            readings[point.id] = reading(found, point, borne_out(point, heads, runs))
+        return replace(race, readings=readings)
 
     def _timed(self, place: NodeCollection) -> set[str]:
         """Return the nodes whose clocks a collection depends on."""
@@ -525,6 +591,7 @@ class RaceSearch:
 
         `is_alone` is true if the verdict on the differing collection has no other point of order.
         """
+        runs = first, second
         for node, head in heads_of(point, self.whole):
             wire = head.wire or head.name
             if point.kind == PointKind.KEY_RACE.value:
@@ -534,33 +601,35 @@ class RaceSearch:
                 if not (first.has_faults or second.has_faults):
                     ends = first.end(node, head.name), second.end(node, head.name)
                     has_happened |= is_alone and ends[0] != ends[1]
-                    has_happened |= not point.why.endswith(REJECTING) and _compete(
-                        head, ends[0] | ends[1]
-                    )
+                    if not point.why.endswith(REJECTING) and compete(head, ends[0] | ends[1]):
+                        firsts = (first_rows(head, r.history(node, head.name)) for r in runs)
+                        has_happened |= compete(head, frozenset(chain(*firsts)))
             elif point.kind == PointKind.SENT_ONCE.value:
                 has_happened = wire in first.lost | second.lost
             elif point.kind == PointKind.FORGOTTEN.value:
                 has_happened = node in first.crashed | second.crashed
             elif first.has_faults or second.has_faults:
                 has_happened = False  # the fault explains the difference
+            elif (node, head.name) in self._passing:
+                has_happened = first.end(node, head.name) != second.end(node, head.name)
             elif head.kind == "channel":
                 has_happened = first.sent_on(node, wire) != second.sent_on(node, wire)
             else:
-                one, other = (
-                    (r.end(node, head.name), r.ever(node, head.name)) for r in (first, second)
-                )
+                one, other = ((r.end(node, head.name), r.ever(node, head.name)) for r in runs)
                 has_happened = one != other
                 program = self.whole.member(node).program
-                if point.kind in REMOVING:
-                    has_happened &= any(_removes(point, node, head, run) for run in (first, second))
-                if point.kind == PointKind.OVERWRITE.value:  # the old row may prevent a new row
+                if point.kind == PointKind.OVERWRITE.value:
+                    has_happened &= any(_overwrites(node, head, run) for run in runs)
+                    # The old row may prevent a new row.
                     reads_it = head.name in feeding(program, point.rule)
-                    has_happened |= reads_it and _compete(head, one[0] | other[0])
+                    has_happened |= reads_it and compete(head, one[0] | other[0])
                 # On a cycle, the difference may last only in a table that the rule reads.
                 cycle = _cycle(program, point.rule, head.name)
                 has_happened |= is_alone and any(
                     first.end(node, c) != second.end(node, c) for c in cycle
                 )
+                if point.kind == PointKind.DELETE_RACE.value:
+                    has_happened &= any(loses_a_row(run.history(node, head.name)) for run in runs)
             if has_happened:
                 return True
         return False
@@ -585,7 +654,8 @@ class RaceSearch:
             if all(rule.head != head.name for rule in others):
                 return None
             members[node] = replace(members[node], program=replace(program, rules=others))
-        return self._watching(replace(self.whole, members=tuple(members.values())), "reference")
+        cluster = replace(self.whole, members=tuple(members.values()))
+        return self._watch(explored_nodes(cluster, evaluator="reference", clock=self._clock))
 
     def _conflicts(self, point: Point, first: Replayed, second: Replayed) -> bool:
         """Return whether a key conflict in the head of a point's rule has rejected a row.
@@ -614,21 +684,12 @@ def _length_at(witness: Witness, difference: OutcomeDifference) -> int:
     return len(brief.first.ticks) + len(brief.second.ticks)
 
 
-def _compete(head: ir.Collection, rows: frozenset[Key]) -> bool:
-    """Return whether two of these rows have the same key."""
-    places = [place for place, column in enumerate(head.columns) if column.key]
-    return len({tuple(row[1][n] for n in places) for row in rows}) < len(rows)
-
-
-def _removes(point: Point, node: str, head: ir.Collection, run: Replayed) -> bool:
-    """Return whether a run deletes a row of `head`.
-
-    For an overwrite of a table with a key, return whether two rows have competed for one key.
-    """
+def _overwrites(node: str, head: ir.Collection, run: Replayed) -> bool:
+    """Return whether two rows have competed for a key of `head`; without a key, if one has gone."""
     ever = run.ever(node, head.name)
-    if point.kind == PointKind.DELETE_RACE.value or not any(one.key for one in head.columns):
+    if not any(one.key for one in head.columns):
         return ever != run.end(node, head.name)
-    return _compete(head, ever) or any(one[:2] == (node, head.name) for one in run.conflicts)
+    return compete(head, ever) or any(one[:2] == (node, head.name) for one in run.conflicts)
 
 
 def feeding(program: ir.Program, rule: str, through_tables: bool = True) -> set[str]:

@@ -86,11 +86,15 @@ class Replayed:
         """Return the order keys of the rows with which a collection ends at a node."""
         return frozenset(map(order_key, self.rows(name, collection)))
 
-    def ever(self, name: str, collection: str) -> frozenset[Any]:
-        """Return the order keys of all rows that a collection has held at a node."""
+    def history(self, name: str, collection: str) -> list[frozenset[Any]]:
+        """Return the order keys of the rows that a collection has held at a node, tick by tick."""
         node = next(one for one in self.known[0] if one.name == name)
         running = (state for state in self.states[name] if not node.states[state].stopped)
-        return frozenset(order_key(row) for one in running for row in node.rows(one, collection))
+        return [node.keys(one, collection) for one in running]
+
+    def ever(self, name: str, collection: str) -> frozenset[Any]:
+        """Return the order keys of all rows that a collection has held at a node."""
+        return frozenset[Any]().union(*self.history(name, collection))
 
     def sent_on(self, name: str, wire: str) -> Collection[int]:
         """Return the messages that a node has sent on a channel."""

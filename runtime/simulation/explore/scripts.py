@@ -10,7 +10,6 @@ import random
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
-from datetime import datetime
 from functools import cache
 from itertools import filterfalse
 from typing import Literal, NamedTuple
@@ -32,10 +31,11 @@ from bloomish.runtime.simulation.explore.walks import (
     Style,
     Unusable,
     Walker,
+    is_time,
     part_of,
 )
 from bloomish.runtime.simulation.world.relevant import NodeCollection
-from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, SimulatedCluster
+from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert, end_of_input_inserts
 
 CALM_TICKS = 100
@@ -182,7 +182,7 @@ class ScriptWalker(Walker):
         if self._is_timeless:
             return super()._view(state)
         return [
-            (node, name, {order_key(tuple(filterfalse(_is_time, row))) for row in rows})
+            (node, name, {order_key(tuple(filterfalse(is_time, row))) for row in rows})
             for node, name, rows in content_of(self.space, state)
             if (node, name) in self._watched
         ]
@@ -252,7 +252,3 @@ class ScriptWalker(Walker):
 
 def _turn_if_stalled(depth: int, request: int) -> int:
     return 1 if request else 0 if depth < ANSWER else 2
-
-
-def _is_time(value: object) -> bool:
-    return isinstance(value, datetime) or (isinstance(value, float) and value >= EPOCH)

@@ -10,6 +10,7 @@ import random
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Literal
 
 from bloomish.ir.order import order_key
@@ -19,7 +20,7 @@ from bloomish.runtime.simulation.explore.outcomes import Content, ExploredOutcom
 from bloomish.runtime.simulation.explore.queues import Batch, heads
 from bloomish.runtime.simulation.explore.space import ExplorationLimits, ExplorerMove
 from bloomish.runtime.simulation.world.relevant import NodeCollection
-from bloomish.runtime.simulation.world.simulated_cluster import SimulatedCluster
+from bloomish.runtime.simulation.world.simulated_cluster import EPOCH, SimulatedCluster
 from bloomish.runtime.simulation.world.workload import Insert
 
 MOVES, ROUNDS = 150, 8
@@ -293,6 +294,11 @@ class Walker(Explorer):
         except Unusable:
             return False
         return True
+
+
+def is_time(value: object) -> bool:
+    """Return whether a value looks like a reading of a simulated clock."""
+    return isinstance(value, datetime) or (isinstance(value, float) and value >= EPOCH)
 
 
 def part_of(content: Content, wanted: Collection[NodeCollection]) -> list[object]:
