@@ -54,9 +54,17 @@ from bloomish.runtime.simulation.explore.promises import (
     honest,
     keeps_assumptions,
 )
-from bloomish.runtime.simulation.explore.races import Race, RaceSearch, heads_of, receivers
+from bloomish.runtime.simulation.explore.races import (
+    DELAYED,
+    SILENT,
+    Race,
+    RaceSearch,
+    heads_of,
+    receivers,
+)
 from bloomish.runtime.simulation.explore.scripts import calm
 from bloomish.runtime.simulation.explore.space import ExplorationLimits, StateSpace
+from bloomish.runtime.simulation.explore.walks import Style
 from bloomish.runtime.simulation.explore.witness import (
     Witness,
     WitnessSchedule,
@@ -87,6 +95,8 @@ maximum.
 """
 HARM_TICKS, TIMED_HARM_TICKS = 700, 600
 """The budgets of ticks for the search for harms: for what needs no timer, and for the rest."""
+DELAY_TICKS = 200
+"""The budget of ticks for the search for a timer that decides a `convergent` collection."""
 SEARCH_VALUES = 1_000_000
 """The most values that a tick of a search may derive, so that an endless one is given up soon."""
 STATES_OF_INPUT = 150
@@ -172,7 +182,7 @@ def _with_runs(
 def _convergent_races(
     verdicts: Sequence[Verdict], cluster: SimulatedCluster, failures: Failures
 ) -> tuple[Counterexample, ...]:
-    """Return the races of `convergent` collections in which a timer or the clock decides.
+    """Return the races of `convergent` collections in which a timer or a timeout decides.
 
     Such a verdict allows that runs differ.  An author expects that of messages, but seldom of time.
     """
@@ -184,19 +194,21 @@ def _convergent_races(
         for one in convergent
         if _acts_on_time(only(cluster, _needed(one, cluster, dependencies)))
     ]
-    races = _plan(timed, [cluster], failures).races([], FIRST_TICKS) if timed else []
+    experiments = _plan(timed, [cluster], failures).experiments if timed else []
+    races = (race for one in experiments for race in one.timeouts([], DELAY_TICKS, DELAYED))
     return tuple(one for one in map(_as_text, races) if one.reading.cause == "timeout")
 
 
 def _acts_on_time(cluster: SimulatedCluster) -> bool:
-    """Return whether a rule reads the clock, or uses a timer for more than to send rows again."""
+    """Return whether a rule tests the time, or uses a timer for more than to send rows again."""
     for program in (member.program for member in cluster.members):
         timers = {one.name for one in program.collections if one.kind == "periodic"}
         for rule in program.rules:
             atoms = [*atoms_of(rule)]
             is_resent = rule.op == "<~" and not mentions(rule, ir.Aggregate)
             is_resent &= not any(atom.negated for atom in atoms)
-            if mentions(rule, ir.Now) or (not is_resent and timers & {a.collection for a in atoms}):
+            tests_time = any(mentions(literal, ir.Now) for literal in rule.body)
+            if tests_time or (not is_resent and timers & {a.collection for a in atoms}):
                 return True
     return False
 
@@ -340,7 +352,9 @@ class Experiment:
                         refuted[name] = refutation
         return taken
 
-    def timeouts(self, known: Sequence[Race], ticks: int) -> list[Race]:
+    def timeouts(
+        self, known: Sequence[Race], ticks: int, styles: Sequence[Style] = SILENT
+    ) -> list[Race]:
         """Search for races that depend on a timeout, for the verdicts that have no race yet.
 
         The main search lets all timeouts expire. Here, the longest timeout takes ten ticks.
@@ -348,14 +362,14 @@ class Experiment:
         rules = [rule for member in self.cluster.members for rule in member.program.rules]
         timed = [rule for rule in rules if mentions(rule, ir.Now)]
         left = sorted(self.wanted.keys() - {race.collection for race in known})
-        if not (timed and left):
+        if not left or (styles is SILENT and not timed):
             return []
         longest = max(numbers_in(timed), default=0) or max(numbers_in(rules), default=0) or 10
         verdicts = [(self.verdicts[name], self.wanted[name]) for name in left]
         search = RaceSearch(
             self.whole, self.cluster, verdicts, self.failures, lambda n: n * longest / 10
         )
-        return search.timeouts(ticks)
+        return search.timeouts(ticks, styles)
 
     def _refutation(
         self, space: StateSpace, ends: Endings, inserts: Sequence[Insert], name: str

@@ -46,7 +46,7 @@ from bloomish.runtime.simulation.explore.walks import (
     Faults,
     Style,
     Walker,
-    is_time,
+    has_a_time,
     part_of,
 )
 from bloomish.runtime.simulation.explore.witness import (
@@ -85,6 +85,9 @@ CONTRARY = (Style("oldest"), Style("newest"), Style("any"), Style("oldest", 1.0)
 """The few schedule styles that are tried on the larger inputs that `Variations` builds."""
 SILENCE = 12
 """The ticks for which a node hears nothing, to let a timeout of ten ticks pass."""
+SILENT = (Style("oldest", silence=0), Style("oldest", silence=SILENCE))
+DELAYED = (Style("oldest"), Style("oldest", delay=SILENCE))
+"""Two pairs of styles in which all rows arrive in one order, and only the time differs."""
 SIZES = (2, 4, 6, 3, 8)
 """How many rows each random input has. The search cycles through these sizes."""
 INPUTS = 40
@@ -293,9 +296,8 @@ class RaceSearch:
         }
         return [race if race.points else better.get(race.collection, race) for race in races]
 
-    def timeouts(self, ticks: int) -> list[Race]:
+    def timeouts(self, ticks: int, styles: Sequence[Style]) -> list[Race]:
         """Return races between a run without delays, and a run in which timeouts expire."""
-        styles = (Style("oldest", silence=0), Style("oldest", silence=SILENCE))
         inputs = (meeting_inserts(self.part, seed, size) for seed, size in enumerate(SIZES))
         trials = (Trial(one, styles) for one in chain([Variations(self.part).inserts()], inputs))
         return [*self._tried([*self._of_verdicts], trials, ticks)]
@@ -446,9 +448,9 @@ class RaceSearch:
         return self._watch(explored_nodes(self.whole, evaluator="reference", clock=self._clock))
 
     @cached_property
-    def _timeless(self) -> ExploredNodes:
-        """The nodes of the search, with a clock that stands still."""
-        return self._watch(explored_nodes(self.part, clock=lambda ticks: 0.0))
+    def _patient(self) -> ExploredNodes:
+        """The nodes of the search, with a clock that rises too slowly for any timeout."""
+        return self._watch(explored_nodes(self.part, clock=lambda ticks: ticks / 1e6))
 
     def _watch(self, known: ExploredNodes) -> ExploredNodes:
         """Let the outcomes of new nodes include the collections of all goals.  Return the nodes."""
@@ -527,13 +529,22 @@ class RaceSearch:
         )
 
     def _time(self, witness: Witness) -> Time:
-        """Return how the difference between two runs depends on the clock."""
-        (difference,) = witness.differences
-        place, rows = (difference.node, difference.collection), difference.first + difference.second
-        runs = replays(self._timeless, witness.inserts, (witness.first, witness.second))
-        if runs and runs[0].end(*place) != runs[1].end(*place):
-            return ""
-        return "stamp" if any(map(is_time, chain(*rows))) else "timeout"
+        """Return how two runs depend on the clock, by replaying them without any timeout."""
+        (difference,), schedules = witness.differences, (witness.first, witness.second)
+        has_times = any(map(has_a_time, difference.first + difference.second))
+
+        def effects(nodes: ExploredNodes) -> list[object] | None:
+            runs = replays(nodes, witness.inserts, schedules)
+            ends = (run.end(difference.node, difference.collection) for run in runs or ())
+            sent = ([*map(len, run.sent.values())] for run in runs or ())
+            return runs and [*(map(len, ends) if has_times else ends), *sent]
+
+        patient = effects(self._patient)
+        # A message with a time in it is another message under another clock.
+        is_stamped = any(has_a_time(tick.taken) for one in schedules for tick in one.ticks)
+        if patient != effects(self.nodes) and not (patient is None and is_stamped):
+            return "timeout"
+        return "stamp" if has_times else ""
 
     def _read(self, race: Race, runs: Sequence[Replayed], time: Time) -> Race:
         """Return a race with what its runs say about its collection, and about each point."""

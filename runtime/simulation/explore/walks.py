@@ -53,6 +53,8 @@ class Style:
     """Once the cluster is first at rest, each node takes this many ticks without any message, and
     then its timers fire.
     """
+    delay: int = 0
+    """While a message is on its way, its receiver takes this many ticks, and its timers fire."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,7 +117,8 @@ class Walker(Explorer):
             self._deliver(style, faults, chance)
             end = self._rest(Style("oldest", style.share), chance)
             if style.silence is not None:
-                self._be_silent(style.silence)
+                for node in (one.index for one in self.space.nodes if one.reads_the_time):
+                    self._be_silent(node, style.silence)
                 self._deliver(style, NO_FAULTS, chance)
                 end = self._rest(style, chance)
         except Unusable:
@@ -146,6 +149,7 @@ class Walker(Explorer):
         ranks: dict[int | Batch, float] = {}
         crashing = [node.index for node in self.space.nodes if node.name in faults.crashing]
         is_cut = False
+        delayed: set[int | Batch] = {*self.inserts}
         for age in range(MOVES):
             state = self.space.states[self._at]
             locals_ = [one.states[n] for one, n in zip(self.space.nodes, state.locals, strict=True)]
@@ -165,6 +169,10 @@ class Walker(Explorer):
                 crashing, is_cut = [], True
             elif chance.random() < style.noise:
                 self._disturb(chance.choice(running), chance)
+            elif style.delay and (late := [one for one in waiting if one[1] not in delayed]):
+                delayed.update(parcel for _, parcel in late)
+                for node in dict(late):
+                    self._be_silent(node, style.delay)
             else:
                 node, parcel = min(waiting, key=lambda one: ranks[one[1]])
                 del ranks[parcel]
@@ -220,12 +228,11 @@ class Walker(Explorer):
         else:
             self._go(ExplorerMove(node, ()))
 
-    def _be_silent(self, ticks: int) -> None:
-        """Let time pass at each node that reads it, and then fire the timers of that node."""
-        for node in (one.index for one in self.space.nodes if one.reads_the_time):
-            for _ in range(ticks):
-                self._tick(node, ())
-            self._fire_timers(node)
+    def _be_silent(self, node: int, ticks: int) -> None:
+        """Let time pass at a node if it reads the time, and then fire its timers."""
+        for _ in range(ticks if self.space.nodes[node].reads_the_time else 0):
+            self._tick(node, ())
+        self._fire_timers(node)
 
     def _fire_timers(self, node: int) -> None:
         for timer in self.timers:
@@ -299,6 +306,11 @@ class Walker(Explorer):
 def is_time(value: object) -> bool:
     """Return whether a value looks like a reading of a simulated clock."""
     return isinstance(value, datetime) or (isinstance(value, float) and value >= EPOCH)
+
+
+def has_a_time(value: object) -> bool:
+    """Return whether a value is a time, or has one inside."""
+    return any(map(has_a_time, value)) if isinstance(value, tuple | frozenset) else is_time(value)
 
 
 def part_of(content: Content, wanted: Collection[NodeCollection]) -> list[object]:

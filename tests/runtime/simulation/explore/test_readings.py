@@ -1,6 +1,7 @@
 """What a report says beside some runs is true of these runs."""
 
 import json
+import re
 
 import pytest
 
@@ -27,13 +28,18 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.report import json as json_report
+from bloomish.analysis.report import text
+from bloomish.analysis.report.commands import Commands
+from bloomish.analysis.report.fields import height
+from bloomish.runtime.simulation.explore.checking import quick_check
+from tests.pages import ROOT
 from tests.runtime.simulation.explore.test_harms import Backup, Beating, Names, Primary, Standby
 
 a, b, m, n, node = variables("a b m n node")
 
 
-def words(text):
-    return " ".join(str(text).split())
+def words(said):
+    return " ".join(str(said).split())
 
 
 def point(report, kind):
@@ -229,6 +235,14 @@ class Host(Quiz):
     Quiz.accepted(node, a) < ~sheet(a) & tablets(node)
 
 
+class Deadline(Quiz):
+    tablets, start = roster("tablet"), input(one=int)
+    started, sheet = table(at=float), table(team=str)
+    started(now()) <= start(_)
+    sheet(a) <= Quiz.answer(_, a) & started(n) & (now() - n < 10)
+    Quiz.accepted(node, a) < ~sheet(a) & tablets(node)
+
+
 class Master(Quiz):
     """Rings the bell by hand.  Its timer only sends the rows again."""
 
@@ -255,11 +269,50 @@ def test_a_timer_that_decides_a_convergent_collection_is_shown_and_changes_no_ve
     assert json_report.render(report) == json_report.render(check(cluster, explore=False))
 
 
+def test_a_deadline_that_decides_a_convergent_collection_is_shown():
+    (race,) = check(Cluster(host=Deadline, tablet=Tablet * 2)).convergent_races
+    assert [run.end.split()[1] for run in race.schedules] == ["has", "lacks"]
+    assert all("start(" in "".join(run.ticks).partition("answer(")[0] for run in race.schedules)
+
+
 def test_a_timer_that_only_sends_rows_again_is_no_race():
     report = check(Cluster(host=Master, tablet=Tablet * 2))
     assert report.verdict("counted").word == "convergent" and not report.convergent_races
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["or_set", "lww_register"])
+def test_a_time_that_only_orders_writes_is_no_race(name):
+    report = check(f"bloomish.programs.book.chapter5.{name}.system")
+    assert report.verdicts[0].word == "convergent" and not report.convergent_races
+
+
 def test_json_has_no_key_for_the_text_beside_the_runs():
     (found,) = json.loads(json_report.render(check(Auction)))["points"]
     assert [*found["counterexample"]] == ["schedules", "collection", "inputs", "shares_an_id"]
+
+
+# ----------------------------------------------------------------- ordinary programs
+
+ORDINARY = sorted((ROOT / "tests" / "ordinary").glob("*/*.py"))
+SIGNS = {
+    "the other is rejected": r"a key conflict in",
+    "share a tick$|shares a tick": r"receives \w+\(.*\), \w+\(",
+    "timeout": r" at [\d.]+ s|receives (.*, )?\w+\(\d+\)",
+    "sent once": r"never reaches|crashes",
+}
+"""What a reason may say, and what some step must then look like."""
+
+
+@pytest.mark.slow
+@pytest.mark.sample(5)
+@pytest.mark.parametrize("file", ORDINARY, ids=lambda file: file.stem)
+def test_a_report_fits_a_screen_and_its_steps_bear_out_each_reason(file, monkeypatch):
+    monkeypatch.chdir(file.parent)
+    report, _ = quick_check(file.name, 1, explain=False)
+    assert height(text.render(report, Commands(file.name)).splitlines()) <= 40
+    for found in filter(None, (one.counterexample for one in (*report.points, *report.harms))):
+        steps = [tick for run in found.schedules for tick in run.ticks]
+        for said, sign in SIGNS.items():
+            if re.search(said, found.reading.why):
+                assert any(re.search(sign, step) for step in steps), (found.reading.why, steps)
