@@ -54,6 +54,7 @@ from bloomish.runtime.simulation.world.scenarios import Scenario, scenarios
 from bloomish.runtime.simulation.world.workload import Insert
 
 AT_ONCE = (Script("interleaved"), Script("crossed"), Script("overtaken"), Script("batched"))
+OF_COPIES = ("copies differ", "lost message")
 RESTLESS = 3
 """The search ends after this many scenarios in a row whose serial run never comes to rest."""
 Key = tuple[str, str]
@@ -153,7 +154,7 @@ class HarmSearch:
         sighting = found.sighting
         if sighting.kind == "torn request":  # some messages are never meant to change anything
             return (sighting.subject, _names(sighting.parts[:2])) in self._whole
-        if sighting.kind in ("copies differ", "lost message"):
+        if sighting.kind in OF_COPIES:
             later = found.walker.later(sighting.runs[0].end.state)
             held = self._view.held(later or ())
             return held.get(sighting.places[0]) != held.get(sighting.places[1])
@@ -405,10 +406,10 @@ class HarmSearch:
         full = replays(search.nodes, rows, schedules)
         if full is None or not (end := sighting.describe(full)):
             return None
-        # Copies differ for good only if each has got the messages that were sent to it.
+        # Copies differ for good only if no message to them is still on its way.
         read = {
             (self._cluster.nodes.index(node), name)
-            for node, copy in (sighting.places if sighting.kind == "copies differ" else ())
+            for node, copy in (sighting.places if sighting.kind in OF_COPIES else ())
             for rule in self._program(node).rules
             if rule.head == copy
             for name in feeding(self._program(node), rule.name)
@@ -416,9 +417,12 @@ class HarmSearch:
         messages = space.registry.messages
         due = {n for n in full[0].heard if (messages[n].receiver, messages[n].collection) in read}
 
+        is_lossy = sighting.kind == "lost message"
+
         def holds(runs: Sequence[Replayed]) -> bool:
             sent = set[int]().union(*runs[0].sent.values())
-            return sighting.describe(runs) == end and sent & due <= runs[0].heard
+            is_whole = sent & due <= runs[0].heard and (runs[0].lost or not is_lossy)
+            return bool(is_whole) and sighting.describe(runs) == end
 
         schedules = fewest(search.nodes, rows, schedules, holds, sighting.unit)
         runs = replays(search.reference, rows, schedules)

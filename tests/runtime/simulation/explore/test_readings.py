@@ -144,6 +144,13 @@ def test_copies_that_differ_for_good_have_got_all_their_messages():
     assert [tick.split()[2].partition("(")[0] for tick in run.ticks] == ["put"] * 2 + ["copy"] * 2
 
 
+@pytest.mark.slow
+def test_copies_that_differ_after_a_loss_have_that_loss_in_their_run():
+    report, _ = quick_check(ROOT / "tests/ordinary/fifth/greenhouse.py", 1, explain=False)
+    (found,) = (one for one in report.harms if one.kind == "lost message")
+    assert "never reaches follower-" in found.counterexample.schedules[0].ticks[-1]
+
+
 class Stamping(Program):
     note, notes = channel(to=Address, text=str), table(text=str, at=float, durable=True)
     notes(a, now()) <= note(_, a)
