@@ -357,12 +357,13 @@ class Experiment:
     ) -> list[Race]:
         """Search for races that depend on a timeout, for the verdicts that have no race yet.
 
-        The main search lets all timeouts expire. Here, the longest timeout takes ten ticks.
+        The main search lets all timeouts expire. Here, the longest timeout takes ten ticks.  A
+        style with a delay also finds races with timers.
         """
         rules = [rule for member in self.cluster.members for rule in member.program.rules]
         timed = [rule for rule in rules if mentions(rule, ir.Now)]
         left = sorted(self.wanted.keys() - {race.collection for race in known})
-        if not left or (styles is SILENT and not timed):
+        if not left or not (timed or any(style.delay for style in styles)):
             return []
         longest = max(numbers_in(timed), default=0) or max(numbers_in(rules), default=0) or 10
         verdicts = [(self.verdicts[name], self.wanted[name]) for name in left]

@@ -416,7 +416,6 @@ class HarmSearch:
         }
         messages = space.registry.messages
         due = {n for n in full[0].heard if (messages[n].receiver, messages[n].collection) in read}
-
         is_lossy = sighting.kind == "lost message"
 
         def holds(runs: Sequence[Replayed]) -> bool:

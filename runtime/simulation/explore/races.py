@@ -534,10 +534,11 @@ class RaceSearch:
         has_times = any(map(has_a_time, difference.first + difference.second))
 
         def effects(nodes: ExploredNodes) -> list[object] | None:
-            runs = replays(nodes, witness.inserts, schedules)
-            ends = (run.end(difference.node, difference.collection) for run in runs or ())
-            sent = ([*map(len, run.sent.values())] for run in runs or ())
-            return runs and [*(map(len, ends) if has_times else ends), *sent]
+            if (runs := replays(nodes, witness.inserts, schedules)) is None:
+                return None
+            ends = (run.end(difference.node, difference.collection) for run in runs)
+            sent = ([*map(len, run.sent.values())] for run in runs)
+            return [*(map(len, ends) if has_times else ends), *sent]
 
         patient = effects(self._patient)
         # A message with a time in it is another message under another clock.

@@ -121,11 +121,10 @@ def reading(found: Contrast, point: Point | None = None, why: str = "") -> Readi
     elif kind is PointKind.KEY_RACE or LAST_WINS in why:
         why = why if found.order or found.sharing else ""
     if is_timeout:
-        return Reading(
-            why or found.timer or "the runs differ in what comes before a timeout", "timeout"
-        )
+        why = why or found.timer or "the runs differ in what comes before a timeout"
+        return Reading(why, "timeout", "a timeout may still expire before a late message comes")
     if of_rows and of_rows == found.repeat:
-        return Reading(why or of_rows, "repeat")
+        return Reading(why or of_rows, "repeat", "a row that is sent again may still count again")
     leaves = "the times in the rows still differ from run to run" if found.time else found.leaves
     return Reading(why or of_rows, leaves=leaves)
 

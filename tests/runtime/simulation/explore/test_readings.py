@@ -163,7 +163,9 @@ def test_a_time_in_a_row_is_no_timeout():
 
 
 def test_a_timeout_is_named_as_one():
-    assert "a timeout may expire" in words(check(Cluster(primary=Beating, standby=Standby)))
+    report = check(Cluster(primary=Beating, standby=Standby))
+    assert "a timeout may expire" in words(report)
+    assert "leaves a timeout may still expire" in words(report.why("P1"))
 
 
 # ----------------------------------------------------------------- what coordination leaves
