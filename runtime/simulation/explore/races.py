@@ -99,6 +99,8 @@ SPARE = 300
 """
 DELIVERY = (PointKind.SENT_ONCE.value, PointKind.FORGOTTEN.value)
 """The kinds of points of order that only a fault can show."""
+OF_ONE_TICK = (*DELIVERY, PointKind.DELETE_RACE.value, PointKind.OVERWRITE.value)
+"""The kinds of points of order that a run shows only if it has the tick in which they happen."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,7 +254,7 @@ class RaceSearch:
         ]
         found = [*self._races(unordered, ticks * 2 // 3 if lossy else ticks, with_variations=True)]
         found += self._races(lossy, max(ticks // 3, ticks - self.ticks))
-        found = self._with_points(found, min(ticks // 6, ticks - self.ticks))
+        found = self._with_points(found, known, min(ticks // 6, ticks - self.ticks))
         racy = {race.collection for race in (*known, *found)}
         shown = {id for race in (*known, *found) for id in race.points}
         suspects = (p.id for g in self._of_verdicts if g.collection in racy for p in g.points)
@@ -283,13 +285,20 @@ class RaceSearch:
         self._moves += walker.space.steps
         self._failures.look(walker.space, inserts)
 
-    def _with_points(self, races: Sequence[Race], ticks: int) -> list[Race]:
+    def _with_points(self, races: Sequence[Race], known: Sequence[Race], ticks: int) -> list[Race]:
         """Replace each race that shows no point of order by a race that shows one.
 
-        Keep the old race if the new one is more than about twice as long.
+        Keep the old race if the new one is more than about twice as long, or if other races show
+        all points of its collection.
         """
         bare = {race.collection: race.length for race in races if not race.points}
-        goals = (one for one in self._of_verdicts if one.collection in bare and one.points)
+        names = {goal.collection for goal in self._of_verdicts}
+        shown = {id for race in (*known, *races) if race.collection in names for id in race.points}
+        goals = (
+            one
+            for one in self._of_verdicts
+            if one.collection in bare and {p.id for p in one.points} - shown
+        )
         found = self._races([replace(goal, needs_a_point=True) for goal in goals], ticks)
         better = {
             one.collection: one for one in found if one.length <= 2 * bare[one.collection] + 2
@@ -388,7 +397,10 @@ class RaceSearch:
                     continue
                 if small is runs or not self._meets(goal, small):
                     small = self._shrunk(runs, goal, limit + SPARE)
-                if race := self._replayed(goal, small) or self._replayed(goal, runs):
+                race = self._replayed(goal, small)
+                if race is None and small is not runs:
+                    race = self._replayed(goal, runs)
+                if race is not None:
                     left.remove(goal)
                     yield race
 
@@ -505,8 +517,9 @@ class RaceSearch:
             if (runs := replays(self.reference, inserts, some)) is None or not differ(runs):
                 continue
             witness, points = Witness(inserts, some[0], some[1], (difference,)), race.points
-            if not has_point:  # it has only happened at nodes that the report leaves out
-                points = tuple(id for id in points if self._points[id] not in goal.points)
+            if not has_point:  # the deletion or the fault is in a tick that the report leaves out
+                gone = {one.id for one in goal.points if one.kind in OF_ONE_TICK}
+                points = tuple(id for id in points if id not in gone)
             elif some is shortest:
                 points = tuple(one.id for one in shown(runs) if self._takes_part(one, witness))
                 if not points:

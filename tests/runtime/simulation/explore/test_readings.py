@@ -90,6 +90,7 @@ class Auction(Program):
     sold(a, max_(n)) <= close(_, a) & bids(a, n)
 
 
+@pytest.mark.slow
 def test_runs_without_a_shared_tick_are_not_explained_by_one():
     report = check(Auction)
     assert "share a tick" not in words(report)
@@ -162,6 +163,7 @@ def test_a_time_in_a_row_is_no_timeout():
     assert "the times in the rows still differ from run to run" in said
 
 
+@pytest.mark.slow
 def test_a_timeout_is_named_as_one():
     report = check(Cluster(primary=Beating, standby=Standby))
     assert "a timeout may expire" in words(report)
