@@ -86,7 +86,10 @@ async def _run(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> 
         click.echo(f"{table}:")
         _show(editor, table, some)
     if expect and expect != fingerprint:
-        raise Refused(f"these are other rows than those with the fingerprint {expect}")
+        raise Refused(
+            f"these are other rows than those with the fingerprint {expect}. If they are right, "
+            f"expect {fingerprint}"
+        )
     if not pairs:
         click.echo("no row changes")
         return 0

@@ -87,6 +87,8 @@ def _explained(fault: Exception, path: Path) -> str:
         return f"the disk is full\n  help: free some space, {_AGAIN}"
     if number == errno.EDQUOT:
         return f"the disk quota is used up\n  help: raise it or free some space, {_AGAIN}"
+    if number == errno.EFBIG:
+        return f"the size of files is limited\n  help: raise `ulimit -f`, {_AGAIN}"
     if number == errno.EROFS:
         return f"the disk is read-only\n  help: make it writable, {_AGAIN}"
     if number in (errno.EACCES, errno.EPERM):

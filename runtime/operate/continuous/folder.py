@@ -169,7 +169,10 @@ class Folder:
     @staticmethod
     def read(path: Path) -> Folder:
         """Return a folder as it is now.  A follower may go on writing to it."""
-        alone = f". Without it, `bloomish restore` still takes each file *.{COPY} alone"
+        alone = (
+            f". Without it, `bloomish restore` still takes each file *.{COPY} alone. If `backup "
+            "--follow` has never written to this folder, name another one"
+        )
         try:
             whole = json.loads((path / INDEX).read_bytes())
             format_, content = whole["format"], whole["content"]
