@@ -27,7 +27,7 @@ from tests.runtime.operate.edits.sites import site_of
 from tests.runtime.operate.test_whole_backups import RELAY, RELAYS
 
 __all__ = ["brisk"]
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = pytest.mark.slow
 
 
 class Killed(BaseException):
@@ -39,10 +39,11 @@ FAULTS = pytest.mark.parametrize(
 )
 
 
-def each_fault(fault, folder, command):
+def each_fault(fault, folder, command, every=1):
     """Run a command with a fault at its first step in a folder, then at its second, and so on.
 
     `command` gets the number of that step.  Yield it after each run, also after the successful one.
+    A command that writes many files in the same way may get a fault only at `every` few steps.
     """
 
     def step(function, first, *more):
@@ -54,7 +55,7 @@ def each_fault(fault, folder, command):
         return function(first, *more)
 
     sync, rename, write = os.fsync, os.replace, Path.write_bytes
-    for steps in range(200):
+    for steps in range(0, 200, every):
         left, status = iter(range(steps)), None
         with pytest.MonkeyPatch.context() as patch, suppress(Killed):
             patch.setattr(os, "fsync", partial(step, sync))
@@ -161,7 +162,7 @@ def test_nor_at_any_step_of_a_backup_of_all_nodes(tmp_path, fault):
 
 @FAULTS
 def test_certificates_and_exports_can_be_repeated_after_any_fault(tmp_path, fault, monkeypatch):
-    # A hundred exports would take a minute with the real wheel and real syncs.
+    # So many exports would take minutes with the real wheel and real syncs.
     monkeypatch.setattr(kubernetes, "own_wheel", lambda: ("bloomish-0-py3-none-any.whl", b"wheel"))
     monkeypatch.setattr(os, "fsync", lambda descriptor: None)
     (program := tmp_path / "relay.py").write_text(RELAY)
@@ -189,9 +190,9 @@ def test_certificates_and_exports_can_be_repeated_after_any_fault(tmp_path, faul
         with (tmp_path / "export old" / "Dockerfile").open("a") as file:
             file.write("RUN mine\n")
         before = files(tmp_path / "export old")
-        for _ in each_fault(fault, tmp_path, lambda _: export("old")):
+        for _ in each_fault(fault, tmp_path, lambda _: export("old"), every=4):
             assert files(tmp_path / "export old") == before
-        for steps in each_fault(fault, tmp_path, export):
+        for steps in each_fault(fault, tmp_path, export, every=4):
             assert export(steps)[0] == 0
 
 

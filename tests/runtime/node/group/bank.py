@@ -4,11 +4,19 @@ import asyncio
 import random
 from collections import Counter
 from contextlib import asynccontextmanager
+from pathlib import Path
 
 from benchmarks.programs import sharded
 
 TARGET = sharded.__file__
 ACCOUNTS, START = 12, 100
+
+
+def with_durable_receipts():
+    """Return the text of the bank in groups.  A failover could lose a plain receipt."""
+    text = Path(TARGET).read_text().partition("single =")[0]
+    text = text.replace("request=str, word=str)", "request=str, word=str, durable=True)", 1)
+    return f"{text}cluster = Cluster(shard=replicated(Shard, 3) * 2, teller=Teller)\n"
 
 
 async def eventually(is_true, seconds=120):

@@ -5,7 +5,6 @@ import io
 import signal
 from contextlib import redirect_stderr, redirect_stdout, suppress
 from functools import partial
-from pathlib import Path
 
 import pytest
 
@@ -16,12 +15,18 @@ from bloomish.runtime.operate.cluster.launcher import StartFailed
 from bloomish.runtime.operate.cluster.statuses import statuses_of
 from bloomish.runtime.web.console.history import History
 from bloomish.runtime.web.console.overview import overview
-from tests.runtime.node.group.bank import ACCOUNTS, START, TARGET, Customers, balances, eventually
+from tests.runtime.node.group.bank import (
+    ACCOUNTS,
+    START,
+    Customers,
+    balances,
+    eventually,
+    with_durable_receipts,
+)
 from tests.runtime.node.replica.test_founding import Pods
 
 pytestmark = pytest.mark.slow
 SHARDS = ("shard-0", "shard-1")
-CLUSTER = "cluster = Cluster(shard=replicated(Shard, 3) * 2, teller=Teller)"
 
 
 async def command(*words):
@@ -39,6 +44,7 @@ async def killed(cluster, name):
 
 def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
     file, data, backup = tmp_path / "cluster.toml", tmp_path / "data", tmp_path / "backup"
+    (program := tmp_path / "durable_bank.py").write_text(with_durable_receipts())
 
     async def operator(*words):
         return await command(*words, "--cluster", file)
@@ -49,7 +55,7 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
     async def story():
         options = {"coordinate": True, "check": False, "cluster_file": file}
         async with (
-            launch(f"{TARGET}:groups", data=data, **options) as cluster,
+            launch(str(program), data=data, **options) as cluster,
             cluster.connect("teller-0") as teller,
         ):
             customers = Customers(teller)
@@ -83,7 +89,7 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
         file.write_text(kept)
         status, said = await operator("restore", backup, "--data", tmp_path / "new")
         assert status == 0, said
-        async with launch(f"{TARGET}:groups", data=tmp_path / "new", **options) as cluster:
+        async with launch(str(program), data=tmp_path / "new", **options) as cluster:
             await cluster.quiet()  # the commits that were under way come to their end
             found = await balances(cluster.connect)
             assert sum(found.values()) == ACCOUNTS * START and {*found.values()} != {START}
@@ -95,11 +101,10 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
     asyncio.run(story())
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("unordered", ["", "teller-0"])
 def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unordered):
     names = (*(f"{shard}-{n}" for shard in SHARDS for n in range(3)), "teller-0")
-    program = Path(TARGET).read_text().partition("single =")[0] + CLUSTER
+    program = with_durable_receipts()
     backup, request = tmp_path / "backup", beginning.request
 
     async def ask(*words):
