@@ -10,6 +10,7 @@ from bloomish import connect
 from bloomish.runtime.client.copies import request
 from bloomish.runtime.node.clients import holds
 from tests.operations.cashbook import until
+from tests.releases.programs import meters
 from tests.runtime.node.group.bank import TARGET
 from tests.runtime.operate.edits.sites import site_of
 
@@ -116,6 +117,21 @@ def test_a_fifo_channel_loses_nothing_and_the_old_nodes_are_refused(tmp_path, re
         until(lambda: (-1,) in site.rows("got", "sink-0"))
         assert "not from the same restore" in site.run("status")[1]
         assert (-1,) not in site.rows("got", "sink-1")
+
+
+@pytest.mark.slow
+def test_open_windows_go_on_after_a_restore(tmp_path):
+    target, settings = f"{meters.__file__}:hourly", "coordinate = true"
+    names = ("source-0", "worker-0")
+    with site_of(tmp_path, target, *names, settings=settings) as site:
+        site.nodes["source-0"].insert("given", [(1, 0, 0, 5), (2, 0, 0, 35), (3, 0, 0, 45)])
+        site.nodes["source-0"].insert("watermark", [(38,)])
+        backed_up(site, tmp_path)
+    with restored(tmp_path, target, names, settings) as site:
+        site.nodes["source-0"].insert("given", [(4, 0, 0, 39)])
+        site.nodes["source-0"].insert("watermark", [(100,)])
+        until(lambda: (1, 4, 1) in site.rows("result", "worker-0"))
+        assert site.rows("result", "worker-0") == [(0, 0, 1), (1, 3, 2), (1, 4, 1)]
 
 
 def test_a_hold_keeps_back_frames_and_answers_and_ends_by_itself(tmp_path, relay, monkeypatch):

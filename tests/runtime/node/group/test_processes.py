@@ -3,8 +3,10 @@
 import asyncio
 import io
 import signal
+import time
 from contextlib import redirect_stderr, redirect_stdout, suppress
 from functools import partial
+from pathlib import Path
 
 import pytest
 
@@ -218,3 +220,32 @@ def test_a_single_node_becomes_a_group_which_is_upgraded_and_refuses_to_go_back(
             await rows_after(cell(tmp_path, "alone_again", "Cell"))
 
     asyncio.run(story())
+
+
+def test_a_group_of_three_is_upgraded_one_member_at_a_time(tmp_path, capsys, monkeypatch):
+    old = Path(cell(tmp_path, "old")).read_text()
+    new = Path(cell(tmp_path, "new", more="n=Default(int, 7), ")).read_text()
+
+    async def rows_after(*put):
+        with suppress(RequestFailed):  # a restart breaks the connection
+            async with connect("cell-0", cluster=tmp_path / "cluster.toml") as node:
+                await node.insert("put", put)
+                return await node.contents("values")
+
+    with Pods(tmp_path, capsys, monkeypatch, old, MEMBERS) as pods:
+        pods.start(*MEMBERS)
+        assert pods.run("found")[0] == 0
+        (tmp_path / "guests.py").write_text(new)
+        for number, name in enumerate(MEMBERS):
+            rows = asyncio.run(eventually(partial(rows_after, (number, b"x"))))
+            assert rows == [(n, b"x") for n in range(number + 1)]
+            pods.running[name].terminate()
+            pods.running[name].wait()
+            pods.start(name)
+            while "ready on" not in pods.log(name):
+                time.sleep(0.1)
+
+        async def has_switched():
+            return await rows_after() == [(n, b"x", 7) for n in range(3)]
+
+        asyncio.run(eventually(has_switched))
