@@ -1,4 +1,4 @@
-"""`replicated` in a program, in a cluster file, in `check` and in exports; and cells."""
+"""`replicated` in a program, in a cluster file, in `check` and in exports."""
 
 import pytest
 import yaml

@@ -188,7 +188,7 @@ def test_founding_names_the_nodes_that_do_not_answer(pods):
 
 
 def test_a_group_that_has_lost_its_disks_is_not_founded_beside_the_others(pods, monkeypatch):
-    async def states(*_):
+    async def states(*_, of_all):
         return {"bank0-0": "begun", "bank0-1": "waiting", "bank1-0": "waiting"}
 
     monkeypatch.setattr(beginning, "_states", states)
