@@ -40,6 +40,8 @@ GONE = -1
 """The piece number that deletes a row, as in `programs/keeper.py`."""
 ENTRIES = 256
 """How many commits the journal holds.  Together they have at most `PART` bytes."""
+BULK = 1 << 15
+"""A commit with more bytes is folded at once.  To fold several of them takes much memory."""
 _NUMBER = 2
 """How many bytes the key of a journal's cell has.  It is the number of its entry."""
 _OVERHEAD = 24
@@ -113,7 +115,8 @@ class Writes:
         """Add the joined changes of a commit to the journal, or else fold it together with them."""
         if not joined:
             return
-        if len(self._journal) < ENTRIES and sum(map(len, self._journal)) + len(joined) <= PART:
+        size = sum(map(len, self._journal)) + len(joined)
+        if len(self._journal) < ENTRIES and size <= PART and len(joined) <= BULK:
             self.contents[len(self._journal).to_bytes(_NUMBER)] = joined
             self._journal.append(joined)
         else:
