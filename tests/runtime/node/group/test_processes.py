@@ -3,6 +3,7 @@
 import asyncio
 import io
 import signal
+import time
 from contextlib import redirect_stderr, redirect_stdout, suppress
 from functools import partial
 from pathlib import Path
@@ -16,12 +17,18 @@ from bloomish.runtime.operate.cluster.launcher import StartFailed
 from bloomish.runtime.operate.cluster.statuses import statuses_of
 from bloomish.runtime.web.console.history import History
 from bloomish.runtime.web.console.overview import overview
-from tests.runtime.node.group.bank import ACCOUNTS, START, TARGET, Customers, balances, eventually
+from tests.runtime.node.group.bank import (
+    ACCOUNTS,
+    START,
+    Customers,
+    balances,
+    eventually,
+    with_durable_receipts,
+)
 from tests.runtime.node.replica.test_founding import Pods
 
 pytestmark = pytest.mark.slow
 SHARDS = ("shard-0", "shard-1")
-CLUSTER = "cluster = Cluster(shard=replicated(Shard, 3) * 2, teller=Teller)"
 
 
 async def command(*words):
@@ -39,6 +46,7 @@ async def killed(cluster, name):
 
 def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
     file, data, backup = tmp_path / "cluster.toml", tmp_path / "data", tmp_path / "backup"
+    (program := tmp_path / "durable_bank.py").write_text(with_durable_receipts())
 
     async def operator(*words):
         return await command(*words, "--cluster", file)
@@ -49,7 +57,7 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
     async def story():
         options = {"coordinate": True, "check": False, "cluster_file": file}
         async with (
-            launch(f"{TARGET}:groups", data=data, **options) as cluster,
+            launch(str(program), data=data, **options) as cluster,
             cluster.connect("teller-0") as teller,
         ):
             customers = Customers(teller)
@@ -83,7 +91,7 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
         file.write_text(kept)
         status, said = await operator("restore", backup, "--data", tmp_path / "new")
         assert status == 0, said
-        async with launch(f"{TARGET}:groups", data=tmp_path / "new", **options) as cluster:
+        async with launch(str(program), data=tmp_path / "new", **options) as cluster:
             await cluster.quiet()  # the commits that were under way come to their end
             found = await balances(cluster.connect)
             assert sum(found.values()) == ACCOUNTS * START and {*found.values()} != {START}
@@ -95,11 +103,10 @@ def test_a_bank_goes_on_without_a_disk_of_each_group_and_is_restored(tmp_path):
     asyncio.run(story())
 
 
-@pytest.mark.timeout(600)
 @pytest.mark.parametrize("unordered", ["", "teller-0"])
 def test_a_backup_is_sent_to_nodes_that_wait(tmp_path, capsys, monkeypatch, unordered):
     names = (*(f"{shard}-{n}" for shard in SHARDS for n in range(3)), "teller-0")
-    program = Path(TARGET).read_text().partition("single =")[0] + CLUSTER
+    program = with_durable_receipts()
     backup, request = tmp_path / "backup", beginning.request
 
     async def ask(*words):
@@ -213,3 +220,32 @@ def test_a_single_node_becomes_a_group_which_is_upgraded_and_refuses_to_go_back(
             await rows_after(cell(tmp_path, "alone_again", "Cell"))
 
     asyncio.run(story())
+
+
+def test_a_group_of_three_is_upgraded_one_member_at_a_time(tmp_path, capsys, monkeypatch):
+    old = Path(cell(tmp_path, "old")).read_text()
+    new = Path(cell(tmp_path, "new", more="n=Default(int, 7), ")).read_text()
+
+    async def rows_after(*put):
+        with suppress(RequestFailed):  # a restart breaks the connection
+            async with connect("cell-0", cluster=tmp_path / "cluster.toml") as node:
+                await node.insert("put", put)
+                return await node.contents("values")
+
+    with Pods(tmp_path, capsys, monkeypatch, old, MEMBERS) as pods:
+        pods.start(*MEMBERS)
+        assert pods.run("found")[0] == 0
+        (tmp_path / "guests.py").write_text(new)
+        for number, name in enumerate(MEMBERS):
+            rows = asyncio.run(eventually(partial(rows_after, (number, b"x"))))
+            assert rows == [(n, b"x") for n in range(number + 1)]
+            pods.running[name].terminate()
+            pods.running[name].wait()
+            pods.start(name)
+            while "ready on" not in pods.log(name):
+                time.sleep(0.1)
+
+        async def has_switched():
+            return await rows_after() == [(n, b"x", 7) for n in range(3)]
+
+        asyncio.run(eventually(has_switched))
