@@ -64,8 +64,12 @@ class Table:
     stated: str
 
     @property
+    def has_copies(self) -> bool:
+        return (self.stated or self.guess) == "copies"
+
+    @property
     def needs_log(self) -> bool:
-        return (self.stated or self.guess) == "copies" and not self.can_follow
+        return self.has_copies and not self.can_follow
 
 
 class Copies:

@@ -121,7 +121,7 @@ def warnings(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
         for role in sorted(Transactions(ladder).claim.roles):
             listed = (v.arrival for v in ladder.ways.at(role, commit.entries) if v.at.has("each"))
             tables = ladder.copies({}).touched(role, {*commit.entries} - {*listed})
-            if names := ", ".join(one.id for one in tables if one.needs_log and one.spread):
+            if names := ", ".join(one.id for one in tables if one.has_copies and one.spread):
                 yield (
                     f"each copy of {names} votes in the commit, so one node that is down stops all "
                     "transactions on its rows: each copy makes the commit less available. Send "

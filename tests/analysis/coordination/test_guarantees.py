@@ -292,3 +292,21 @@ def test_a_plan_warns_if_all_replicas_send_one_row_to_their_own_role():
 """
     made = coordinate(cluster(text), "paxos")
     assert made.status == 1 and "takes each row up to 2 times" in made.plan.warnings[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("clients", "copies"), [(1, 2), (2, 2), (1, 1)])
+def test_a_commit_over_copies_points_to_replicated(clients, copies):
+    text = f"""  server * 4:
+    assume("{"copies" if copies > 1 else "varies"}", value)
+    value(k, n - v) <+- a(_, k, v) & value(k, n) & (n >= v)
+    value(k, n + v) <+- b(_, k, v) & value(k, n)
+  client * {clients}:
+    rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= servers(x)
+    home = scratch(n=int, x=Address); home(n // 2, x) <= rank(n, x)
+    a(x, k, v) <~ put(k, v) & {"home" if copies > 1 else "rank"}(k % 2, x)
+    b(x, k + 1, v) <~ put(k, v) & {"home" if copies > 1 else "rank"}((k + 1) % 2, x)
+"""
+    plan = coordinate(cluster(text)).plan
+    assert [one.mechanism for one in plan.insertions] == ["atomic commit"]
+    assert any("`server=replicated(Server, 3) * n`" in one for one in plan.warnings) == (copies > 1)
