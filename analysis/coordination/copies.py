@@ -16,7 +16,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cache
-from itertools import combinations
 from itertools import combinations, combinations_with_replacement
 from typing import Literal as OneOf
 
@@ -101,14 +100,6 @@ class Copies:
                 more = dict.fromkeys(one.table for one in self.ways.clashes(visit))
                 tables += (t for t in more if t not in tables and self.stated.says(t) != "varies")
         return frozenset(arrivals)
-
-    def is_spread(self, role: str, arrival: str) -> bool:
-        """Return whether one row of an arrival that touches no copies may reach several nodes."""
-        visits = [] if arrival in self.logged(role) else self.ways.at(role, [arrival])
-        pairs = combinations(visits, 2)
-        return any(visit.at.is_several for visit in visits) or any(
-            first.causes == second.causes and first.at != second.at for first, second in pairs
-        )
 
     def misled(self, role: str) -> Iterator[tuple[str, Touch]]:
         """Yield each table that is stated to vary, with a write to copies which it decides."""

@@ -111,7 +111,7 @@ class Ladder:
         copies = self.copies(logs)
         spoken = [
             visit
-            for visit in _from_replicas(copies.ways, role)
+            for visit in _in_unison(copies.ways, role)
             if visit.arrival not in parts and not self._is_read_behind_a_log(copies, visit.arrival)
         ]
         return _reasons_for_one_voice(copies.ways, spoken)
@@ -127,7 +127,7 @@ class Ladder:
             elsewhere = {visit.sender for visit in ways.visits if visit.role != listener}
             spoken = [
                 visit
-                for visit in (_from_replicas(ways, speaker) if sizes[speaker] > 1 else ())
+                for visit in (_in_unison(ways, speaker) if sizes[speaker] > 1 else ())
                 if ways.is_logged(visit) and visit.sender not in elsewhere
                 if visit.arrival not in parts
                 if label_of(self.system.nodes[visit.arrival].collection) not in self.kept.commands
@@ -165,7 +165,9 @@ class Ladder:
             for hop in (last, *_back(ways, last, taken)) if not last.is_repeated else ():
                 is_free = hop.arrival not in taken and not ways.is_logged(hop)
                 senders = [
-                    cause for cause in hop.causes if hop.is_signed or not ways.is_logged(cause)
+                    cause
+                    for cause in hop.causes
+                    if hop.is_signed or not ways.is_logged(cause) or _is_apart(cause)
                 ]
                 if is_free and senders and not hop.is_repeated:
                     if hop.arrival not in needs or (rung, needs[hop.arrival].rung) == (
@@ -239,7 +241,14 @@ class Ladder:
                     one.mechanism == "one voice" and visit.arrival in one.entries
                     for one in insertions
                 )
-                if not is_voiced and any(touch.how == "replace" for touch in visit.touches):
+                is_single = all(
+                    _is_apart(cause) and not self.ways.is_spread(role, cause.arrival)
+                    for cause in visit.causes
+                )
+                matters = any(touch.how == "replace" for touch in visit.touches) or (
+                    any(map(_is_apart, visit.causes)) and _why_once(ways, visit)
+                )
+                if matters and not (is_voiced or is_single):
                     yield (
                         f"each replica of {role} sends {visit.arrival}, so {visit.role} takes each "
                         f"row up to {self.system.sizes[role]} times, and in any order: give each "
@@ -295,6 +304,22 @@ def _may_go_back(ways: Ways, visit: Visit) -> bool:
 def _from_replicas(ways: Ways, role: str) -> list[Visit]:
     """Return the unsigned messages that each replica behind a log sends once to another role."""
     return [visit for visit, _ in _sent_behind_a_log(ways, role) if visit.role != role]
+
+
+def _in_unison(ways: Ways, role: str) -> list[Visit]:
+    """Return those of `_from_replicas` on whose channels all replicas send the same rows.
+
+    One voice numbers the rows at each replica.  If only some sent a row, the numbers would differ.
+    """
+    spoken = _from_replicas(ways, role)
+    apart = {visit.arrival for visit in spoken if any(map(_is_apart, visit.causes))}
+    return [visit for visit in spoken if visit.arrival not in apart]
+
+
+def _is_apart(command: Visit) -> bool:
+    """Return whether only some replicas take a row, and do not forward it to all others."""
+    is_forwarded = any(one.role == command.role and one.is_for_all for one in command.effects)
+    return command.is_for_some and not is_forwarded
 
 
 def _among_replicas(ways: Ways, role: str) -> list[Visit]:

@@ -444,7 +444,8 @@ class _Ordering:
         if is_channel and log.outbox:
             rung = self._rung(node)
             found = replace(found, durable=rung is not None, fifo=rung == "fifo")
-        is_spread = is_channel and self.options.copies(role).is_spread(role, node)
+        copies = self.options.copies(role)
+        is_spread = node not in copies.logged(role) and copies.ways.is_spread(role, node)
         return Entry(node, found, is_channel and node in system.external, key.of(node), is_spread)
 
     def _rung(self, entry: str) -> Rung | None:

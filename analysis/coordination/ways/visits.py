@@ -73,6 +73,8 @@ class Visit:
     """Whether the message carries the address of its sender."""
     is_for_all: bool = False
     """Whether the rule sends the row to a whole roster, which may have one node."""
+    is_for_some: bool = False
+    """Whether the row is for one node, or for nodes that depend on its values."""
     touches: list[Touch] = field(default_factory=list)
     rules: set[str] = field(default_factory=set)
     """The names of the rules that the row reaches."""

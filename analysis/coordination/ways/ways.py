@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import combinations
 
 from bloomish import ir
 from bloomish.analysis.coordination.ways.matching import Collections, Match
@@ -89,6 +90,14 @@ class Ways:
             if any(touch.clashes(other) for _, other in self.touches[touch.table]):
                 yield touch
 
+    def is_spread(self, role: str, arrival: str) -> bool:
+        """Return whether one row of an arrival may reach several nodes of a role."""
+        visits = self.at(role, [arrival])
+        return any(visit.at.is_several for visit in visits) or any(
+            first.causes == second.causes and first.at != second.at
+            for first, second in combinations(visits, 2)
+        )
+
     def at_two_nodes(self, visit: Visit, touch: Touch) -> str:
         """Say how one input row may make this write, with one key, at two nodes; or return ""."""
         if self.system.sizes[visit.role] == 1:
@@ -119,7 +128,7 @@ class Ways:
             at = self._address(role, source, ANY_NODE if node.kind == "channel" else ORIGIN)
             row = (at, *row[1:]) if node.kind == "channel" else row
             self.runs.append(run := [Visit(role, source, at, row)])
-            run[0].is_repeated = node.kind == "periodic"
+            run[0].is_repeated, run[0].is_for_some = node.kind == "periodic", node.kind == "input"
             for visit in run:  # the list grows while it is read
                 sent = [*self._follow(visit)]
                 for unit, message in sent:
@@ -156,6 +165,8 @@ class Ways:
                 visit = Visit(role, unit.head, at, row, unit, [], tests, message.table)
                 visit.is_repeated, visit.is_signed = is_repeated, _is_signed(unit)
                 visit.is_for_all = addressed is not None
+                is_chosen = not to.is_several or to.has("column", "origin", "stored")
+                visit.is_for_some = is_chosen and not visit.is_for_all
                 run.append(visit)
             if visit not in cause.effects:
                 visit.causes.append(cause)

@@ -218,6 +218,30 @@ def test_a_row_that_two_rules_send_to_two_copies_is_one_command(key, server, cli
     assert sorted(str(digits)) == [*"12345678"] and world.rows("worker-1", "other") == [(0, digits)]
 
 
+@pytest.mark.slow
+def test_a_row_that_only_one_replica_sends_counts_once():
+    """One voice would lose some of these rows, because each replica has numbers of its own."""
+    text = """  server * 3:
+    assume("copies", value)
+    value(k, v) <+- a(_, k, v)
+    b(x, k, v) <~ c(_, k, v) & notin(value(k, _)) & workers(x)
+  worker:
+    other <= [(0, 0)]
+    other(0, n + 1) <+- b(_, _, _) & other(0, n)
+  client * 2:
+    rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= servers(x)
+    a(x, k, v) <~ drop(k, v) & servers(x)
+    c(x, k, v) <~ put(k, v) & rank(v % 3, x)
+"""
+    made = coordinate(cluster(text))
+    assert not (made.status or made.plan.warnings)
+    world = World(simulated(made.deployed), 1, parse_rates(FAULTS), [])
+    world.run(SECOND // 2)
+    put(world, range(9))
+    world.run(8 * SECOND)
+    assert world.rows("worker-0", "other") == [(0, 9)]
+
+
 @pytest.fixture(scope="module")
 def brokers():
     return coordinate(cluster(BROKERS)).deployed

@@ -4,7 +4,7 @@
 
 Each result is appended to a record, and the next run goes on where this one has ended.  Programs
 that `coordinate` refuses or leaves unchanged do not count.  Nor do those for which it warns that
-`--with` or `--shards` breaks a guarantee.
+a guarantee is broken.
 """
 
 from __future__ import annotations

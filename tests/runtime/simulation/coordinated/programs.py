@@ -56,6 +56,8 @@ class Role:
     lines: list[str] = field(default_factory=list)
     rules: list[str] = field(default_factory=list)
     tables: list[Table] = field(default_factory=list)
+    unread: list[Table] = field(default_factory=list)
+    """The tables that no later rule may read."""
     routes: set[str] = field(default_factory=set)
     """How rows come to the role's nodes."""
     sent: list[str] = field(default_factory=list)
@@ -149,7 +151,7 @@ class _Composer:
     def state_tables(self, role):
         """Say of each table whether it has copies, which needs rows that go to all its nodes."""
         is_replicated = role.routes in ({"all"}, {"two"}) and self.style.random() < 0.75
-        for table in role.tables:
+        for table in (*role.tables, *role.unread):
             is_copy = (
                 is_replicated and not table.is_own and (table.is_keyed or "all" in role.routes)
             )
@@ -419,6 +421,7 @@ class _Composer:
         rows = self.name("owners")
         role.declare(f"{rows} = table(key=float, n=int, durable=True)")
         role.declare(f"{view} = scratch(key=float, n=int)")
+        role.unread.append(Table(rows, "", ""))
         role.rules += [
             f"{view}(k, n) <= {self.body(event)}",
             f"{rows}(t, n) <+ {view}(t, n) & notin({rows}(t, _))",

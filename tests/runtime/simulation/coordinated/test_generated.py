@@ -60,6 +60,11 @@ def test_the_judge_has_no_objection_to_rare_programs(name):
     assert_no_objection([RARE[name]])
 
 
+@pytest.mark.slow
+def test_a_plan_warns_if_two_of_three_replicas_send_a_row_that_must_count_once():
+    assert outcome(646).kind == "warned"
+
+
 @pytest.mark.campaign
 def test_the_judge_has_no_objection_to_new_programs(many_seeds):
     assert_no_objection(many_seeds)

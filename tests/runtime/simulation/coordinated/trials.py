@@ -48,8 +48,7 @@ def outcome(seed, spoil=None, lies=False):
     mechanisms = tuple(sorted({one.mechanism for one in made.plan.insertions}))
     if not (made.runs and mechanisms):
         return Outcome("unchanged" if made.runs else "refused")
-    is_forced = bool(program.mechanism) or program.shards > 1
-    if is_forced and made.plan.breaks_a_guarantee:  # the plan says so, and exits with 1
+    if made.plan.breaks_a_guarantee:  # the plan says so, and exits with 1
         return Outcome("warned", mechanisms)
     deployed = spoil(made.deployed) if spoil else made.deployed
     verdicts = [(*one[:3], one[3] and not lies) for one in verdicts_of(made)]
@@ -60,7 +59,7 @@ def outcome(seed, spoil=None, lies=False):
         if objections := [one for one in world.violations if not is_announced(one, cluster)]:
             return Outcome("objected", mechanisms, objections)
         was_compared |= world.was_compared
-    if not is_forced:  # these options ask for waits
+    if not (program.mechanism or program.shards > 1):  # these options ask for waits
         if waits := [wait for wait, lines in needless_waits(cluster) if not lines]:
             return Outcome("objected", mechanisms, waits)
     return Outcome("passed" if was_compared else "idle", mechanisms)
