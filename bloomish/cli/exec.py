@@ -87,8 +87,8 @@ async def _run(editor: Editor, texts: Sequence[str], yes: bool, expect: str) -> 
         _show(editor, table, some)
     if expect and expect != fingerprint:
         raise Refused(
-            f"these are other rows than those with the fingerprint {expect}. If they are right, "
-            f"expect {fingerprint}"
+            f"these are other rows than those with the fingerprint {expect}. Check that this "
+            f"change is not made already; if it is still due, expect {fingerprint}"
         )
     if not pairs:
         click.echo("no row changes")

@@ -8,6 +8,7 @@ mistake its commands for repetitions.
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +17,7 @@ from typing import IO, Any
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
+from bloomish.ir.service import SERVING
 from bloomish.programs.log.interface import DISK, OWN_TO_A_DISK, RESERVED
 from bloomish.runtime.input.records import json_records
 from bloomish.runtime.node.replica.membership import membership_inputs
@@ -70,31 +72,41 @@ class Reread:
 def require_own_rows(
     lines: Iterable[str], store: Path, program: ir.Program, allow_empty: bool
 ) -> None:
-    """Raise BloomishError if the lines of an import belong to another replica, or to none."""
+    """Raise BloomishError if the lines of an import belong to another replica, or are cut short."""
     tables = membership_inputs(program, *OWN_TO_A_DISK)
     if not tables:
         return
     tables += tuple(sender + RESERVED for sender in senders(program))
     theirs = _lines_of(tables, lines)
     is_own = all(line["node"] == store.stem for line in theirs if "node" in line)
-    ours = []
+    is_cut, counts = False, Counter[str]()
     try:
-        ours = _lines_of(tables, export_rows(store, TABLES))
+        ours = _lines_of(tables, _counted(export_rows(store, TABLES), counts))
         is_own &= _rows(ours) == _rows(theirs)
+        # The user may delete rows of their own tables, so look at the last one of a protocol.
+        last = [one for one in counts if one in tables or one.startswith(f"{SERVING}.")][-1:]
+        is_cut = bool(ours) and any(len(_lines_of([one], lines)) < counts[one] for one in last)
     except (BloomishError, StoreError):  # there is no store to compare with
         is_own &= any("node" in line for line in theirs)
-    if ours and not (theirs or allow_empty):
-        raise BloomishError(
-            f"these lines lack the rows of the log that {store.stem} has, so they are only a part "
-            "of an export\n  help: export again.  To replace the whole store by these rows, add "
-            "`--allow-empty`"
-        )
     if theirs and not is_own:
         raise BloomishError(
             f"these are not the latest rows of {store.stem}, so it would forget its votes\n"
             "  help: to make a new cluster from them, run "
             "`bloomish restore FILE --cluster cluster.toml --data DIR`"
         )
+    if is_cut and not allow_empty:
+        raise BloomishError(
+            f"these lines lack rows of the log that {store.stem} has, so they are only a part of "
+            "an export\n  help: export again.  To replace the whole store by these rows, add "
+            "`--allow-empty`"
+        )
+
+
+def _counted(export: Iterable[str], counts: Counter[str]) -> Iterator[str]:
+    """Yield the lines of an export, and count those of each table."""
+    for line in export:
+        counts[json.loads(line)["table"]] += 1
+        yield line
 
 
 def _lines_of(tables: Sequence[str], lines: Iterable[str]) -> list[dict[str, Any]]:

@@ -134,7 +134,8 @@ def test_an_export_that_was_cut_short_is_not_imported(kept, monkeypatch):
         command("data", "export", store)
     whole = "".join(pieces)
     interrupted = ["".join(pieces[:count]) for count in (1, len(pieces) // 2, len(pieces) - 1)]
-    for given in (*interrupted, whole.splitlines(keepends=True)[0]):
+    lines = whole.splitlines(keepends=True)
+    for given in (*interrupted, lines[0], "".join(lines[:-1])):
         assert command("data", "import", store, "--cluster", file, given=given)[0] == 2
     assert command("data", "export", store) == (0, whole)
     assert command("data", "import", store, "--cluster", file, given=whole)[0] == 0
