@@ -17,6 +17,7 @@ from bloomish import NodeUnavailable, connect, join
 from bloomish.cli.main import run
 from bloomish.runtime.network import certificates
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.store.database import PAGE_SIZE
 from bloomish.runtime.web.console.monitor import Monitor
 from tests.runtime.node.replicas import REPLICAS, free_port
 from tests.runtime.node.support import async_test, until
@@ -127,7 +128,7 @@ async def test_a_restored_cluster_refuses_old_replicas_and_old_clients(tmp_path,
 
         status, said = await site.run("restore", backup, "--data", tmp_path / "old/{node}")
         assert status == 2 and "overwrites nothing" in said
-        (tmp_path / "cut").write_bytes(backup.read_bytes()[:-5000])
+        (tmp_path / "cut").write_bytes(backup.read_bytes()[: -PAGE_SIZE - 1000])
         status, said = await site.run(
             "restore", tmp_path / "cut", "--data", tmp_path / "new/{node}"
         )
