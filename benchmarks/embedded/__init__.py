@@ -16,11 +16,12 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import secrets
 import socket
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -34,16 +35,21 @@ LONGEST = 1 << 26
 
 
 def free_port() -> int:
-    """Return a port that nobody uses, and that the system gives to nobody else for a minute.
+    """Return a port that nobody uses, and that no other call returns for a minute.
 
-    A port that is only free may go to any new connection before its server starts.  So this one is
-    left with a closed connection in TIME_WAIT, which does not hinder a server with SO_REUSEADDR.
+    The system gives its own free ports to new connections, also while a server restarts.  So this
+    one is below them.  It is left with a closed connection in TIME_WAIT, which does not hinder a
+    server with SO_REUSEADDR.
     """
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        host, port = listener.getsockname()
-        with socket.create_connection((host, port)):
-            listener.accept()[0].close()
-    return int(port)
+    for _ in range(1000):
+        place = "127.0.0.1", secrets.choice(range(20_000, 32_000))
+        with suppress(OSError):
+            with socket.socket() as probe:
+                probe.bind(place)
+            with socket.create_server(place) as listener, socket.create_connection(place):
+                listener.accept()[0].close()
+            return place[1]
+    raise OSError("no port of 127.0.0.1 is free")
 
 
 def free_ports(count: int) -> list[int]:
