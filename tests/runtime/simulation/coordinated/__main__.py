@@ -3,8 +3,8 @@
     python -m tests.runtime.simulation.coordinated
 
 Each result is appended to a record, and the next run goes on where this one has ended.  Programs
-that `coordinate` refuses or leaves unchanged do not count.  Nor do those for which it warns that
-a guarantee is broken.
+that `coordinate` refuses or leaves unchanged do not count.  Nor do those that break a
+guarantee, if their plan warns of that.
 """
 
 from __future__ import annotations

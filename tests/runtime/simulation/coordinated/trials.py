@@ -48,8 +48,6 @@ def outcome(seed, spoil=None, lies=False):
     mechanisms = tuple(sorted({one.mechanism for one in made.plan.insertions}))
     if not (made.runs and mechanisms):
         return Outcome("unchanged" if made.runs else "refused")
-    if made.plan.breaks_a_guarantee:  # the plan says so, and exits with 1
-        return Outcome("warned", mechanisms)
     deployed = spoil(made.deployed) if spoil else made.deployed
     verdicts = [(*one[:3], one[3] and not lies) for one in verdicts_of(made)]
     cluster = judged(original, deployed, verdicts, TargetSpec("generated"))
@@ -57,6 +55,8 @@ def outcome(seed, spoil=None, lies=False):
     for run in range(RUNS):
         world = played(cluster, program.keys, seed * 100 + run, has_faults=run > 0)
         if objections := [one for one in world.violations if not is_announced(one, cluster)]:
+            if made.plan.breaks_a_guarantee and not spoil:  # the plan says so, and exits with 1
+                return Outcome("warned", mechanisms)
             return Outcome("objected", mechanisms, objections)
         was_compared |= world.was_compared
     if not (program.mechanism or program.shards > 1):  # these options ask for waits
