@@ -167,7 +167,7 @@ class Ladder:
                 senders = [
                     cause
                     for cause in hop.causes
-                    if hop.is_signed or not ways.is_logged(cause) or _is_apart(cause)
+                    if hop.is_signed or not ways.is_logged(cause) or _misses_replicas(cause)
                 ]
                 if is_free and senders and not hop.is_repeated:
                     if hop.arrival not in needs or (rung, needs[hop.arrival].rung) == (
@@ -242,11 +242,11 @@ class Ladder:
                     for one in insertions
                 )
                 is_single = all(
-                    _is_apart(cause) and not self.ways.is_spread(role, cause.arrival)
+                    _misses_replicas(cause) and not self.ways.is_spread(role, cause.arrival)
                     for cause in visit.causes
                 )
                 matters = any(touch.how == "replace" for touch in visit.touches) or (
-                    any(map(_is_apart, visit.causes)) and _why_once(ways, visit)
+                    any(map(_misses_replicas, visit.causes)) and _why_once(ways, visit)
                 )
                 if matters and not (is_voiced or is_single):
                     yield (
@@ -312,12 +312,12 @@ def _in_unison(ways: Ways, role: str) -> list[Visit]:
     One voice numbers the rows at each replica.  If only some sent a row, the numbers would differ.
     """
     spoken = _from_replicas(ways, role)
-    apart = {visit.arrival for visit in spoken if any(map(_is_apart, visit.causes))}
+    apart = {visit.arrival for visit in spoken if any(map(_misses_replicas, visit.causes))}
     return [visit for visit in spoken if visit.arrival not in apart]
 
 
-def _is_apart(command: Visit) -> bool:
-    """Return whether only some replicas take a row, and do not forward it to all others."""
+def _misses_replicas(command: Visit) -> bool:
+    """Return whether some replicas never get a command, neither directly nor forwarded."""
     is_forwarded = any(one.role == command.role and one.is_for_all for one in command.effects)
     return command.is_for_some and not is_forwarded
 

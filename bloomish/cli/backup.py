@@ -106,7 +106,7 @@ def backup(
 
     The backup has the state after one command of the log, and all commands that were acknowledged
     before it began. It is read back and checked before it replaces an earlier backup of that name.
-    Any other file of that name is refused, and so is the backup of another cluster.
+    Any other file of that name is refused, and so is the backup of another cluster with a log.
     A partitioned service turns away new calls for a moment, so that all groups show one state.
     `bloomish restore` makes a new cluster from it.
 

@@ -41,7 +41,7 @@ from bloomish.runtime.store.upgrade import is_format_2
 @click.option(
     "--allow-empty",
     is_flag=True,
-    help="Let `import` take no rows at all, or not all rows of the log that the store has.",
+    help="Let `import` take an empty input, or one that lacks rows of the store's log.",
 )
 def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) -> int:
     """Write the durable tables of a stopped node as text, or read them back.

@@ -60,7 +60,7 @@ class Entry:
     key: tuple[int, ...] = ()
     """The columns whose values say which of several logs a row belongs to."""
     is_spread: bool = False
-    """Whether one row may go to several nodes that are no copies, and so each act for itself."""
+    """Whether one row may go to several nodes that are not copies of each other."""
 
     @property
     def texts(self) -> Mapping[str, ir.Expr]:

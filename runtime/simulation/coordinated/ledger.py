@@ -218,7 +218,7 @@ class Ledger:
         for parts in self._parts(sender).values() if aborted else ():
             parts = [p for p in parts if len(self._senders[p]) == 1 and p.wire not in indirect]
             rest = [one for one in parts if taken[one] and not aborted[one]]
-            # A part that was taken, too, is only equal to a part of some aborted transaction.
+            # If a part was both taken and aborted, the abort was that of another transaction.
             if rest and (failed := [one for one in parts if aborted[one] and not taken[one]]):
                 text = f"it was committed, although {failed[0]} was aborted"
                 yield self._objection("torn transaction:", rest[0], text)
