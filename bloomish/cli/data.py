@@ -23,7 +23,7 @@ from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup_files import is_backup
 from bloomish.runtime.operate.imported import Reread, require_own_rows, signed
 from bloomish.runtime.operate.replacing import require_replaceable
-from bloomish.runtime.store.errors import IN_USE, StoreError
+from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.transfer import export_rows, import_rows
 from bloomish.runtime.store.upgrade import is_format_2
 
@@ -89,9 +89,10 @@ def data(action: str, store: Path, cluster_file: str | None, allow_empty: bool) 
             version = _version_for(file, store.stem, lines)
             require_own_rows(lines, store, version.program, allow_empty)
             count = import_rows(store, version.program, TABLES, lines, adopt(version), allow_empty)
+    except StoreInUse as fault:
+        raise BloomishError(f"{store}: its node is running\n  help: stop the node first") from fault
     except StoreError as fault:
-        in_use = "its node is running\n  help: stop the node first"
-        raise BloomishError(str(fault).replace(IN_USE, in_use)) from fault
+        raise BloomishError(str(fault)) from fault
     click.echo(f"{store}: {counted(count, 'row')}", err=True)
     return 0
 

@@ -30,7 +30,7 @@ from bloomish.runtime.store.commit_marker import CHECKSUM_BYTES, CommitId
 from bloomish.runtime.store.copies import StoreCopy
 from bloomish.runtime.store.errors import StoreError, store_error
 from bloomish.runtime.store.net import NetChanges
-from bloomish.runtime.store.pages import PageReader, committed_pages
+from bloomish.runtime.store.pages import PageReader, committed_pages, pragma_number
 from bloomish.runtime.store.tables import (
     DIGESTS,
     ENGINE,
@@ -64,8 +64,8 @@ PAGE_SIZE = 8192
 """The bytes of a page in a new file.  A row of more than a quarter page takes a further page for
 itself, so smaller pages waste disk space.  Larger ones make each move from the journal write more.
 """
-LOGGED_PAGES = 1000
-"""SQLite moves its write-ahead log into the file when the log has this many pages."""
+LOGGED_BYTES = 4 << 20
+"""SQLite moves its write-ahead log into the file when the log has this many bytes."""
 NEWS_EVERY = 5.0
 """Seconds between reports of how many rows have been read."""
 PROGRAM = "program"
@@ -345,6 +345,7 @@ class Database:
         run("PRAGMA locking_mode = EXCLUSIVE")
         run("PRAGMA journal_mode = WAL")
         run("PRAGMA synchronous = FULL")
+        self._limit_log()
         run("BEGIN IMMEDIATE")
         if content is not None:
             self._digests = dict(content.digests)
@@ -405,8 +406,12 @@ class Database:
         """Move the write-ahead log to the file, unless a copy is open."""
         if not self.copies:
             with suppress(sqlite3.Error):  # the log keeps what does not fit into the file
-                self._db.execute(f"PRAGMA wal_autocheckpoint = {LOGGED_PAGES}")
+                self._limit_log()
                 self._db.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+
+    def _limit_log(self) -> None:
+        pages = LOGGED_BYTES // pragma_number(self._db, "page_size")
+        self._db.execute(f"PRAGMA wal_autocheckpoint = {pages}")
 
     def open_copy(self, others: Sequence[int], patience: float) -> StoreCopy | None:
         """Return a copy, or None if the database's thread is still busy after `patience` seconds.

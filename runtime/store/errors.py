@@ -7,15 +7,9 @@ from pathlib import Path
 
 from bloomish.runtime.store.disk import disk_problem
 
-DAMAGED = (
-    "; the file is damaged, or bloomish did not write it\n"
-    "  help: move it away to start with empty tables; a replica of a log then needs "
+REPLACE = (
+    "move it away to start with empty tables; a replica of a log then needs "
     "`bloomish members replace`.  For any other node, you can also replace it with a copy"
-)
-
-IN_USE = (
-    "another process uses it\n"
-    "  help: let each process run a node of its own, or run one node, and `connect` to it"
 )
 
 
@@ -23,13 +17,38 @@ class StoreError(Exception):
     """The store cannot be opened, read or written; the text says what to do."""
 
 
+class StoreInUse(StoreError):
+    """Another process has the store open."""
+
+
+class StoreDamaged(StoreError):
+    """The files do not hold what was committed.  `table` is the damaged one, if that is known."""
+
+    def __init__(self, path: Path, problem: str, table: str = "", cure: str = REPLACE) -> None:
+        super().__init__(path, problem, table, cure)
+        self.path, self.problem, self.table, self.cure = path, problem, table, cure
+
+    def __str__(self) -> str:
+        return (
+            f"{_place(self.path, self.table)}: {self.problem}; the file is damaged, or bloomish "
+            f"did not write it\n  help: {self.cure}"
+        )
+
+
 def store_error(path: Path, fault: Exception | str, table: str = "") -> StoreError:
     """Return the error that the user sees."""
-    text = disk_problem(fault, path) if isinstance(fault, Exception) else ""
-    if not text:
-        text = IN_USE if is_locked(fault) else f"{fault}{DAMAGED}"
-    where = f"{path}: table {table}" if table else f"{path}"
-    return StoreError(f"{where}: {text}")
+    if isinstance(fault, Exception) and (text := disk_problem(fault, path)):
+        return StoreError(f"{_place(path, table)}: {text}")
+    if is_locked(fault):
+        return StoreInUse(
+            f"{_place(path, table)}: another process uses it\n"
+            "  help: let each process run a node of its own, or run one node, and `connect` to it"
+        )
+    return StoreDamaged(path, str(fault), table)
+
+
+def _place(path: Path, table: str) -> str:
+    return f"{path}: table {table}" if table else f"{path}"
 
 
 def is_locked(fault: Exception | str) -> bool:

@@ -14,8 +14,8 @@ from bloomish.runtime.store.pages import pragma_number
 
 SPARE = 4 << 20
 """This many free bytes may stay, in addition to a quarter of the file."""
-STEP = 512
-"""How many pages one step gives back."""
+STEP = 2 << 20
+"""How many bytes one step gives back."""
 LONGEST_LOG = 16 << 20
 """SQLite's write-ahead log is cut when it has more bytes."""
 _INCREMENTAL = 2
@@ -38,7 +38,8 @@ def shrink_at_once(db: sqlite3.Connection, path: Path) -> None:
 def shrink(db: sqlite3.Connection, path: Path) -> bool:
     """Take one step of shrinking the file.  Return whether another step is needed."""
     if _is_wasteful(db) and pragma_number(db, "auto_vacuum") == _INCREMENTAL:
-        db.executescript(f"PRAGMA incremental_vacuum({STEP})")  # `execute` would free one page
+        pages = STEP // pragma_number(db, "page_size")
+        db.executescript(f"PRAGMA incremental_vacuum({pages})")  # `execute` would free one page
         return True
     log = path.with_name(f"{path.name}-wal")
     unused = path.stat().st_size - pragma_number(db, "page_count") * pragma_number(db, "page_size")

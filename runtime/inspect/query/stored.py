@@ -19,7 +19,7 @@ from bloomish.runtime.inspect.query.pending import UNLOGGED
 from bloomish.runtime.inspect.query.source import Source
 from bloomish.runtime.node.clients.reading import as_written
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.store.errors import IN_USE, StoreError
+from bloomish.runtime.store.errors import StoreError, StoreInUse
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import saved_note, saved_program
 
@@ -68,11 +68,11 @@ def _read(path: Path) -> tuple[str, ir.Program, dict[str, list[Row]]]:
                 tables = store.tables() or {}
             finally:
                 store.close()
+        except StoreInUse as fault:
+            raise BloomishError(
+                f"{path}: its node runs\n  help: ask the node, with `--cluster FILE`"
+            ) from fault
         except StoreError as fault:
-            if IN_USE in str(fault):
-                raise BloomishError(
-                    f"{path}: its node runs\n  help: ask the node, with `--cluster FILE`"
-                ) from fault
             raise BloomishError(str(fault).replace(str(copy), str(path))) from fault
     durable = (one.name for one in program.collections if one.kind == "table" and one.durable)
     return node, program, {name: tables.get(name, []) for name in durable}

@@ -5,6 +5,8 @@ from __future__ import annotations
 import gc
 import os
 import sqlite3
+import subprocess
+import sys
 from contextlib import closing
 from pathlib import Path
 
@@ -16,8 +18,10 @@ from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.changes import pack_changes, unpack_changes
 from bloomish.runtime.evaluate.evaluator import Tick
 from bloomish.runtime.node.replica.kept_code import keep_code
+from bloomish.runtime.store import shrinking
 from bloomish.runtime.store.disk import make_private
 from bloomish.runtime.store.errors import StoreError
+from bloomish.runtime.store.pages import pragma_number
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.upgrade import replace_store
 from tests.runtime.node.support import commit
@@ -48,6 +52,40 @@ def test_long_rows_take_at_most_twice_their_size(tmp_path: Path, size: int) -> N
     program = ir.Program("Notes", (notes,), ())
     replace_store(tmp_path / "x.sqlite", "x", program, Values(), (), rows, 1, {})
     assert 1000 * size < (tmp_path / "x.sqlite").stat().st_size <= 2 * 1000 * size
+
+
+@pytest.mark.parametrize("page", [4096, 8192])
+def test_the_log_and_a_step_of_shrinking_have_the_same_bytes_with_any_page(
+    tmp_path, monkeypatch, page
+):
+    monkeypatch.setattr("bloomish.runtime.store.store.PAGE_SIZE", page)
+    with closing(opened(path := tmp_path / "x.sqlite")) as store:
+        db = store._database.connection
+        assert pragma_number(db, "wal_autocheckpoint") * page == 4 << 20
+        db.executescript("CREATE TABLE big AS SELECT zeroblob(9000000); DROP TABLE big")
+        before = pragma_number(db, "page_count")
+        assert shrinking.shrink(db, path)
+        assert (before - pragma_number(db, "page_count")) * page == pytest.approx(2 << 20, rel=0.01)
+
+
+ERASING = """
+import pathlib, sqlite3, sys
+from bloomish.runtime.store.erasing import rewrite
+db = sqlite3.connect(path := pathlib.Path(sys.argv[1]), isolation_level=None)
+db.executescript("PRAGMA journal_mode = WAL; CREATE TABLE t (x); PRAGMA synchronous = OFF")
+db.executemany("INSERT INTO t VALUES (zeroblob(?))", [(200_000,)] * 100)
+db.executescript("PRAGMA temp_store = MEMORY; PRAGMA hard_heap_limit = 12000000")
+print(repr(rewrite(db, path)))
+db.execute("VACUUM")
+"""
+
+
+@pytest.mark.slow
+def test_erasing_needs_less_memory_than_the_store_has_bytes(tmp_path: Path) -> None:
+    """SQLite's own VACUUM fails under the same limit."""
+    words = [sys.executable, "-c", ERASING, tmp_path / "x.sqlite"]
+    done = subprocess.run(words, capture_output=True, text=True)
+    assert done.stdout == "''\n" and done.stderr.endswith("MemoryError\n")
 
 
 def test_a_new_store_leaves_the_files_with_similar_names(tmp_path: Path) -> None:
