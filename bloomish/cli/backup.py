@@ -21,6 +21,7 @@ from bloomish.cli.progress import ProgressLine
 from bloomish.ir.errors import BloomishError
 from bloomish.runtime.client.errors import RequestFailed
 from bloomish.runtime.network.cluster_file import ClusterFile
+from bloomish.runtime.network.files import is_stream
 from bloomish.runtime.node.guards.needs import needs_its_disk
 from bloomish.runtime.operate.backup import Replicas, Taken, has_one_log, take_backup
 from bloomish.runtime.operate.backup_files import is_backup
@@ -106,7 +107,8 @@ def backup(
 
     The backup has the state after one command of the log, and all commands that were acknowledged
     before it began. It is read back and checked before it replaces an earlier backup of that name.
-    Any other file of that name is refused, and so is the backup of another cluster with a log.
+    Any other file of that name is refused, and so is the backup of another cluster. If the earlier
+    backup cannot be proved to be this cluster's, it gets a new name, and a warning says which.
     A partitioned service turns away new calls for a moment, so that all groups show one state.
     `bloomish restore` makes a new cluster from it.
 
@@ -133,6 +135,10 @@ def backup(
     given = click.get_current_context().get_parameter_source
     if any(given(name) is not click.core.ParameterSource.DEFAULT for name in ("every", "keep")):
         raise click.UsageError("--every and --keep need --follow.")
+    if is_stream(target):
+        raise BloomishError(
+            f"{target} is a pipe or a device, so it is not replaced\n  help: name a file"
+        )
     require_replaceable(target, "backup", is_backup)
     require_unlisted(target)
     file = ClusterFile.read(cluster_file)
@@ -174,6 +180,11 @@ def _write(target: Path, take: Callable[[Say], Coroutine[Any, Any, Written]]) ->
         raise BloomishError(str(fault)) from fault
     size = decimal(target.stat().st_size)
     click.echo(f"{target}: {taken.rows:,} rows from {taken.sources}, {size}")
+    if taken.kept:
+        print_warning(
+            f"the earlier {target} is now {taken.kept}. It is damaged, or has a store that is not "
+            "proved to be this cluster's\n  help: delete it if you do not need it"
+        )
     return taken
 
 

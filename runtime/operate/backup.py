@@ -39,16 +39,10 @@ from bloomish.runtime.node.replica.checksums import differences_text
 from bloomish.runtime.node.replica.log_tail import followed_log
 from bloomish.runtime.node.replica.membership import log_prefixes
 from bloomish.runtime.node.replica.versions import Version, version_of
-from bloomish.runtime.operate.backup_files import (
-    OpenedBackup,
-    archived,
-    member,
-    opened_backup,
-    require_same_origin,
-)
+from bloomish.runtime.operate.backup_files import OpenedBackup, archived, member, opened_backup
+from bloomish.runtime.operate.backup_origins import marks_of, replace_backup
 from bloomish.runtime.operate.regrouping import SETBACKS
-from bloomish.runtime.store.copies import require_whole, sync_file
-from bloomish.runtime.store.disk import sync_folder
+from bloomish.runtime.store.copies import require_whole
 from bloomish.runtime.store.upgrade import TIME
 from bloomish.targets.roles import Roles, roles
 
@@ -149,6 +143,8 @@ class Taken:
     time: float
     """When the backup's copies were opened."""
     position: Position
+    kept: Path | None = None
+    """The new name of an earlier file that this backup does not supersede."""
 
 
 async def take_backup(
@@ -182,12 +178,11 @@ async def take_backup(
             await fetch_all(nodes, copies, paths, progress)
         progress("checking the rows")
         rows, position = await in_thread(_check, replicas, paths, target, pause)
+        marks = [*map(marks_of, paths)]
         draft = await in_thread(_as_one_file, paths)
-        await in_thread(require_same_origin, draft, target)
-        draft.replace(target)
-        sync_folder(target.absolute().parent)
+        kept = await in_thread(replace_backup, draft, marks, target)
     sources = ", ".join(node.address for node in nodes)
-    return Taken(sources, rows, nodes[0].origin.name or "", opened, position)
+    return Taken(sources, rows, nodes[0].origin.name or "", opened, position, kept)
 
 
 async def in_thread(work: Callable[..., Any], *arguments: object) -> Any:
@@ -204,9 +199,7 @@ async def in_thread(work: Callable[..., Any], *arguments: object) -> Any:
 
 
 def _as_one_file(paths: Sequence[Path]) -> Path:
-    draft = paths[0] if len(paths) == 1 else archived(paths, paths[0].with_name("all.zip"))
-    sync_file(draft)
-    return draft
+    return paths[0] if len(paths) == 1 else archived(paths, paths[0].with_name("all.zip"))
 
 
 async def _opened(node: RemoteNode, stack: AsyncExitStack) -> OpenCopy | bytes:

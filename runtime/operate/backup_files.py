@@ -8,21 +8,19 @@ import sqlite3
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager, suppress
 from pathlib import Path
-from tempfile import TemporaryDirectory
 from typing import NamedTuple
 from zipfile import BadZipFile, ZipFile
 
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
-from bloomish.programs.log.interface import ADOPTED, IDENTITY, SALT
 from bloomish.readers.text import file_lines
 from bloomish.runtime.node.replica.versions import Version
 from bloomish.runtime.node.step.durable_delivery import TABLES
-from bloomish.runtime.operate.replacing import begins_with
+from bloomish.runtime.operate.imported import require_whole_export
 from bloomish.runtime.store.copies import ENDINGS
 from bloomish.runtime.store.database import META, PROGRAM, RELEASE
 from bloomish.runtime.store.disk import make_private
-from bloomish.runtime.store.errors import DAMAGED, StoreError
+from bloomish.runtime.store.errors import StoreDamaged, StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.store.tables import quoted
 from bloomish.runtime.store.transfer import import_rows
@@ -64,34 +62,6 @@ def is_backup(path: Path) -> bool:
             db.execute(f"SELECT 1 FROM {quoted(META)}")
             return True
     return False
-
-
-def require_same_origin(new: Path, old: Path) -> None:
-    """Raise BloomishError if a new backup would replace the backup of another cluster.
-
-    A restored cluster has the salt of its original, and so counts as the same cluster.
-    """
-    theirs = _origins(old, new.parent) if old.is_file() else set()
-    if theirs and (ours := _origins(new, new.parent)) and ours.isdisjoint(theirs):
-        raise BloomishError(
-            f"{old} is the backup of another cluster, so it is not replaced\n"
-            "  help: check the cluster file and the nodes' `--data`.  If they are right, name "
-            "another file"
-        )
-
-
-def _origins(backup: Path, scratch: Path) -> set[str]:
-    """Return the identities and salts in a backup's first store.  Without a log, it has none."""
-    with suppress(BadZipFile, sqlite3.Error), TemporaryDirectory(dir=scratch) as folder:
-        if begins_with(ZIP)(backup):
-            with ZipFile(backup) as archive:
-                backup = Path(archive.extract(archive.namelist()[0], folder))
-        with closing(sqlite3.connect(f"{backup.absolute().as_uri()}?immutable=1", uri=True)) as db:
-            names = [name for (name,) in db.execute("SELECT name FROM sqlite_master")]
-            logs = (name.removesuffix(SALT) for name in names if name.endswith(SALT))
-            tables = (quoted(log + name) for log in logs for name in (IDENTITY, ADOPTED, SALT))
-            return {one for name in tables for (one,) in db.execute(f"SELECT * FROM {name}") if one}
-    return set()
 
 
 def is_whole(path: Path) -> bool:
@@ -145,16 +115,16 @@ def opened_backup(
     with without_warnings():
         if is_export:
             import_rows(copy, version.program, TABLES, file_lines(backup), is_backup=True)
+            require_whole_export(file_lines(backup), version.program, backup)
         source = saved_note(copy, "node")
         kept = {name: saved_note(copy, name) for name in (PROGRAM, RELEASE) if as_written}
         try:
             program = (as_written and saved_program(copy)) or version.program
             store = open_store(copy, source, program, version.values, TABLES, version.restored)
+        except StoreDamaged as fault:
+            raise StoreDamaged(backup, fault.problem, fault.table, "use another backup") from fault
         except StoreError as fault:
-            text = str(fault).replace(
-                DAMAGED, DAMAGED.partition("help:")[0] + "help: use another backup"
-            )
-            raise StoreError(text.replace(str(copy), str(backup))) from fault
+            raise StoreError(str(fault).replace(str(copy), str(backup))) from fault
     with closing(store):
         for name, text in kept.items():
             store.set_note(name, text)

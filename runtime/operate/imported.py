@@ -3,13 +3,16 @@
 The rows of a replica include its votes, the name of its disk and the numbers of its commands.  If
 it imported another replica's rows, or its own outdated rows, it could vote twice, and the log would
 mistake its commands for repetitions.
+
+The row that names the disk is the last line of an export.  So `import` and `restore` notice if the
+end of an export is lost, while the user may still change, add or remove any other line.
 """
 
 from __future__ import annotations
 
 import json
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from tempfile import TemporaryFile
@@ -18,9 +21,9 @@ from typing import IO, Any
 from bloomish import ir
 from bloomish.ir.errors import BloomishError
 from bloomish.ir.service import SERVING
-from bloomish.programs.log.interface import DISK, OWN_TO_A_DISK, RESERVED
+from bloomish.programs.log.interface import APPLIED, CONFIGURATION, DISK, OWN_TO_A_DISK, RESERVED
 from bloomish.runtime.input.records import json_records
-from bloomish.runtime.node.replica.membership import membership_inputs
+from bloomish.runtime.node.replica.membership import log_prefixes, membership_inputs
 from bloomish.runtime.node.replica.sessions import senders
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.errors import StoreError
@@ -29,13 +32,16 @@ from bloomish.runtime.store.upgrade import saved_program
 
 
 def signed(lines: Iterable[str], store: Path) -> Iterator[str]:
-    """Yield the lines of an export, and add the replica's name to the line of its disk."""
+    """Yield the lines of an export.  The line of the disk comes last, with the replica's name."""
     program = saved_program(store)
     disks = membership_inputs(program, DISK) if program is not None else ()
-    starts = tuple(json.dumps({"table": name})[:-1] for name in disks)
+    starts, last = tuple(json.dumps({"table": name})[:-1] for name in disks), []
     for line in lines:
-        is_disk = line.startswith(starts)
-        yield json.dumps({**json.loads(line), "node": store.stem}) if is_disk else line
+        if line.startswith(starts):
+            last.append(json.dumps({**json.loads(line), "node": store.stem}))
+        else:
+            yield line
+    yield from last
 
 
 class Reread:
@@ -69,6 +75,28 @@ class Reread:
                 self._file.close()
 
 
+def require_whole_export(lines: Iterable[str], program: ir.Program, file: Path) -> None:
+    """Raise BloomishError if the export of a replica has lost its last lines."""
+    counts = _survey(lines, ())[1]
+    _require_end(counts, program, str(file))
+    if not all(
+        counts[log + CONFIGURATION] or counts[log + APPLIED] for log in log_prefixes(program)
+    ):
+        raise BloomishError(
+            f"{file} lacks the rows of the log. It is only a part of an export, or its replica "
+            "never had the state\n  help: use a whole export, a backup, or the disk of a replica"
+        )
+
+
+def _require_end(counts: Counter[str], program: ir.Program, name: str) -> None:
+    for log in log_prefixes(program):
+        if counts[log + CONFIGURATION] and not counts[log + DISK]:
+            raise BloomishError(
+                f"{name} is only a part of an export: it lacks the last line, with the row of "
+                f"`{log + DISK}`\n  help: export or copy it again, and keep that line"
+            )
+
+
 def require_own_rows(
     lines: Iterable[str], store: Path, program: ir.Program, allow_empty: bool
 ) -> None:
@@ -77,15 +105,17 @@ def require_own_rows(
     if not tables:
         return
     tables += tuple(sender + RESERVED for sender in senders(program))
-    theirs = _lines_of(tables, lines)
+    theirs, given = _survey(lines, tables)
+    _require_end(given, program, "the input")
     is_own = all(line["node"] == store.stem for line in theirs if "node" in line)
-    is_cut, counts = False, Counter[str]()
+    is_cut = False
     try:
-        ours = _lines_of(tables, _counted(export_rows(store, TABLES), counts))
+        ours, stored = _survey(export_rows(store, TABLES), tables)
         is_own &= _rows(ours) == _rows(theirs)
-        # The user may delete rows of their own tables, so look at the last one of a protocol.
-        last = [one for one in counts if one in tables or one.startswith(f"{SERVING}.")][-1:]
-        is_cut = bool(ours) and any(len(_lines_of([one], lines)) < counts[one] for one in last)
+        # An export of an earlier release has the disk in its middle.  The user may delete rows of
+        # their own tables, so look at the last table of a protocol.
+        last = [one for one in stored if one in tables or one.startswith(f"{SERVING}.")][-1:]
+        is_cut = bool(ours) and any(given[one] < stored[one] for one in last)
     except (BloomishError, StoreError):  # there is no store to compare with
         is_own &= any("node" in line for line in theirs)
     if theirs and not is_own:
@@ -102,18 +132,21 @@ def require_own_rows(
         )
 
 
-def _counted(export: Iterable[str], counts: Counter[str]) -> Iterator[str]:
-    """Yield the lines of an export, and count those of each table."""
-    for line in export:
-        counts[json.loads(line)["table"]] += 1
-        yield line
+def _survey(
+    lines: Iterable[str], tables: Collection[str]
+) -> tuple[list[dict[str, Any]], Counter[str]]:
+    """Return the entries of these tables, and how many entries each table has.
 
-
-def _lines_of(tables: Sequence[str], lines: Iterable[str]) -> list[dict[str, Any]]:
-    """Return the rows of these tables.  The import itself says what is wrong with other lines."""
-    values = (value for _, value, _ in json_records(enumerate(lines, 1)))
-    entries = (one for value in values for one in (value if isinstance(value, list) else [value]))
-    return [one for one in entries if isinstance(one, dict) and one.get("table") in tables]
+    The import itself says what is wrong with other lines.
+    """
+    found, counts = [], Counter[str]()
+    for _, value, _ in json_records(enumerate(lines, 1)):
+        for entry in value if isinstance(value, list) else [value]:
+            if isinstance(entry, dict) and isinstance(table := entry.get("table"), str):
+                counts[table] += 1
+                if table in tables:
+                    found.append(entry)
+    return found, counts
 
 
 def _rows(lines: Iterable[dict[str, Any]]) -> dict[str, Any]:

@@ -37,17 +37,13 @@ from bloomish.runtime.node.status.groups import primaries
 from bloomish.runtime.node.status.health import Statuses, has_votes
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.operate.backup import fetch_all, in_thread
-from bloomish.runtime.operate.backup_files import (
-    NODES,
-    opened_backup,
-    require_same_origin,
-    without_warnings,
-)
+from bloomish.runtime.operate.backup_files import NODES, opened_backup, without_warnings
+from bloomish.runtime.operate.backup_origins import marks_of, replace_backup
 from bloomish.runtime.operate.backup_restore import move_store, require_no_store
 from bloomish.runtime.operate.beginning import require_waiting, send_stores
 from bloomish.runtime.operate.cluster.statuses import as_operator, statuses_of
-from bloomish.runtime.store.copies import require_whole, sync_file
-from bloomish.runtime.store.disk import make_private, sync_folder
+from bloomish.runtime.store.copies import require_whole
+from bloomish.runtime.store.disk import make_private
 from bloomish.targets.roles import Role, Roles
 
 FORMAT = 1
@@ -66,6 +62,8 @@ class Whole(NamedTuple):
     sources: str
     rows: int
     absent: list[str]
+    kept: Path | None
+    """The new name of an earlier file that this backup does not supersede."""
 
 
 class _Again(BloomishError):
@@ -92,8 +90,8 @@ async def take_whole_backup(
                     raise BloomishError(str(fault)) from None
                 await asyncio.sleep(PAUSE)
         progress("checking the rows")
-        rows = await in_thread(_archive, declared, sources, folder, target)
-    return Whole(", ".join(map(declared.node_of, sources)), rows, absent)
+        rows, kept = await in_thread(_archive, declared, sources, folder, target)
+    return Whole(", ".join(map(declared.node_of, sources)), rows, absent, kept)
 
 
 def _sources(declared: Roles, statuses: Statuses) -> tuple[list[str], list[str]]:
@@ -196,9 +194,14 @@ async def _asked(node: RemoteNode, verb: str, *arguments: object) -> Any:
         return _Again(f"{node.address}: {why}" + f"\n{SEE_STATUS}" * ("help:" not in why))
 
 
-def _archive(declared: Roles, sources: Sequence[str], folder: Path, target: Path) -> int:
-    """Check the copies in a folder, and write them as one file.  Return the number of rows."""
-    draft, rows = folder / "all.zip", 0
+def _archive(
+    declared: Roles, sources: Sequence[str], folder: Path, target: Path
+) -> tuple[int, Path | None]:
+    """Check the copies in a folder, and write them as one file.
+
+    Return the number of rows, and the result of `replace_backup`.
+    """
+    draft, rows, marks = folder / "all.zip", 0, []
     make_private(draft)
     with ZipFile(draft, "w") as archive, without_warnings():
         for source in sources:
@@ -208,16 +211,13 @@ def _archive(declared: Roles, sources: Sequence[str], folder: Path, target: Path
             with opened_backup(path, target, version, as_written=True) as opened:
                 rows += opened.store.count()
             require_whole(path, target)
+            marks.append(marks_of(path))
             archive.write(path, path.name)
             path.unlink()
         nodes = [*map(declared.node_of, sources)]
         about = {"format": FORMAT, "nodes": nodes, "rosters": _rosters(declared)}
         archive.writestr(NODES, json.dumps(about))
-    sync_file(draft)
-    require_same_origin(draft, target)
-    draft.replace(target)
-    sync_folder(target.absolute().parent)
-    return rows
+    return rows, replace_backup(draft, marks, target)
 
 
 def _rosters(declared: Roles) -> dict[str, list[str]]:
