@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import sys
+import sysconfig
 from collections.abc import Sequence
 from pathlib import Path
 from secrets import token_hex
@@ -29,9 +30,9 @@ def program_files(target: str) -> tuple[str, dict[str, str]]:
         return target, {}
     folder = program.resolve().parent
     found = {program.resolve()}
-    for module in list(sys.modules.values()):
-        file = Path(getattr(module, "__file__", None) or "/").resolve()
-        if file.is_relative_to(folder) and "site-packages" not in file.parts:
+    for imported, module in list(sys.modules.items()):
+        file = Path(getattr(module, "__file__", None) or program).resolve()
+        if file.is_relative_to(folder) and not _is_installed(imported, file, folder):
             found.add(file)
     if inner := sorted(file for file in found if file.parent != folder):
         raise BloomishError(
@@ -43,6 +44,15 @@ def program_files(target: str) -> tuple[str, dict[str, str]]:
         if file.resolve().parent == folder:
             texts[file.name] = text
     return f"{program.name}{colon}{name}", texts
+
+
+def _is_installed(module: str, file: Path, project: Path) -> bool:
+    """Return whether a module belongs to Python's environment, which may be inside the project."""
+    if "site-packages" in file.parts:
+        return True
+    places = (Path(sysconfig.get_path(one)).resolve() for one in ("stdlib", "purelib", "scripts"))
+    is_ours = module.partition(".")[0] in ("bloomish", "__main__", "__mp_main__")
+    return file.parent != project and (is_ours or any(map(file.is_relative_to, places)))
 
 
 def function_files(function: str, folder: str, texts: dict[str, str]) -> str:

@@ -6,17 +6,21 @@ import os
 import shutil
 import subprocess
 import sys
+import sysconfig
 from pathlib import Path
+from types import SimpleNamespace
 
 import click
 import psutil
 import pytest
 import yaml
 
+from bloomish import BloomishError
 from bloomish.cli.main import bloomish, run
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.operate.export.companions import TOKEN
+from bloomish.runtime.operate.export.files import program_files
 from bloomish.runtime.web.api.serving import READY
 from tests.pages import ROOT
 from tests.runtime.node.replica.test_founding import GUESTS
@@ -215,6 +219,17 @@ def test_an_export_does_not_replace_its_own_cluster_file(cluster: Path, capsys) 
 
 
 @pytest.mark.slow
+def test_the_environment_of_python_may_be_inside_the_project(cluster: Path, monkeypatch) -> None:
+    project, paths = cluster.parent, sysconfig.get_paths()
+    monkeypatch.setattr(sysconfig, "get_path", (paths | {"stdlib": project / "env/lib"}).get)
+    for name, file in (("__main__", ".venv/bin/bloomish"), ("some_of_python", "env/lib/some.py")):
+        monkeypatch.setitem(sys.modules, name, SimpleNamespace(__file__=project / file))
+    assert [*program_files(str(project / "shop.py"))[1]] == ["shop.py"]
+    monkeypatch.setitem(sys.modules, "own", SimpleNamespace(__file__=project / "own/__init__.py"))
+    with pytest.raises(BloomishError, match="only files beside it are copied"):
+        program_files(str(project / "shop.py"))
+
+
 def test_an_export_with_fewer_nodes_warns(cluster: Path, capsys) -> None:
     assert "--wait-for-founding" not in exported(cluster)["spec"]["containers"][0]["args"]
     assert "applying this stops" not in capsys.readouterr().err
