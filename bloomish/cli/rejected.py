@@ -11,7 +11,6 @@ from bloomish.cli.options import CLUSTER_FILE, FORMAT
 from bloomish.ir.text import row_text
 from bloomish.ir.visible import visible
 from bloomish.runtime.client.client import NodeUnavailable
-from bloomish.runtime.input.partitions import parts_of
 from bloomish.runtime.input.row_text import row_json
 from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.operate.cluster.statuses import as_operator
@@ -48,7 +47,8 @@ async def _print(file: ClusterFile, as_json: bool) -> int:
         for one in rows:
             if as_json:
                 line = {"node": name, "collection": one.collection, "row": row_json(one.row)}
-                click.echo(json.dumps(line | parts_of(one.reason) | {"reason": one.reason}))
+                origin = {"kind": one.kind, "partition": one.partition, "place": one.place}
+                click.echo(json.dumps(line | origin | {"reason": one.reason}))
             else:
                 reason = " ".join(one.reason.split())
                 click.echo(visible(f"{name}  {row_text(one.collection, one.row)}  {reason}"))

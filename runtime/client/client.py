@@ -434,7 +434,7 @@ class RemoteNode(SharedState):
                 (decoded,) = self._known(collection).received([row])
                 rows.append(RejectedRow(number, collection, decoded, tick, reason))
         aside: list[Any] = await self.contents(ASIDE) if ASIDE in self.collections else []
-        return rows + [RejectedRow(-n, input, row, 0, why) for n, (_, input, row, why) in aside]
+        return rows + [RejectedRow(-n, input, row, 0, *why) for n, (_, input, row, *why) in aside]
 
     set_aside = former_name("set_aside", "rejected_rows")
 

@@ -11,6 +11,7 @@ come out (`frames`).
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
@@ -83,20 +84,32 @@ class Series:
 
 @dataclass(frozen=True, slots=True)
 class RejectedRow:
-    """A row that made a tick fail.  `number` counts the rejected rows of its node."""
+    """A row that made a tick fail, or was set aside.  `number` counts those of its node."""
 
     number: int
     collection: str
     row: Row
     tick: int
     reason: str
+    kind: str = "rejected"
+    """For a row that was set aside: "late", "implausible" or "unreadable"."""
+    partition: str | None = None
+    place: int | str | None = None
+    """For a record of a source: its line or offset in the `partition`."""
+
+
+_CAUSES = {
+    "an overflow": re.compile(r"\Aint overflow: |\Asum: .*overflow|: overflow\Z"),
+    "a division by zero": re.compile(r": (\w+ )?division (or modulo )?by zero\Z"),
+}
+"""How both evaluators word these failures.  The engine reports a failure only as a text."""
 
 
 class TickFailed(Exception):
     """A tick could not be taken.  The node's state and its arrived rows are unchanged.
 
     `rule` names the rule that failed, or several rules joined by commas.  `rows` are the
-    rows that made it fail.
+    rows that made it fail.  `cause` names a common kind of failure without any value, or is "".
     """
 
     def __init__(
@@ -111,6 +124,7 @@ class TickFailed(Exception):
         self.rows: tuple[Arrival, ...] = tuple(rows)
         self.message = message
         self.span = span or Span()
+        self.cause = next((name for name, form in _CAUSES.items() if form.search(message)), "")
 
     @property
     def place(self) -> str:

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import re
 from typing import Any, NamedTuple
 
 MOVED_ON = "another reader has moved the position, so this one goes on from there"
 PASSED = "the watermark has passed some of these rows"
 """The two refusals after which a source asks for its position and the watermark again."""
-_ASIDE = re.compile(r"(late|implausible|unreadable): (?:([^:]+:.*?), \w+ (.+?): )?")
 
 
 class Partition(NamedTuple):
@@ -39,11 +37,3 @@ def source_name(input: str, name: str) -> str:
 def partition_name(source: str, partition: str) -> str:
     """Return the name of a partition in `status` and in messages."""
     return f"{source}/{partition}" if partition else source
-
-
-def parts_of(reason: str) -> dict[str, Any]:
-    """Return the kind of a row that a node has not taken, and its partition and place, if any."""
-    found = _ASIDE.match(reason)
-    kind, partition, place = found.groups() if found else ("rejected", None, None)
-    at = int(place) if place and place.isdecimal() else place
-    return {"kind": kind, "partition": partition, "place": at}

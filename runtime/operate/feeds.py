@@ -193,7 +193,8 @@ async def feed(
             reason = f"implausible: {option.name}: {why}"
             report(f"{reason}\n  {row_text(selection.collection, row)}")
             if PUT_ASIDE in nodes[first].collections:
-                await nodes[first].insert(PUT_ASIDE, [((0, selection.collection, row, reason),)])
+                entry = 0, selection.collection, row, reason, "implausible"
+                await nodes[first].insert(PUT_ASIDE, [(entry,)])
         shares: Inserts = {}
         for row, names in zip(passing, turns, strict=False):
             for name in () if is_held(row, names) else names:

@@ -43,7 +43,8 @@ class Sources(Counting):
     )
     idle <= declare_idle
 
-    # An entry is its place within a tick, the name of an input, a row, and why it was set aside.
+    # An entry is its place within a tick, the name of an input, a row, and why it was set aside:
+    # the fields of `RejectedRow` from `reason` on.
     put_aside = input(entry=Any)
     entries = scratch(entry=Any)
     ranked = scratch(rank=int, entry=Any)

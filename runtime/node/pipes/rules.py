@@ -70,8 +70,8 @@ def _with_sources(program: ir.Program) -> ir.Program:
     for input in (one for one in program.collections if one.kind == "input"):
         if (refused := f"{LATE}.{flat(input.name)}") in names:
             row = _cells(input)
-            items = ir.Const(0), ir.Const(input.name), ir.TupleExpr(row), ir.Const(BEHIND)
-            entry = ir.TupleExpr(items)
+            why = ir.Const(BEHIND), ir.Const("late")
+            entry = ir.TupleExpr((ir.Const(0), ir.Const(input.name), ir.TupleExpr(row), *why))
             rules.append(ir.Rule("", f"{PIPES}.entries", (entry,), "<=", (ir.Atom(refused, row),)))
     return _with_rules(_with_module(program, PIPES, "Sources"), PIPES, *rules)
 

@@ -26,8 +26,6 @@ from bloomish.runtime.node.step.rejected_rows import Recovery
 
 HIDDEN = " (`--log-rows` shows the values)"
 """The suffix of a log message that leaves out values."""
-CAUSES = {"overflow": " with an overflow", "by zero": " with a division by zero"}
-"""Words in the message of a failure, and what the log says of it without showing a value."""
 KEPT = " (`rejected_rows()` of a client shows the row)"
 
 
@@ -61,7 +59,7 @@ class Observer:
         """Return why a tick has failed, for the log."""
         if self._context.log_rows:
             return str(failure)
-        cause = next((CAUSES[words] for words in CAUSES if words in failure.message), "")
+        cause = f" with {failure.cause}" if failure.cause else ""
         return f"{failure.place} fails{cause}{HIDDEN}"
 
     def event(self, what: str, text: str = "") -> None:

@@ -219,9 +219,9 @@ def _rows_to_blame(
         if alone:
             return alone
     rest = f"one of the rest of {collection} in a batch in which {LIMIT} of its rows failed"
-    return dict.fromkeys(
-        places, TickFailed(why.rule, why.rows, f"{why.message} ({rest})", why.span)
-    )
+    failure = TickFailed(why.rule, why.rows, f"{why.message} ({rest})", why.span)
+    failure.cause = why.cause
+    return dict.fromkeys(places, failure)
 
 
 def is_too_large(failure: TickFailed) -> bool:

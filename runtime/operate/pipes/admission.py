@@ -69,6 +69,17 @@ class Packed(NamedTuple):
     least: int
 
 
+class Aside(NamedTuple):
+    """A record that is set aside.  A client gets it as a `RejectedRow`."""
+
+    input: str
+    row: Row
+    reason: str
+    kind: str
+    partition: str
+    place: int | str
+
+
 @dataclass
 class Batch:
     """What one commit of a node gets from a source."""
@@ -76,8 +87,7 @@ class Batch:
     rows: list[Row] = field(default_factory=list)
     packed: list[Packed] = field(default_factory=list)
     """Further rows."""
-    aside: list[tuple[str, Row, str]] = field(default_factory=list)
-    """The input, the row and the reason."""
+    aside: list[Aside] = field(default_factory=list)
     counts: Counter[str] = field(default_factory=Counter)
     """How many records were late, implausible and unreadable."""
     firsts: dict[tuple[str, str], tuple[Row, str]] = field(default_factory=dict)
@@ -274,10 +284,13 @@ class Admission:
     def _set_aside(
         self, batch: Batch, state: Partition, row: Row, place: object, kind: str, why: str
     ) -> None:
-        where = f"{partition_name(self._source, state.name)}, {self._place_name} {place}"
-        batch.aside.append((self._input.name, row, _text(f"{kind}: {where}: {why}")))
+        partition = partition_name(self._source, state.name)
+        reason = _text(f"{kind}: {partition}, {self._place_name} {place}: {why}")
+        text = _text(place)  # a held row keeps its place as a text
+        at = int(text) if text.isdecimal() and int(text) < 2**63 else text
+        batch.aside.append(Aside(self._input.name, row, reason, kind, _text(partition), at))
         batch.counts[kind] += 1
-        batch.firsts.setdefault((kind, state.name), batch.aside[-1][1:])
+        batch.firsts.setdefault((kind, state.name), (row, reason))
 
 
 def _counted(state: Partition, more: Counter[str]) -> Partition:

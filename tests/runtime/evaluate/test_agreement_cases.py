@@ -462,3 +462,26 @@ def test_a_conflict_names_only_rules_of_this_tick(which: str, arrivals: Any, nam
     with pytest.raises(TickFailed) as failed:
         node.tick()
     assert failed.value.rule == named
+
+
+@pytest.mark.parametrize("evaluator", ["reference", "engine"])
+@pytest.mark.parametrize(
+    ("row", "cause"),
+    [
+        ((2**62, 1, ("",)), "an overflow"),
+        ((1, 0, ("",)), "a division by zero"),
+        ((1, 1, "overflow by zero"), ""),
+    ],
+)
+def test_a_failure_has_its_cause_whatever_the_texts_of_its_row(evaluator, row, cause) -> None:
+    class Failing(Program):
+        put = input(a=int, b=int, v=AnyValue)
+        found = scratch(x=int, y=str)
+        found(a * 4 // b, field(v, 0, str)) <= put(a, b, v)
+
+    made = compile(Failing)
+    node = make_evaluator(made.program, which=evaluator)
+    node.insert("put", [row])
+    with pytest.raises(TickFailed) as failed:
+        node.tick(0.0)
+    assert failed.value.cause == cause

@@ -45,10 +45,10 @@ def test_batches_and_restarts_change_nothing(seed):
         assert admitted(records, iter(lambda most=most: chance.randint(1, most), 0)) == whole
     state, batch = whole
     assert (state.late, state.implausible, state.unreadable) == (len(late), 1, 1)
-    assert [row[1] for _, row, why in batch.aside if why.startswith("late")] == late
+    assert [one.row[1] for one in batch.aside if one.kind == "late"] == late
     assert len({number for number, _ in batch.rows}) == 700 - len(late)
     assert (state.records, state.mark, state.held) == (702, max(times) - 5, ())
-    assert any(why.startswith("implausible: click:clicks/0, offset 251") for *_, why in batch.aside)
+    assert ("implausible", "click:clicks/0", 251) in [one[3:] for one in batch.aside]
 
 
 def test_a_held_row_passes_at_the_end_unless_a_later_row_is_behind_it():
@@ -82,4 +82,4 @@ def test_a_time_whose_window_cannot_close_is_implausible(type_, usual, great):
 
 def test_an_empty_record_is_unreadable():
     state, batch = admitted([b"", b" \n", None], iter(lambda: 3, 0))
-    assert state.unreadable == 3 and [row for _, row, _ in batch.aside] == [("",), (" \n",), ("",)]
+    assert state.unreadable == 3 and [one.row for one in batch.aside] == [("",), (" \n",), ("",)]
