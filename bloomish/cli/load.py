@@ -26,6 +26,10 @@ from bloomish.runtime.operate.edits.loading import Load, LoadRefused, Reading, r
 
 REPORT = 5.0
 """Seconds between two lines of progress, if there is no terminal."""
+INTERRUPTED = (
+    "interrupted; one more step may still take effect\n"
+    "  help: run the command again, to load the rest"
+)
 
 
 @click.command()
@@ -86,40 +90,58 @@ def load(
         raise click.UsageError("--header and --no-header need --postgresql.")
     reading = Reading(Times(time_zone, time_unit), postgresql, header)
     paths = [*zip(pairs[::2], pairs[1::2], strict=True)]
-    return asyncio.run(
-        _run(Place(cluster_file, node, None, program), paths, skip_existing, reading, patience)
-    )
+    return _run(Place(cluster_file, node, None, program), paths, skip_existing, reading, patience)
 
 
-async def _run(
+def _run(
     place: Place, paths: Sequence[tuple[str, str]], skips: bool, reading: Reading, patience: float
 ) -> int:
-    with ProgressLine() as line:
-        progress = line if sys.stderr.isatty() else _now_and_then()
-        async with place.open(any_group=True) as source:
-            editor = await Editor.of(source, patience)
-            node = editor.node
-            groups: list[Any] = await node.contents(GROUPS) if GROUPS in node.collections else []
-        with collector_paused():
-            files = read_files(editor, paths, progress, reading, len(groups))
-        work, problem = Load(files, skips, progress), ""
-        try:
-            for number, role in groups or [(0, place.node)]:
-                async with replace(place, node=role).open() as source:
-                    own = replace(await Editor.of(source, patience), version=editor.version)
-                    await work.into(own, number if groups else None)
-        except LoadRefused as fault:
-            problem = str(fault)
-        except RequestFailed as fault:
-            problem = why_not_done(fault)
+    work, problem, status = None, "", 1
+    try:
+        with ProgressLine() as line:
+            progress = line if sys.stderr.isatty() else _now_and_then()
+            editor, groups = asyncio.run(_service_at(place, patience))
+            # An event loop would put off Ctrl-C until all files are read.
+            with collector_paused():
+                files = read_files(editor, paths, progress, reading, len(groups))
+            work = Load(files, skips, progress)
+            problem = asyncio.run(_send(work, place, editor, groups))
+    except KeyboardInterrupt:
+        if work is None:
+            click.echo("bloomish: interrupted before any row was loaded", err=True)
+            return 130
+        problem, status = INTERRUPTED, 130
+    assert work is not None
     skipped = f", and skipped {work.skipped:,} whose keys were there" * bool(work.skipped)
     if problem:
         click.echo(f"bloomish: {problem}", err=True)
         click.echo(f"loaded {work.loaded:,} of {counted(work.total, 'row')}{skipped}")
-        return 1
+        return status
     tables = ", ".join(dict.fromkeys(one.table for one in files))
     click.echo(f"loaded {counted(work.loaded, 'row')} into {tables}{skipped}")
     return 0
+
+
+async def _service_at(place: Place, patience: float) -> tuple[Editor, list[Any]]:
+    """Return an editor that knows the service's tables, and the number and role of each group."""
+    async with place.open(any_group=True) as source:
+        editor = await Editor.of(source, patience)
+        node = editor.node
+        return editor, await node.contents(GROUPS) if GROUPS in node.collections else []
+
+
+async def _send(work: Load, place: Place, editor: Editor, groups: Sequence[Any]) -> str:
+    """Load the rows into each group.  Return why that has failed, or ""."""
+    try:
+        for number, role in groups or [(0, place.node)]:
+            async with replace(place, node=role).open() as source:
+                own = replace(await Editor.of(source, editor.patience), version=editor.version)
+                await work.into(own, number if groups else None)
+    except LoadRefused as fault:
+        return str(fault)
+    except RequestFailed as fault:
+        return why_not_done(fault)
+    return ""
 
 
 def _now_and_then() -> Callable[[str], None]:

@@ -7,6 +7,7 @@ import tempfile
 from array import array
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from itertools import accumulate, chain, islice, pairwise
 
 from bloomish.runtime.evaluate.evaluator import Row
@@ -58,7 +59,8 @@ class SpilledRows:
         return os.pread(self._file.fileno(), end - start, start)
 
     def __del__(self) -> None:
-        self._file.close()
+        with suppress(OSError):  # a full disk has been reported already
+            self._file.close()
 
 
 def repeated(lists: Sequence[array[int]]) -> set[int]:
