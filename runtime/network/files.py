@@ -6,6 +6,9 @@ import os
 from pathlib import Path
 from secrets import token_hex
 
+DRAFT = ".bloomish-"
+"""How the name of an unfinished file begins.  A killed process may leave one."""
+
 
 def replace_file(path: Path, content: bytes, mode: int | None = None) -> None:
     """Write a file.  A crash or a full disk leaves the old content or the new content.
@@ -16,7 +19,7 @@ def replace_file(path: Path, content: bytes, mode: int | None = None) -> None:
         path.write_bytes(content)
         return
     path = path.resolve()
-    draft = path.with_name(f".bloomish-{token_hex(8)}")
+    draft = path.with_name(f"{DRAFT}{token_hex(8)}")
     try:
         draft.touch(mode or 0o666)
         if mode is None and path.exists():

@@ -4,71 +4,49 @@ No command may lose a file that it was not asked to replace.  An output that a c
 the old one or the new one afterwards, and never a part of either.
 """
 
-import errno
-import io
 import json
 import os
 import re
 import shutil
-from contextlib import redirect_stdout, suppress
-from copy import copy
-from functools import partial
+import tempfile
+from contextlib import closing
 from pathlib import Path
 
+import click
 import pytest
 
 from bloomish import BloomishError
-from bloomish.cli.main import run
+from bloomish.cli.main import COMMANDS, bloomish
+from bloomish.programs.log.interface import Configuration
+from bloomish.runtime.network.cluster_file import ClusterFile
 from bloomish.runtime.network.tls import Credentials
 from bloomish.runtime.node.step.durable_delivery import TABLES
+from bloomish.runtime.operate.backup import Replicas
+from bloomish.runtime.operate.edits import editor, loading
 from bloomish.runtime.operate.export import kubernetes
+from bloomish.runtime.operate.imported import require_whole_export
+from bloomish.runtime.operate.pipes.files import FileSink
 from bloomish.runtime.store.transfer import export_rows
-from tests.operations.cashbook import Following, restored, until, version, words
+from tests.operations.cashbook import TO_CENTS, Following, refusal, restored, until, version, words
+from tests.operations.slips import (
+    FAULTS,
+    FULL,
+    Killed,
+    command,
+    each_fault,
+    each_full_disk,
+    each_kill,
+    files,
+)
+from tests.pages import ROOT
 from tests.runtime.operate.continuous.test_continuous import brisk, pay
 from tests.runtime.operate.edits.sites import site_of
+from tests.runtime.operate.pipes.test_ends import COLUMNS, results
 from tests.runtime.operate.test_whole_backups import RELAY, RELAYS
+from tests.torture.test_torture import ONE_PLACE
 
 __all__ = ["brisk"]
 pytestmark = pytest.mark.slow
-
-
-class Killed(BaseException):
-    pass
-
-
-FAULTS = pytest.mark.parametrize(
-    "fault", [OSError(errno.ENOSPC, "No space left on device"), Killed()], ids=["full", "killed"]
-)
-
-
-def each_fault(fault, folder, command, every=1):
-    """Run a command with a fault at its first step in a folder, then at its second, and so on.
-
-    `command` gets the number of that step.  Yield it after each run, also after the successful one.
-    A command that writes many files in the same way may get a fault only at `every` few steps.
-    """
-
-    def step(function, first, *more):
-        path = Path(f"/proc/self/fd/{first}" if isinstance(first, int) else first)
-        if path.resolve().is_relative_to(folder) and next(left, None) is None:
-            if function is write:
-                write(first, more[0][: len(more[0]) // 2])
-            raise copy(fault)
-        return function(first, *more)
-
-    sync, rename, write = os.fsync, os.replace, Path.write_bytes
-    for steps in range(0, 200, every):
-        left, status = iter(range(steps)), None
-        with pytest.MonkeyPatch.context() as patch, suppress(Killed):
-            patch.setattr(os, "fsync", partial(step, sync))
-            patch.setattr(os, "replace", partial(step, rename))
-            patch.setattr(Path, "write_bytes", lambda path, content: step(write, path, content))
-            status = command(steps)[0]
-        yield steps
-        if status == 0:
-            assert steps > 1
-            return
-    pytest.fail("the command never succeeds")
 
 
 NOTES = '''"""A program that begins with a docstring, as its output then does."""
@@ -76,18 +54,15 @@ from bloomish import Program, table
 class Notes(Program):
     notes = table(text=str)
 '''
-
-
-def command(*words, given=""):
-    """Run a command with this standard input.  Return its exit status and its output."""
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(given.encode())))
-        with redirect_stdout(io.StringIO()) as text:
-            return run([*map(str, words)]), text.getvalue()
-
-
-def files(folder):
-    return {one: one.read_bytes() for one in folder.rglob("*") if one.is_file()}
+TOLD = """
+told(Node, X)@async :- tell(Self, Node, X);
+told(Node, X)@next :- told(Node, X);
+pre(Self, X) :- wanted(Self, X);
+wanted(Self, X)@next :- wanted(Self, X);
+post(Node, X) :- told(Node, X);
+tell("a", "b", 1)@1;
+wanted("b", 1)@1;
+"""
 
 
 @pytest.fixture
@@ -127,7 +102,7 @@ def test_a_wrong_folder_or_a_foreign_cluster_costs_no_file(kept, tmp_path):
         assert site.run("backup", kept / "nightly.backup")[0] == 0
 
 
-def test_an_export_that_was_cut_short_is_not_imported(kept, monkeypatch):
+def test_an_export_that_was_cut_short_is_neither_imported_nor_restored(kept, tmp_path, monkeypatch):
     store, file, pieces = kept / "book-0" / "book-0.sqlite", kept / "cluster.toml", []
     with monkeypatch.context() as patch:
         patch.setattr("bloomish.cli.data.write_data", pieces.append)
@@ -139,6 +114,19 @@ def test_an_export_that_was_cut_short_is_not_imported(kept, monkeypatch):
         assert command("data", "import", store, "--cluster", file, given=given)[0] == 2
     assert command("data", "export", store) == (0, whole)
     assert command("data", "import", store, "--cluster", file, given=whole)[0] == 0
+
+    export, program = (
+        tmp_path / "rows.jsonl",
+        Replicas.of(ClusterFile.read(file)).groups[0].version.program,
+    )
+    for count in range(len(lines)):
+        with pytest.raises(BloomishError, match="only a part of an export"):
+            require_whole_export(lines[:count], program, export)
+    export.write_text("".join(lines[:-1]))
+    assert "lacks the last line" in refusal(tmp_path, export)
+    export.write_text("".join(sorted(one for one in lines if '"balance"' not in one[:20])))
+    with restored(tmp_path, export) as site:  # a user may still change an export
+        assert words(site) == ["old"] and not site.rows("balance")
 
 
 def test_no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store(kept, tmp_path):
@@ -154,12 +142,17 @@ def test_no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store(kept, t
             ("restore", kept / "nightly.backup", "--send"),
             ("restore", kept / "nightly.backup", "--data", other / "{node}"),
             ("members", "remove", "book-0", "--force"),
+            ("members", "replace", "book-0"),
+            ("members", "add", "book-1"),
             ("load", "payments", rows),
             ("exec", "DELETE FROM payments WHERE owner = 'ann'", "--yes"),
             ("drop-hidden", "payments"),
         ):
             assert site.run(*words_)[0] in (1, 2), words_
-        for words_ in ("repair --from book-0", "drop-hidden --all", "give-up 1", "reset-time"):
+        for words_ in (
+            *("repair --from book-0", "drop-hidden --all", "give-up 1", "reset-time"),
+            *("accept-version", "found", "idle payments"),
+        ):
             assert site.run(*words_.split())[0] in (0, 1, 2), words_
         assert site.rows("payments") == paid
     status, exported = command("data", "export", other / "book-0" / "book-0.sqlite")
@@ -304,3 +297,263 @@ def test_an_import_leaves_the_old_rows_or_the_new_ones(tmp_path, fault, monkeypa
         found.add(exported(left))
         assert imported(new, left)[0] == 0 and exported(left) == new
     assert found == {old, new}
+
+
+@FAULTS
+def test_a_new_project_is_finished_after_any_fault_and_takes_no_used_folder(tmp_path, fault):
+    def contents(folder):
+        return {path.name: content for path, content in files(folder).items()}
+
+    assert command("new", tmp_path / "whole" / "shop")[0] == 0
+    whole = contents(tmp_path / "whole")
+    for steps in each_fault(fault, tmp_path, lambda n: command("new", tmp_path / f"{n}" / "shop")):
+        folder = tmp_path / f"{steps}" / "shop"
+        assert (left := contents(folder)).items() <= whole.items()
+        assert command("new", folder)[0] == (2 if left == whole else 0)
+        assert contents(folder) == whole
+    (folder / "README.md").unlink()
+    (folder / "shop.py").write_text("mine")
+    before = files(tmp_path)
+    for path in (folder, folder / "shop.py", tmp_path / "whole"):
+        assert command("new", path)[0] == 2 and files(tmp_path) == before
+
+
+AUTHORS = [(number, f"author {number}", None) for number in range(24)]
+
+
+@pytest.fixture
+def library(tmp_path, monkeypatch):
+    """Yield a service with one author.  Its file `authors.csv` takes several steps."""
+    monkeypatch.setattr(loading, "STEP", 100)
+    monkeypatch.setattr(editor, "LARGEST", 300)
+    lines = (f"{number},{name}\n" for number, name, _ in AUTHORS[1:])
+    (tmp_path / "authors.csv").write_text("".join(["author,name\n", *lines]))
+    with site_of(tmp_path, "library.py:library", "replica-0") as site:
+        assert site.run("exec", "INSERT INTO authors VALUES (0, 'author 0', NULL)", "--yes")[0] == 0
+        yield site
+
+
+def sweep(site, fault, *words):
+    if fault == "full":
+        return each_full_disk(site, "replica-0", lambda: site.run(*words, "--patience", 1))
+    return each_kill(lambda: site.run(*words), fault=Killed if fault == "killed" else fault)
+
+
+@pytest.mark.parametrize("fault", ["full", "killed"])
+def test_a_load_keeps_whole_steps_and_can_be_repeated(library, fault):
+    counts = []
+    for _ in sweep(library, fault, "load", "authors", library.folder / "authors.csv"):
+        counts.append(len(rows := library.rows("authors")))
+        assert rows == AUTHORS[: len(rows)]
+    assert counts == sorted(counts) and counts[-1] == len(AUTHORS) and len({*counts}) > 2
+
+
+def test_an_interrupted_load_says_how_far_it_got(library):
+    said = set()
+    for status, text in sweep(
+        library, KeyboardInterrupt, "load", "authors", library.folder / "authors.csv"
+    ):
+        loaded = re.search(r"loaded (\d+) of 23 rows", text)
+        assert status == 0 or (status == 130 and "interrupted" in text), text
+        said.add(int(loaded[1]) if loaded else text)
+        assert not loaded or int(loaded[1]) < len(library.rows("authors"))
+    assert "bloomish: interrupted before any row was loaded\n" in said and len(said) > 4
+
+
+def test_a_load_changes_nothing_with_a_full_temporary_folder_or_a_wrong_file(library, monkeypatch):
+    for path in (library.file, library.folder / "replica-0" / "replica-0.mark", library.folder):
+        assert library.run("load", "authors", path)[0] == 2
+    monkeypatch.setattr(tempfile, "TemporaryFile", lambda: open("/dev/full", "r+b", 0))  # noqa: SIM115
+    status, said = library.run("load", "authors", library.folder / "authors.csv")
+    assert status == 74 and "make room" in said and library.rows("authors") == AUTHORS[:1]
+
+
+@pytest.mark.parametrize("fault", ["full", "killed"])
+def test_an_exec_in_several_parts_changes_all_its_rows_or_none(library, fault):
+    assert library.run("load", "authors", library.folder / "authors.csv")[0] == 0
+    new = [(number, name, 1900) for number, name, _ in AUTHORS[:-1]]
+    statements = "UPDATE authors SET born = 1900", "DELETE FROM authors WHERE author = 23"
+    found = [library.rows("authors") for _ in sweep(library, fault, "exec", *statements, "--yes")]
+    old = found.count(AUTHORS)
+    assert old > 1 and found[old:] == [new] * (len(found) - old) and found[-1] == new
+
+
+def test_a_change_of_members_loses_no_call_whenever_it_fails(tmp_path):
+    names, paid = ("book-0", "book-1", "book-2"), []
+
+    def members():
+        ((configuration,),) = site.rows("serving.order.log.roll", "book-0")
+        return dict(Configuration(*configuration).members)
+
+    def change(*words, patience=60):
+        return lambda: site.run("members", *words, "--patience", patience)
+
+    def goes_on():
+        paid.append(f"word {len(paid):03}")
+        pay(site, paid[-1])
+        assert [word for _, word, _ in site.rows("payments", "book-0")] == paid
+
+    def renew(name):
+        site.stop(name)
+        shutil.rmtree(tmp_path / name)
+        site.start(name)
+
+    with site_of(tmp_path, version(tmp_path), *names) as site:
+        goes_on()
+        for _ in each_kill(change("remove", "book-2"), lambda: "book-2" not in members()):
+            goes_on()
+        renew("book-2")
+        for _ in each_kill(change("add", "book-2"), lambda: "book-2" in members(), every=2):
+            goes_on()
+        assert change("add", "book-2")()[0] == 0
+        before = members()
+        renew("book-2")
+        replace = change("replace", "book-2", patience=2)
+        for status, said in each_full_disk(site, "book-2", replace):
+            assert status != 1 or "not done within 2 s" in said
+            goes_on()
+        assert members().items() - before.items() == {("book-2", members()["book-2"])}
+        until(lambda: len(site.rows("payments", "book-2")) == len(paid))
+
+
+def test_a_backup_with_the_files_of_another_version_keeps_the_running_one(tmp_path):
+    """After `kubectl rollout undo`, the backup's pod still has the files of the bad release."""
+    with site_of(tmp_path, version(tmp_path), "book-0", settings='name = "books"') as site:
+        pay(site, "old")
+        site.install(version(tmp_path, scale=100, more=TO_CENTS))
+        status, said = site.run("backup", tmp_path / "backup")
+        assert status == 0, said
+    with restored(tmp_path, tmp_path / "backup") as site:
+        assert site.rows("payments") == [(1, "old", 5)]
+
+
+@FAULTS
+def test_a_sink_has_each_result_once_after_any_fault(tmp_path, fault):
+    def write(steps):
+        with closing(FileSink(str(tmp_path / f"{steps}.jsonl"))) as sink:
+            try:
+                last = max((one.number for one in sink.open("out", COLUMNS)), default=0)
+                for number in range(last + 1, 4):
+                    sink.write(*results(number, number))
+            except OSError:
+                return (74,)
+        return (0,)
+
+    for steps in each_fault(fault, tmp_path, write):
+        assert write(steps) == (0,)
+        lines = (tmp_path / f"{steps}.jsonl").read_text().splitlines()
+        assert [json.loads(line)["n"] for line in lines] == [1, 2, 3]
+    (own := tmp_path / "mine.jsonl.cursors").write_text("mine")
+    with pytest.raises(BloomishError, match="is not replaced"):
+        write("mine")
+    assert own.read_text() == "mine"
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        "coordinate notes.py -o",
+        "sim notes.py --seed 1 --trace",
+        "trace run.jsonl -o",
+        *(
+            pytest.param(words, marks=pytest.mark.campaign)
+            for words in (
+                "check bloomish.programs.cart:destructive --page",
+                "ldfi told.ded --nodes a,b --eot 3 --eff 2 --trace",
+                "ldfi told.ded --nodes a,b --eot 3 --eff 2 --lineage",
+                "book synchronous_replication --page",
+            )
+        ),
+    ],
+)
+def test_an_output_is_the_old_one_or_the_new_one_and_never_a_foreign_file(
+    tmp_path, monkeypatch, words
+):
+    monkeypatch.chdir(tmp_path)
+    Path("notes.py").write_text(NOTES)
+    Path("told.ded").write_text(TOLD)
+    command(*"sim notes.py --seed 1 --trace run.jsonl".split())
+
+    def write(name):
+        """Status 1 or 3 is a verdict, and no failure of the command."""
+        status = command(*words.split(), name)[0]
+        return (0 if status in (1, 3) else status,)
+
+    assert write("notes.py") == (2,) and Path("notes.py").read_text() == NOTES
+    assert write("output") == (0,)
+    new = Path("output").read_bytes()
+    for fault in (FULL, Killed()):
+        Path("output").write_bytes(old := new + b"old")
+        found = [
+            Path("output").read_bytes()
+            for _ in each_fault(fault, tmp_path, lambda _: write("output"))
+        ]
+        assert found[0] == old != found[-1] and len({*found}) == 2
+
+
+# -- no command is forgotten
+
+FOREIGN = "no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store"
+WRONG = "a_wrong_folder_or_a_foreign_cluster_costs_no_file"
+OUTPUT = "an_output_is_the_old_one_or_the_new_one_and_never_a_foreign_file"
+STEPS = "a_fault_at_any_step_of_a_backup_or_a_restore_costs_no_file"
+DISKS = (
+    "a_node_whose_disk_is_full_says_so_and_goes_on_when_there_is_space",
+    "a_node_that_is_killed_at_any_commit_has_its_long_values",
+)
+PIPES = "each_process_is_killed_and_a_second_reader_adds_nothing"
+WRITERS = {
+    "accept-version": (FOREIGN, "each_group_remembers_and_accepts"),
+    "backup": (WRONG, STEPS, "nor_at_any_step_of_a_backup_of_all_nodes"),
+    "book": (OUTPUT,),
+    "certificates": (WRONG, "certificates_and_exports_can_be_repeated_after_any_fault"),
+    "check": (OUTPUT,),
+    "coordinate": (OUTPUT,),
+    "data": (FOREIGN, "an_import_leaves_the_old_rows_or_the_new_ones"),
+    "drop-hidden": (FOREIGN, "hidden_rows_survive_backups_and_exports_until_they_are_dropped"),
+    "exec": (FOREIGN, "an_exec_in_several_parts_changes_all_its_rows_or_none"),
+    "export": (WRONG, "certificates_and_exports_can_be_repeated_after_any_fault"),
+    "found": (FOREIGN, "lost_disks_begin_no_empty_cluster_and_take_a_restore"),
+    "give-up": (FOREIGN, "a_log_goes_on_after_commands_that_fail_or_hang"),
+    "idle": (FOREIGN, "bad_rows_and_silent_inputs_are_named"),
+    "ldfi": (OUTPUT,),
+    "load": (FOREIGN, "a_load_keeps_whole_steps_and_can_be_repeated"),
+    "members": (FOREIGN, "a_change_of_members_loses_no_call_whenever_it_fails"),
+    "new": ("a_new_project_is_finished_after_any_fault_and_takes_no_used_folder",),
+    "node": (WRONG, *DISKS),
+    "repair": (FOREIGN, "the_operator_chooses_among_replicas_that_differ"),
+    "reset-time": (FOREIGN, "status_reports_the_time_and_names_the_command_that_cures_it"),
+    "restore": (WRONG, STEPS, "nor_at_any_step_of_a_backup_of_all_nodes"),
+    "run": ("a_slip_costs_no_file", *DISKS),
+    "sim": (OUTPUT,),
+    "sink": ("a_sink_has_each_result_once_after_any_fault", PIPES),
+    "source": (PIPES,),
+    "torture": ("a_foreign_file_with_the_name_of_a_history_stays",),
+    "trace": (OUTPUT,),
+}
+"""The commands that write or delete files or rows, each with the tests in which it meets faults."""
+READERS = (
+    "ask call client demo explore history maelstrom prove query rejected repl serve show status "
+    "why why-not"
+).split()
+"""The commands that write only temporary files, and change rows only as any client may."""
+READ = re.compile(r"cluster_file|file|feeds|store|trace|(api|web)_(cert|cert_key|authorize|caller)")
+"""The parameters with which they name a file to read."""
+
+
+def test_a_foreign_file_with_the_name_of_a_history_stays(tmp_path):
+    (own := tmp_path / "1-nodes-seed-0-register.jsonl").write_text("mine")
+    assert command("torture", f"{ONE_PLACE}:durable", "--histories", tmp_path)[0] == 2
+    assert files(tmp_path) == {own: b"mine"}
+
+
+def test_each_command_that_writes_or_deletes_meets_faults():
+    assert sorted([*WRITERS, *READERS]) == [*COMMANDS], "give a new command a sweep, and list it"
+    sources = (path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
+    tests = {name for text in sources for name in re.findall(r"def test_(\w+)", text)}
+    assert {test for some in WRITERS.values() for test in some} - tests == set()
+    for name in READERS:
+        for one in bloomish.get_command(None, name).params:
+            is_path = isinstance(one.type, click.Path | click.File)
+            if is_path or re.search("FILE|DIR|FOLDER|PATH", one.metavar or ""):
+                assert READ.fullmatch(one.name), f"if {name} writes `{one.name}`, it needs a sweep"

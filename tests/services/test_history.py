@@ -16,6 +16,7 @@ from bloomish.runtime.node.replica.versions import open_version
 from bloomish.runtime.node.start import node_program
 from bloomish.runtime.store.history import misread_rows
 from bloomish.runtime.store.upgrade import UpgradeRefused, check_upgrade
+from tests.operations.slips import despite_kills
 from tests.runtime.client.service.test_calls import until
 from tests.runtime.operate.edits.sites import site_of
 from tests.services.test_upgraded_calls import as_stored
@@ -175,7 +176,7 @@ def test_each_group_remembers_and_accepts(tmp_path):
         bank.site.stop(names[1])
         assert "no node of bank1 is ready" in bank.site.run("accept-version")[1]
         bank.install(UNDECLARED + split, names[1])
-        assert bank.site.run("accept-version")[1].count("may lack `to_cents`") == 2
+        despite_kills("accept-version", "--cluster", bank.site.file)
         assert WARNING not in bank.site.run("status")[1]
 
 

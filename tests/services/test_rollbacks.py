@@ -13,6 +13,7 @@ from bloomish import RequestFailed
 from bloomish.cli.main import run
 from bloomish.runtime.store import hidden
 from bloomish.runtime.store.way_back import obstacles
+from tests.operations.slips import despite_kills
 from tests.runtime.client.service.test_calls import until
 from tests.services.test_history import bank_of
 from tests.services.test_upgraded_calls import as_stored
@@ -178,7 +179,10 @@ def test_hidden_rows_survive_backups_and_exports_until_they_are_dropped(
         assert "memo" not in warnings(site)
         bank.install(other)  # it leaves the table hidden
         assert {memo for _, _, memo in site.rows("paid")} == {0}
-        assert "notes, with 1 row" in site.run("drop-hidden", "--all")[1]
+        visible = site.rows("paid")
+        assert "notes, with values in 1 row" in warnings(site)
+        despite_kills("drop-hidden", "--all", "--cluster", site.file)
+        assert site.rows("paid") == visible
         assert site.run("drop-hidden", "--all") == (0, "nothing is hidden\n")
 
 

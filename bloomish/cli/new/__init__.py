@@ -6,12 +6,14 @@ import keyword
 import re
 import shlex
 import sys
+from collections.abc import Mapping
 from importlib.util import find_spec
 from pathlib import Path
 
 import click
 
 from bloomish.ir.errors import BloomishError
+from bloomish.runtime.network.files import DRAFT, replace_file
 
 TEMPLATE = Path(__file__).parent / "template"
 SUMMARY = TEMPLATE / "AGENTS.md.txt"
@@ -31,19 +33,35 @@ def new(folder: Path) -> None:
     mypy, and a summary of the language for coding assistants.
     """
     name = _module(folder)
-    if folder.exists() and any(folder.iterdir()):
+    files = _files(name)
+    if folder.exists() and not _is_unfinished(folder, files):
         raise BloomishError(f"{folder} is not empty\n  help: choose a new name, or an empty folder")
+    folder.mkdir(parents=True, exist_ok=True)
+    for file, content in files.items():
+        replace_file(folder / file, content)
+        click.echo(folder / file)
+    click.echo(f"\nNext: cd {shlex.quote(str(folder))} && bloomish check {name}.py")
+
+
+def _files(name: str) -> dict[str, bytes]:
+    """Return the content of each file of a project."""
     title = name.title().replace("_", "")
     if keyword.iskeyword(title) or title in ("Cluster", "Decimal", "Key", "Service"):
         title += "App"  # avoid keywords, and names that the generated file imports
-    folder.mkdir(parents=True, exist_ok=True)
+    files = {}
     for source in sorted(TEMPLATE.glob("*.txt")):
         text = source.read_text(encoding="utf-8")
         text = text.replace("{{name}}", name).replace("{{Name}}", title)
-        path = folder / source.stem.replace("NAME", name).replace("DOT", ".")
-        path.write_text(text, encoding="utf-8")
-        click.echo(path)
-    click.echo(f"\nNext: cd {shlex.quote(str(folder))} && bloomish check {name}.py")
+        files[source.stem.replace("NAME", name).replace("DOT", ".")] = text.encode()
+    return files
+
+
+def _is_unfinished(folder: Path, files: Mapping[str, bytes]) -> bool:
+    """Return whether a folder has only some of these files, as an interrupted command leaves it."""
+    there = [one for one in folder.iterdir() if not one.name.startswith(DRAFT)]
+    return len(there) < len(files) and all(
+        one.name in files and one.is_file() and one.read_bytes() == files[one.name] for one in there
+    )
 
 
 def _module(folder: Path) -> str:

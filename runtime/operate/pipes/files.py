@@ -17,7 +17,10 @@ from bloomish.ir.errors import BloomishError
 from bloomish.runtime.input.json_values import json_value
 from bloomish.runtime.input.row_text import format_of
 from bloomish.runtime.input.stream_records import LONGEST
+from bloomish.runtime.network.files import replace_file
 from bloomish.runtime.operate.pipes.interface import Chunk, Cursor, Results, Sink, Source
+from bloomish.runtime.operate.replacing import begins_with, require_replaceable
+from bloomish.runtime.store.disk import sync_folder
 
 BLOCK, TAIL = 1 << 18, 1 << 10
 """How many bytes one read takes, and by how many bytes before its position a file is recognised."""
@@ -146,6 +149,7 @@ class FileSink(Sink):
 
     def _stored_cursors(self) -> list[Cursor]:
         """Return the cursors after the last whole line, and cut what follows that line."""
+        require_replaceable(self._cursor_file, "file of a sink", begins_with(b'{"length": '))
         length, cursors = 0, dict[str, Cursor]()
         with suppress(FileNotFoundError):
             saved = json.loads(self._cursor_file.read_text())
@@ -186,7 +190,8 @@ class FileSink(Sink):
         )
         if not is_in_a_line or length >= self._next_saving:
             saved = {"length": length, "hash": _hash(_before(self._file, length))}
-            _replace(self._cursor_file, json.dumps(saved | {"cursors": cursors}))
+            replace_file(self._cursor_file, json.dumps(saved | {"cursors": cursors}).encode())
+            sync_folder(self._cursor_file.parent)
             self._next_saving = length + UNSAVED
 
     def close(self) -> None:
@@ -194,18 +199,3 @@ class FileSink(Sink):
 
 
 _encode = json.JSONEncoder(ensure_ascii=False).encode
-
-
-def _replace(path: Path, text: str) -> None:
-    """Give a file a new content, for good.  A crash leaves the old content or the new one."""
-    new = path.with_name(f"{path.name}.new")
-    with new.open("w") as file:
-        file.write(text)
-        file.flush()
-        os.fsync(file.fileno())
-    new.replace(path)
-    folder = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(folder)
-    finally:
-        os.close(folder)

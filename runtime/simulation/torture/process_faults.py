@@ -165,7 +165,7 @@ async def launch_for_attack(
     declared: Roles, log: Path, **options: Any
 ) -> AsyncIterator[AttackedCluster]:
     """Start a cluster behind proxies.  The nodes print to `log`; `options` go to `launch`."""
-    with log.open("wb") as file:
+    with log.open("ab") as file:
         async with (
             ProxyNetwork(declared.processes) as network,
             launch(

@@ -20,6 +20,7 @@ from pathlib import Path
 
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.operate.cluster.launcher import StartFailed
+from bloomish.runtime.operate.replacing import begins_with, require_replaceable
 from bloomish.runtime.simulation.linearizability.history import (
     History,
     HistoryEvent,
@@ -168,6 +169,11 @@ async def run_torture(
     kept = settings.folder or Path(tempfile.mkdtemp(prefix="bloomish-torture-"))
     kept.mkdir(parents=True, exist_ok=True)
     log = _file(kept, settings, seed, "nodes", "log")
+    histories = [_file(kept, settings, seed, one.model, "jsonl") for one in settings.sections]
+    for path in histories:
+        require_replaceable(path, "history", begins_with(b'{"type": "history"'))
+    if any(path.exists() for path in histories):  # any other log is kept, and gets more lines
+        log.unlink(missing_ok=True)
     try:
         with tempfile.TemporaryDirectory(prefix="bloomish-data-", dir=settings.data) as data:
             work = work or partial(_run_clients, settings, seed, recorders)

@@ -21,6 +21,7 @@ from bloomish.runtime.node.status.health import health
 from tests.operations import troubles
 from tests.operations.machines import Machine
 from tests.operations.runs import Run, software
+from tests.operations.slips import despite_kills
 from tests.operations.test_commands import Site
 from tests.operations.workloads import WORKLOADS
 from tests.runtime.node.replicas import free_port
@@ -178,7 +179,9 @@ async def test_the_operator_chooses_among_replicas_that_differ(tmp_path, capsys,
 
         chosen, lost = [await site.nodes[name].contents("stamps") for name in (B, C)]
         assert (await site.run("repair", "--from", "nobody"))[0] == 2
-        assert (await site.run("repair", "--from", B))[0] == 0
+        await asyncio.to_thread(
+            despite_kills, "repair", "--from", B, "--cluster", site.file, every=3
+        )
         assert [await site.nodes[name].contents("stamps") for name in (A, B, C)] == [chosen] * 3
         await site.says(f"{C}: held other rows in stamps, and has replaced them")
         files = sorted(tmp_path.glob("old/*/*.diff"))

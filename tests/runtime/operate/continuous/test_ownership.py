@@ -149,6 +149,18 @@ def test_a_shorter_keep_cures_a_full_disk(tmp_path, monkeypatch):
     assert len(index.copies) == 1 and index.reach(index.copies[0]) == 9.5
 
 
+@pytest.mark.slow
+def test_a_full_disk_is_named_with_its_cure(tmp_path, monkeypatch):
+    def write_text(path, text):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    with site_of(tmp_path, version(tmp_path), "book-0") as site:
+        monkeypatch.setattr(Path, "write_text", write_text)
+        with pytest.raises(BloomishError, match=r"the disk of .*backups is full\n.*--keep"):
+            with Following(site, tmp_path / "backups") as backup:
+                backup.now()
+
+
 def slots_of(folder, until=None):
     """Return the slot before which a restore ends."""
     moment = restorable(folder, until, None, "", lambda text: None)

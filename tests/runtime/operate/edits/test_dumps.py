@@ -198,3 +198,16 @@ def test_arrays_may_be_nested_and_json_is_read():
 def test_what_has_no_value_here_is_refused_with_its_line(data, kind, said):
     with pytest.raises(BloomishError, match=f"dump:1: .*{said}"):
         read(data, False, a=kind)
+
+
+@pytest.mark.parametrize(
+    ("data", "kind", "advised", "better", "value"),
+    [
+        (b'{"a": 1}', Any, "declare `str`", str, '{"a": 1}'),
+        (b"9007199254740993", float, "declare a `Decimal`", Decimal, Decimal(2**53 + 1)),
+    ],
+)
+def test_a_refusal_names_a_column_type_that_keeps_the_value(data, kind, advised, better, value):
+    with pytest.raises(BloomishError, match=f"help: {advised}"):
+        read(data, False, a=kind)
+    assert read(data, False, a=better) == [(value,)]
