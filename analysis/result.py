@@ -8,6 +8,7 @@ from typing import Literal as OneOf
 from typing import get_args
 
 from bloomish import ir
+from bloomish.analysis.cost_note import CostNote
 from bloomish.analysis.findings import Step
 from bloomish.analysis.services.explanation import Explained
 from bloomish.deprecated import former_name
@@ -303,6 +304,7 @@ class Report(Displayed):
     `searched` names the flagged collections for which runs were tried; it is None without a search.
     `harms` has the runs that are wrong by themselves, the worst first.
     `convergent_races` has two runs for each `convergent` collection whose rows a timer decides.
+    `costs` has the rules that may read many more rows than they derive, the likely ones first.
     `services` has the reports on the services, whose operations also have verdicts.
     `source` has the other roles as data, from which a notebook draws the picture.
     """
@@ -325,6 +327,7 @@ class Report(Displayed):
     services: tuple[Explained, ...] = field(default=(), compare=False)
     source: ir.Program | ir.Deployment | None = field(default=None, compare=False)
     convergent_races: tuple[Counterexample, ...] = ()
+    costs: tuple[CostNote, ...] = field(default=(), compare=False)
 
     @property
     def needs_coordination(self) -> bool:
@@ -356,7 +359,7 @@ class Report(Displayed):
     def why(self, cause: str = "all") -> str:
         """Return one cause with all its runs, paths and fixes, as `bloomish check --why` does.
 
-        `cause` names a point of order, a line, a collection or an operation.
+        `cause` names a point of order, a line, a collection or an operation; or it is "cost".
         """
         return str(display().why(self, cause))
 

@@ -6,6 +6,7 @@ import re
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 
+from bloomish import ir
 from bloomish.analysis.result import Counterexample, Fix, Hop, Invariance, Point, Report, Verdict
 from bloomish.ir.errors import counted, where
 
@@ -21,6 +22,12 @@ def height(lines: Iterable[str]) -> int:
     """Count the lines that a screen of WIDTH columns needs."""
     parts = (part for line in lines for part in line.split("\n"))
     return sum(max(1, -(-len(part) // WIDTH)) for part in parts)
+
+
+def is_line_of(span: ir.Span, name: str) -> bool:
+    """Return whether a name such as `24` or `names.py:24` is a line of a statement."""
+    line, last = name.rpartition(":")[2], span.line + span.text.count("\n")
+    return line.isascii() and line.isdecimal() and 0 < span.line <= int(line[:9]) <= last
 
 
 def on_one_line(source: str) -> str:

@@ -28,6 +28,7 @@ from bloomish.analysis.report.fields import (
     fix_text,
     gate,
     invariance_line,
+    is_line_of,
     left_open,
     note_line,
     runs,
@@ -83,7 +84,7 @@ def selected(report: Report, name: str) -> list[Cause]:
         cause
         for cause in causes(report)
         if name.lower() == cause.name.lower()
-        or _has_line(cause, name)
+        or is_line_of(cause.span, name)
         or (cause.point is not None and cause.point.id in ids)
         or (cause.point is not None and name == _short(cause.point.entry[-1].collection))
         or (cause.harm is not None and cause.harm.subject == _short(name))
@@ -103,7 +104,7 @@ def why_lines(report: Report, name: str) -> Iterator[str]:
     for verdict in verdicts:
         yield from table.evidence(verdict) if verdict.word != FLAGGED else ()
     yield from [*_causes(report, found, explained=False), ""][not verdicts :] if found else ()
-    for note in (one for one in report.notes if _has_line(Cause(one), name)):
+    for note in (one for one in report.notes if is_line_of(Cause(one).span, name)):
         yield from _note(note)
 
 
@@ -113,13 +114,6 @@ def _named(report: Report, name: str) -> list[Verdict]:
 
 def _short(collection: str) -> str:
     return collection.rpartition(".")[2]
-
-
-def _has_line(cause: Cause, name: str) -> bool:
-    """Return whether a name such as `24` or `names.py:24` is a line of the rule of a cause."""
-    line, span = name.rpartition(":")[2], cause.span
-    last = span.line + span.text.count("\n")
-    return line.isascii() and line.isdecimal() and 0 < span.line <= int(line[:9]) <= last
 
 
 def _statements(report: Report) -> Iterator[str]:

@@ -37,6 +37,7 @@ def as_data(report: Report) -> dict[str, Any]:
         "derivations": [as_json(derivation) for derivation in report.derivations],
         "warnings": list(report.warnings),
         "too_large": list(report.too_large),
+        "costs": [as_json(note) for note in report.costs],
     }
 
 

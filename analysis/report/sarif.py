@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from bloomish import ir
+from bloomish.analysis.cost_note import CostNote
 from bloomish.analysis.findings import PointKind
 from bloomish.analysis.report.causes import harm_title
 from bloomish.analysis.report.fields import fix_text, gate, judged, runs, way
@@ -50,6 +51,12 @@ HARM = {
     "defaultConfiguration": {"level": "warning"},
 }
 """The SARIF rule for a harm that belongs to no point of order."""
+COST = {
+    "id": "growing-cost",
+    "shortDescription": {"text": "A rule reads more rows as a table grows, but derives no more."},
+    "defaultConfiguration": {"level": "note"},
+}
+"""The SARIF rule for a likely note on cost."""
 
 
 def render(report: Report) -> str:
@@ -68,9 +75,10 @@ def as_data(report: Report) -> dict[str, Any]:
     refuted = (one for one in report.verdicts if one.counterexample and not one.flags)
     results += [_refuted(one, len(kinds)) for one in refuted]
     results += [_harmful(one, len(kinds) + 1) for one in report.harms if not one.points]
+    costs = [_costly(one, len(kinds) + 2) for one in report.costs if one.is_likely]
     return log(
-        [*map(_rule, kinds), COUNTEREXAMPLE, HARM],
-        results,
+        [*map(_rule, kinds), COUNTEREXAMPLE, HARM, *[COST] * bool(costs)],
+        [*results, *costs],
         {verdict.collection: judged(verdict) for verdict in report.verdicts},
     )
 
@@ -151,6 +159,17 @@ def _harmful(harm: Harm, index: int) -> dict[str, Any]:
         "message": {"text": "\n".join((f"{harm_title(harm)}.", *runs(harm.counterexample)))},
         "locations": [location(harm.span, harm.subject)],
         "partialFingerprints": {"bloomish/v1": f"{harm.subject}/{harm.kind}"},
+    }
+
+
+def _costly(note: CostNote, index: int) -> dict[str, Any]:
+    return {
+        "ruleId": COST["id"],
+        "ruleIndex": index,
+        "level": "note",
+        "message": {"text": f"{note.text}.\nFix: {note.fix}."},
+        "locations": [location(note.span, note.head)],
+        "partialFingerprints": {"bloomish/v1": f"{note.head}/{note.table}/{COST['id']}"},
     }
 
 

@@ -10,6 +10,7 @@ from itertools import chain
 from typing import Any
 
 from bloomish import ir
+from bloomish.analysis.cost_note import likely_first
 from bloomish.analysis.report.fields import WIDTH, height, on_one_line, warning_lines, wrapped
 from bloomish.analysis.report.json import as_json
 from bloomish.analysis.report.picture import Box, Line, Picture
@@ -170,11 +171,16 @@ def as_data(service: Explained) -> dict[str, Any]:
             "why": [text for label, text in _details(one) if label not in ("fix", "help", "note")],
             "fixes": list(one.fixes),
             "help": one.advice or None,
-            "notes": list(one.notes),
+            "notes": [*one.notes, *_costs_of(service, one.operation.name)],
         }
         for one in service.operations
     ]
     return {"name": service.program.name, "lock_file": service.lock_file, "operations": operations}
+
+
+def _costs_of(service: Explained, operation: str) -> Iterator[str]:
+    notes = (one for one in service.costs if operation in one.operations)
+    return (f"line {one.span.line}: {one.text}; {one.fix}" for one in notes)
 
 
 def add_to_sarif(log: dict[str, Any], services: Sequence[Explained]) -> None:
@@ -226,6 +232,7 @@ def with_verdicts(report: Report, services: Sequence[Explained]) -> Report:
         points=(*report.points, *points),
         warnings=(*report.warnings, *(text for one in services for text in one.warnings)),
         services=tuple(services),
+        costs=likely_first((*report.costs, *(note for one in services for note in one.costs))),
     )
 
 

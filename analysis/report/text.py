@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from bloomish.analysis.report import full, service, short
+from bloomish.analysis.report import costs, full, service, short
 from bloomish.analysis.report.commands import Commands
+from bloomish.analysis.report.fields import height
 from bloomish.analysis.report.full import render_verdict as render_verdict
 from bloomish.analysis.result import Report
 from bloomish.ir.errors import BloomishError
@@ -20,18 +21,21 @@ def render(report: Report, commands: Commands | None = None) -> str:
         return render_why(report, EVERYTHING, commands)
     commands, others = commands or Commands(), service.without_services(report)
     lines: list[str] = []
+    # The notes on cost get the room that is left, and at least one line.
+    room = short.SCREEN - 2 - any(one.is_likely for one in report.costs)
     for one in report.services:
-        lines += ("", *service.short_lines(one, short.SCREEN - 2))
+        lines += ("", *service.short_lines(one, room))
     if others.verdicts or not report.services:
-        lines += ("", *short.lines(others, max(short.SCREEN - 2 - len(lines), short.SCREEN // 2)))
+        lines += ("", *short.lines(others, max(room - len(lines), short.SCREEN // 2)))
+    lines += costs.short_lines(report.costs, max(1, short.SCREEN - 2 - height(lines[1:])))
     return _text((*lines[1:], *commands.ending(report)))
 
 
 def render_why(report: Report, name: str, commands: Commands | None = None) -> str:
     """Return the causes that a name selects, with all runs, paths and fixes.
 
-    The name is that of a point of order, a collection or an operation; a line number; or "all".
-    Raise BloomishError if nothing has that name.
+    The name is that of a point of order, a collection or an operation; a line number; "cost"; or
+    "all".  Raise BloomishError if nothing has that name.
     """
     commands, others = commands or Commands(), service.without_services(report)
     lines: list[str] = []
@@ -44,8 +48,11 @@ def render_why(report: Report, name: str, commands: Commands | None = None) -> s
         lines += ("", *full.lines(others))
     elif name != EVERYTHING and (own := [*full.why_lines(others, name)]):
         lines += ("", *own)
+    if notes := [*costs.why_lines(report.costs, name, every=name == EVERYTHING)]:
+        lines += (*[""] * (not lines or bool(lines[-1])), *notes)
     if not lines:
         names = (*(one.id for one in others.unguarded), *(v.collection for v in report.verdicts))
+        names += (costs.COST,)
         raise BloomishError(
             f"the report has nothing about {name!r}\n"
             f"  help: name the line of a cause, or one of these: {', '.join((*names, EVERYTHING))}"

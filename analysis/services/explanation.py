@@ -7,6 +7,7 @@ from itertools import groupby, islice
 from typing import Literal as OneOf
 
 from bloomish import ir
+from bloomish.analysis.cost_note import CostNote
 
 SHOWN_ROWS = 6
 """How many rows of each table the text of a witness has."""
@@ -64,3 +65,4 @@ class Explained:
     operations: tuple[Explanation, ...]
     lock_file: str = ""
     warnings: tuple[str, ...] = ()
+    costs: tuple[CostNote, ...] = ()

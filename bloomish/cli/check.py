@@ -42,7 +42,7 @@ others."""
     "--why",
     metavar="CAUSE",
     help="Show a cause with all its runs, paths and fixes. Name a point such as P1, a line, a "
-    "collection or an operation; or `all`.",
+    "collection or an operation; `cost` for the rules that may get slow; or `all`.",
 )
 @click.option("--explain", is_flag=True, help="Show how the mode of every rule was inferred.")
 @click.option(
@@ -130,6 +130,9 @@ def check(
     A collection that needs coordination has a race, which runs show, or it lacks a proof. The
     report fits one screen, and has the worst cause first. --why also tries fixes, which takes
     longer.
+
+    A note on cost names a rule that may read many more rows than it derives. It does not change the
+    exit status.
 
     For a service, say which operations are free and which are ordered, with a counterexample for
     each ordered one.

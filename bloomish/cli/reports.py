@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from bloomish.analysis.fixes.tried import with_tried_fixes
 from bloomish.analysis.loading import Checkable, loaded
 from bloomish.analysis.report import full, json, sarif, service, text
@@ -64,6 +66,6 @@ def _text(report: Report, services: list[Explained], asked: Asked) -> str:
     if asked.form == "json":
         data = json.as_data(whole) | {"services": [*map(service.as_data, services)]}
     else:
-        data = sarif.as_data(report)
+        data = sarif.as_data(replace(report, costs=whole.costs))
         service.add_to_sarif(data, services)
     return json_text(data)

@@ -23,15 +23,23 @@ from bloomish.targets.roles import roles
     help="rules: a program file; json: the program as data; plan: how the engine runs it; "
     "html, dot: a picture with verdicts.",
 )
-def show(target: str, form: str) -> None:
+@click.option(
+    "--rule",
+    metavar="RULE",
+    help="With --format plan, print only the rules in this line, or with this name or head.",
+)
+def show(target: str, form: str, rule: str | None) -> None:
     """Print a program as rules, as data, as a plan or as a picture.
 
     \b
     Examples:
         bloomish show programs/quorum.py
         bloomish show programs/kvs.py:Server --format json
+        bloomish show programs/services/tracker.py --format plan --rule search
         bloomish show programs/cart.py:disorderly --format html > cart.html
     """
+    if rule is not None and (form != "plan" or not rule):
+        raise click.UsageError("--rule needs a line or a name, and `--format plan`.")
     if form in ("html", "dot"):
         from bloomish.cli.picture import picture
 
@@ -43,7 +51,7 @@ def show(target: str, form: str) -> None:
     if form == "plan":
         from bloomish.runtime.evaluate.plan.text import plans_text
 
-        click.echo(plans_text(roles(loaded)), nl=False)
+        click.echo(plans_text(roles(loaded), rule or ""), nl=False)
         return
     data = loaded.cluster.deployment if loaded.cluster is not None else loaded.programs[0].program
     click.echo(f"{to_json(data, indent=2)}\n" if form == "json" else printed(data), nl=False)

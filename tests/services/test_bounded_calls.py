@@ -7,7 +7,6 @@ import pytest
 
 from benchmarks.embedded import free_ports
 from bloomish import Failed, NodeUnavailable, compile, join
-from bloomish.analysis.services.compiler.scans import without_order
 from bloomish.analysis.services.compiler.trials import may_take_long
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.ir.service import Written
@@ -16,6 +15,7 @@ from bloomish.runtime.client.keepalive import MOVE, keep_watch
 from bloomish.runtime.node.status.health import _warnings_of
 from tests.runtime.client.service.test_calls import until
 from tests.services.programs import slow
+from tests.services.visits import notes_of
 
 TOO_LONG = r"slow.py:\d+: the call takes too long: the limit is 0.5 s\n  help: "
 
@@ -123,8 +123,7 @@ def test_a_due_rule_that_fails_on_one_row_fires_for_the_others(node):
 
 
 def test_an_optional_deadline_has_an_index():
-    service = Written(compile(slow.Slow).program)
-    assert not list(without_order(service, service.operations["expire"]))
+    assert not [one for one in notes_of(slow.Slow) if "expire" in one.operations]
 
 
 def test_a_call_whose_answer_no_message_can_carry_has_no_effect(node):

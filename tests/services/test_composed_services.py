@@ -2,7 +2,6 @@
 
 import itertools
 import random
-from collections import Counter
 from dataclasses import replace
 
 import pytest
@@ -13,10 +12,9 @@ from bloomish.analysis.services.compiler import groups, pages, reading, views, w
 from bloomish.analysis.services.plan import plan_of
 from bloomish.checks.partition import Partitioning
 from bloomish.ir.stops import ordered_places
-from bloomish.runtime.simulation.explain import costs
 from bloomish.runtime.simulation.services.invent import Inventor
 from bloomish.runtime.simulation.services.pairs import Pairs
-from tests.services import growing, lockstep
+from tests.services import lockstep
 from tests.services.composed_services import generated
 from tests.services.plain_twin import plain_twin  # noqa: F401
 from tests.services.random_services import machine_of
@@ -140,22 +138,9 @@ def test_the_generator_finds_a_fault_by_itself(fault, monkeypatch):
     assert "Traceback" not in str(found)
 
 
-@pytest.mark.slow
-def test_each_call_whose_cost_grows_has_a_warning(monkeypatch):
-    counts = Counter()
-    assert not [what for seed in range(8) for what in growing.unwarned(seed, counts)]
-    monkeypatch.setattr(costs._Reads, "warnings", lambda self: ())
-    assert any(what for seed in range(8) for what in growing.unwarned(seed, counts))
-
-
 @pytest.mark.campaign
 @pytest.mark.parametrize("kind", ["", "groups"])
 @pytest.mark.parametrize("part", range(4))
 def test_many_services_agree_with_one_machine(part, kind, many_seeds):
     found, _ = lockstep.judge([4 * seed + part for seed in many_seeds], kind)
     assert not found, found[0]
-
-
-@pytest.mark.campaign
-def test_many_services_warn_of_their_cost(many_seeds):
-    assert growing.main(many_seeds.start, many_seeds.stop) == 0

@@ -12,7 +12,6 @@ from bloomish import (
     RequestFailed,
     Service,
     _,
-    compile,
     count,
     operation,
     query,
@@ -20,15 +19,13 @@ from bloomish import (
     table,
     variables,
 )
-from bloomish.analysis.services.plan import plan_of
 from bloomish.ir.json import from_json, to_json
 from bloomish.runtime.client.service import cursors
-from bloomish.runtime.simulation.explain.costs import cost_notes
 from bloomish.runtime.simulation.random.runs import run_seed
 from bloomish.runtime.simulation.services.machine import Call
 from tests.runtime.operate.edits.sites import site_of
 from tests.services.simulated import cluster_of, under_all_faults
-from tests.services.visits import Visits
+from tests.services.visits import Visits, notes_of
 
 at, board, id_, pinned, rank, state, title = variables("at board id_ pinned rank state title")
 State = Literal["open", "done"]
@@ -128,8 +125,7 @@ def test_a_page_reads_few_rows_although_many_tie_in_the_first_column():
     rows = {"cards": [(n, "b", *rest) for n, *rest in cards(3000, times=10**6)]}
     for name in ("by_rank", "by_pin", "by_three", "counted"):
         assert 0 < sum(visits.of(rows, Call(name, ("b",))).values()) < 150, name
-    source = compile(Board)
-    assert not any(cost_notes(source, plan_of(source)).values())
+    assert not [one for one in notes_of(Board) if one.is_likely]
 
 
 @pytest.mark.slow

@@ -1,106 +1,152 @@
-"""Counts the stored rows that the engine visits for a call.
+"""Counts the rows that the engine visits for a call or a change, and the rows of its result.
 
-The plans are those of a replica, with a step that counts behind each step that reads stored rows.
+A service runs with the rules of a replica, but without their protocol.  Each operation is ordered.
 """
 
 from collections import Counter
 from dataclasses import replace
-from typing import NamedTuple
-from unittest.mock import patch
 
 from bloomish import compile, ir
 from bloomish.analysis.services.compiler.service import compile_service
-from bloomish.runtime.evaluate.evaluator import TickFailed
-from bloomish.runtime.evaluate.native import NativeEvaluator
-from bloomish.runtime.evaluate.plan import joins
-from bloomish.runtime.evaluate.plan.data import TestStep as Condition
+from bloomish.checks.ephemeral import ephemeral_collections
+from bloomish.ir.walk import atoms_of
+from bloomish.programs.serving.records import EDIT
+from bloomish.runtime.evaluate.cost.notes import notes_on
+from bloomish.runtime.evaluate.evaluators import make_evaluator
 from bloomish.runtime.evaluate.plan.shared import SharedPlans
-from bloomish.runtime.simulation.explain.costs import calls_alone
 
 SUCCESS = "serving.logged.success"
+OF_CALLS = tuple(f"serving.{one}." for one in ("ordered", "viewed", "scan", "view", "values"))
 
 
-class Step(NamedTuple):
-    """A literal of a compiled rule.  If it `stops`, it reads only until it has enough matches."""
+def notes_of(cls):
+    """Return the notes of `check` on the cost of a program or a service."""
+    made = compile(cls)
+    return notes_on(made.program, made.externals)
 
-    rule: str
-    literal: int
-    line: int
-    table: str
-    stops: bool
-    scans: bool
+
+def calls_alone(program):
+    """Return only those rules of a replica that run calls or maintain scratches.
+
+    The events that these rules get from the protocol become inputs.
+    """
+    kept = {one.name for one in program.service.source.collections if one.kind != "table"}
+    rules = tuple(
+        rule
+        for rule in program.rules
+        if rule.head.startswith(OF_CALLS) or rule.head in kept
+        if not rule.head.startswith(f"serving.ordered.{EDIT}.")
+    )
+    derived = {rule.head for rule in rules}
+    used = derived.union(one.collection for rule in rules for one in atoms_of(rule))
+    given = ephemeral_collections(program) - derived
+    collections = (
+        replace(one, kind="input") if one.name in given else one
+        for one in program.collections
+        if one.name in used
+    )
+    return replace(program, collections=tuple(collections), rules=rules, facts=())
+
+
+def _with_writes(replica):
+    """Return the rules of a replica's calls, and those that apply their writes."""
+    alone = calls_alone(replica)
+    tables = (one for one in replica.collections if one.name.isidentifier() and one.kind == "table")
+    success = ir.Collection(SUCCESS, "input", (ir.Column("id", ir.Plain("str")),))
+    collections = {one.name: one for one in (*alone.collections, *tables, success)}
+
+    def is_write(rule):
+        read = {one.collection for one in atoms_of(rule)}
+        return SUCCESS in read and rule.head.isidentifier() and read <= collections.keys()
+
+    consts = {name for name, one in collections.items() if one.kind == "const"}
+    return replace(
+        alone,
+        collections=tuple(collections.values()),
+        rules=(*alone.rules, *filter(is_write, replica.rules)),
+        facts=tuple(one for one in replica.facts if one.collection in consts),
+    )
 
 
 class Visits:
-    """One replica of a service without its protocol.  Each operation is ordered."""
+    """Starts nodes of a program, or replicas of a service."""
 
     def __init__(self, cls):
-        source = compile(cls)
-        self._operations = {one.name: one for one in source.program.service.operations}
-        replica = compile_service(source, frozenset())
-        alone = calls_alone(replica.program)
-        self._names = {one.name for one in alone.collections}
-        consts = {one.name for one in alone.collections if one.kind == "const"}
-        facts = tuple(one for one in replica.program.facts if one.collection in consts)
-        writing = [rule for rule in replica.program.rules if self._is_write(rule)]
-        success = ir.Collection(SUCCESS, "input", (ir.Column("id", ir.Plain("str")),))
-        self._program = replace(
-            alone,
-            collections=(*alone.collections, success),
-            rules=(*alone.rules, *writing),
-            facts=facts,
-        )
-        self._externals, self._plans = replica.externals, SharedPlans({})
-        self._counts = Counter()
-        with patch.object(joins._Steps, "_atom_step", self._counting(joins._Steps._atom_step)):
-            self._evaluator()
+        made = compile(cls)
+        self.service, self.program = made.program.service, made.program
+        if self.service is not None:
+            made = compile_service(made, frozenset())
+            self.program = _with_writes(made.program)
+        self.externals = made.externals
+        self.names = {one.name for one in self.program.collections}
+        self.rules = {rule.name: rule for rule in self.program.rules}
+        self._plans = SharedPlans({})
 
-    def _is_write(self, rule):
-        read = {one.collection for one in rule.body if isinstance(one, ir.Atom)}
-        is_own = rule.head.isidentifier() and read - {SUCCESS} | {rule.head} <= self._names
-        return SUCCESS in read and is_own
+    def plan_anew(self):
+        """Let further nodes have plans of their own."""
+        self.program = replace(self.program)
 
-    def _evaluator(self):
-        return NativeEvaluator(self._program, self._externals, plans=self._plans)
+    def start(self, rows, which="engine"):
+        """Return a node that has these rows.  A program needs an input `put_t` for a table `t`."""
+        node = Node(make_evaluator(self.program, self.externals, which=which, plans=self._plans))
+        if self.service is None:
+            node.first = node.run({f"put_{name}": some for name, some in rows.items()})
+        else:
+            node.evaluator.load({name: some for name, some in rows.items() if name in self.names})
+            node.first = node.run({})
+        return node
 
-    def _counting(self, add_step):
-        def with_count(steps, kind, place, relation, *rest):
-            add_step(steps, kind, place, relation, *rest)
-            planned = steps._planned
-            spec, rule = planned.relations[relation], planned.rule.source
-            is_stored = spec.kind in ("table", "view") and relation not in planned.callbacks.untyped
-            if kind == "rows" and is_stored and rule is not None:
-                step = steps._steps[-1]
-                stops, scans = bool(step.order and step.order.first), not step.columns
-                key = Step(rule.name, place, rule.span.line, spec.name, stops, scans)
-                number = planned.callbacks._function("visit", lambda _: lambda: self._visit(key))
-                steps._steps.append(Condition("test", ("call", number, []), []))
+    def path(self, name):
+        """Return the prefix of the collections that the calls of an operation derive."""
+        is_query = self._operation(name).kind == "query"
+        return f"serving.{'viewed' if is_query else 'ordered'}.{name}."
 
-        return with_count
+    def _operation(self, name):
+        return next(one for one in self.service.operations if one.name == name)
 
-    def _visit(self, key):
-        self._counts[key] += 1
-        return True
+    def inputs(self, calls, writes=True, time=0.0):
+        """Return the rows that make some calls in one tick.  Each is a name and its arguments."""
+        found = {}
+        for number, (name, args) in enumerate(calls):
+            operation = self._operation(name)
+            is_query = operation.kind == "query"
+            path = f"serving.{'local' if is_query else 'logged'}"
+            page = (None, None) * bool(is_query and operation.first)
+            found.setdefault(f"{path}.call", []).append((f"id {number}", name, (*args, *page)))
+            found.setdefault(SUCCESS, []).extend([(f"id {number}",)] * writes)
+            found[f"{path}.now"] = [(time,)]
+        return {name: rows for name, rows in found.items() if name in self.names}
 
     def of(self, rows, call):
-        """Return the visits of a call by step, also those that follow its writes."""
-        node, operation = self._evaluator(), self._operations[call.operation]
-        node.load({name: some for name, some in rows.items() if name in self._names})
-        node.tick(0.0)
-        self._counts.clear()
-        is_query = operation.kind == "query"
-        path, page = "serving." + ("local" if is_query else "logged"), is_query and operation.first
-        given = {
-            "call": ("id", call.operation, (*call.args, *[None, None] * bool(page))),
-            "now": (call.time,),
-        }
-        for name, row in given.items():
-            if f"{path}.{name}" in self._names:
-                node.insert(f"{path}.{name}", [row])
-        node.insert(SUCCESS, [("id",)])
-        try:
-            node.tick(0.0)
-            node.tick(0.0)
-        except TickFailed:
-            return Counter()
-        return Counter(self._counts)
+        """Return the visits of a call by rule, also those that follow its writes."""
+        return self.start(rows).run(self.inputs([(call.operation, call.args)], time=call.time))
+
+
+class Node:
+    """An evaluator, with the rows that it has visited so far."""
+
+    def __init__(self, evaluator):
+        self.evaluator, self.visited = evaluator, Counter()
+        self.first = Counter()
+        """The rows that it has visited to load its tables."""
+        self.seen = []
+        """The rows of the watched collections before the last run, and after each of its ticks."""
+
+    def run(self, inputs, watched=()):
+        """Insert rows, and return the visits of each rule until they have had their effect."""
+        self.seen = [self._contents(watched)]
+        for name, rows in inputs.items():
+            self.evaluator.insert(name, rows)
+        for _ in range(2):
+            self.evaluator.tick(0.0)
+            self.seen.append(self._contents(watched))
+        before, self.visited = self.visited, Counter(self.evaluator.visited())
+        return self.visited - before
+
+    def _contents(self, names):
+        return {name: self.evaluator.contents(name) for name in names}
+
+    def changed(self, name, width=None):
+        """Return how many rows of a watched collection came or went, by their first columns."""
+        before, *after = ({row[:width] for row in one[name]} for one in self.seen)
+        return max(len(before ^ one) for one in after)

@@ -58,6 +58,9 @@ from bloomish.programs.serving.records import (
 
 _REQUEST, _TOKEN, _OPTIONS = map(ir.Var, ("request", "token", "options"))
 
+FUNCTIONS = (*PAGING, *SORTING, has_an_untyped_set, secret_of_call, feed_ranks)
+"""The functions that compiled rules may call."""
+
 
 def protocol_of(service: Written, **more: object) -> type:
     """Return the protocol with the features that a service uses, and those enabled in `more`."""
@@ -111,8 +114,7 @@ def start(service: Written, cls: type, free: AbstractSet[str], role: str) -> ir.
 
 def externals_of(source: Compiled, protocol: type) -> Externals:
     """Return the Python functions and lattices that the replicas of a service use."""
-    ours = (*PAGING, *SORTING, has_an_untyped_set, secret_of_call, feed_ranks)
-    called = {one._decl.name: one.__wrapped__ for one in ours}
+    called = {one._decl.name: one.__wrapped__ for one in FUNCTIONS}
     functions = {**called, **compiled(protocol).externals.functions, **source.externals.functions}
     return Externals(functions, source.externals.lattices)
 

@@ -1,4 +1,4 @@
-"""Warns of the `first` and `due` rules that no index fits, and of pages that lose rows."""
+"""Warns of pages that lose rows."""
 
 from __future__ import annotations
 
@@ -6,34 +6,11 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from bloomish import ir
-from bloomish.analysis.services.compiler.indexes import for_due
-from bloomish.analysis.services.compiler.pages import given_by, indexed_rules
-from bloomish.analysis.services.compiler.views import Views, comparisons
+from bloomish.analysis.services.compiler.pages import given_by
+from bloomish.analysis.services.compiler.views import comparisons
 from bloomish.analysis.services.keys import one_row_per_key
-from bloomish.ir.service import ANSWER, DUE, Written, part
+from bloomish.ir.service import ANSWER, Written, part
 from bloomish.ir.text import expr_text
-from bloomish.ir.walk import atoms_of, mentions
-
-
-def without_order(service: Written, operation: ir.Operation) -> Iterator[tuple[int, str]]:
-    """Yield the line of each rule that needs an ordered index and gets none, with a warning."""
-    views, answer = Views(service), part(operation.name, ANSWER)
-    for rule in indexed_rules(service, views, operation) if operation.first else ():
-        has_window = any(one.collection not in service.collections for one in atoms_of(rule))
-        if rule.head == answer and not has_window and rule.stop_after is None:
-            warning = (
-                f"no index fits `first`, so each call sorts all matches of line {rule.span.line}; "
-                f"an index needs `{operation.by}` in a table's column of numbers, texts or times "
-                "that is no lattice, and no aggregate but `count`, `sum_` and `collect`"
-            )
-            yield rule.span.line, warning
-    for rule in views.rules(part(operation.name, DUE)):
-        if mentions(rule, ir.Now) and for_due(service, rule) is rule:
-            warning = (
-                f"no index fits line {rule.span.line}, so the leader tests all its rows ten times "
-                "a second; an index needs a column of a table in a test such as `until <= now()`"
-            )
-            yield rule.span.line, warning
 
 
 def lost_ties(service: Written, operation: ir.Operation) -> Iterator[str]:

@@ -9,7 +9,10 @@ from bloomish import ir
 from bloomish.analysis.services.compiler import frame
 from bloomish.analysis.services.compiler.batching import add_keys
 from bloomish.analysis.services.compiler.builder import (
+    ANY,
     CALL,
+    INT,
+    STR,
     WILD,
     Builder,
     atom,
@@ -24,9 +27,20 @@ from bloomish.analysis.services.compiler.pages import with_indexes
 from bloomish.analysis.services.compiler.reading import Reader
 from bloomish.analysis.services.compiler.states import ALL, State, apply, folded
 from bloomish.analysis.services.compiler.trials import may_take_long
+from bloomish.analysis.services.compiler.untyped import AS_SENT
 from bloomish.analysis.services.compiler.views import Views
 from bloomish.analysis.services.stale import collections_read, stale_reads
-from bloomish.ir.service import DUE, REFUSE, Write, Written, is_scheduled, part
+from bloomish.ir.externals import Externals
+from bloomish.ir.service import (
+    DUE,
+    DUE_ROWS,
+    REFUSE,
+    SECRET_KEY,
+    Write,
+    Written,
+    is_scheduled,
+    part,
+)
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.lattices.values import Values
 from bloomish.notation.elaborate import Compiled
@@ -65,6 +79,49 @@ def compile_service(
     out.state("stale_bound", *bounds)
     frame.add_snapshots(out, service, protocol)
     return Compiled(out.program(), externals)
+
+
+def compile_calls(source: Compiled) -> Compiled:
+    """Return the rules with which a replica runs calls, keeps scratches and finds due rows.
+
+    These rules are for planning only.  They lack the protocol, which takes a second to load.  The
+    calls come from inputs, and all operations are ordered.
+    """
+    service, call = Written(source.program), ir.Column("id", STR)
+    given = {
+        "call": (call, ir.Column("operation", STR), ir.Column("arguments", ANY)),
+        "now": (ir.Column("time", ir.Plain("float")),),
+    }
+    stored = [one for one in source.program.collections if one.kind in ("table", "const")]
+    inputs = [
+        ir.Collection(f"{path}.{name}", "input", columns)
+        for path in (LOGGED, LOCAL)
+        for name, columns in given.items()
+    ]
+    key = ir.Collection(SECRET_KEY, "const", (ir.Column("one", INT, True), ir.Column("key", STR)))
+    due = ir.Collection(DUE_ROWS, "scratch", (ir.Column("name", STR), ir.Column("row", ANY)))
+    as_sent = ir.FunctionDecl(AS_SENT, "", (ANY,), ANY)  # a function of the protocol
+    start = replace(
+        source.program,
+        collections=(*stored, *inputs, key, due),
+        rules=(),
+        functions=(*source.program.functions, as_sent, *(one._decl for one in frame.FUNCTIONS)),
+        service=replace(service.service, source=source.program),
+    )
+    ours = {one._decl.name: one.__wrapped__ for one in frame.FUNCTIONS}
+    ours[AS_SENT] = lambda value: value
+    externals = Externals({**ours, **source.externals.functions}, source.externals.lattices)
+    out = Builder(start, Values(start.lattices, externals.lattices))
+    compiler = _Compiler(out, service, frozenset(), frozenset())
+    for name, operation in service.operations.items():
+        is_query = operation.kind == "query"
+        path, evaluation = (f"viewed.{name}", LOCAL) if is_query else (f"ordered.{name}", LOGGED)
+        Calls(compiler.reader(compiler.base, path, evaluation), name, evaluation, is_query)
+        if is_scheduled(operation):
+            compiler.scan(name)
+    scratches = {name for name, one in out.collections.items() if one.kind == "scratch"}
+    rules = tuple(rule for rule in out.rules if rule.head in scratches)
+    return Compiled(replace(out.program(), rules=rules, facts=source.program.facts), externals)
 
 
 def _refusals_of_arguments(service: Written, operation: str) -> list[ir.Rule]:

@@ -16,7 +16,7 @@ from bloomish.ir.walk import mentions
 from bloomish.lattices.structure import leaves
 from bloomish.programs.serving.functions import has_an_untyped_set
 
-_MARK, _UNMARK, _AS_SENT = "with_set_marks", "without_set_marks", "as_log_receives"
+_MARK, _UNMARK, AS_SENT = "with_set_marks", "without_set_marks", "as_log_receives"
 """Functions of the log, which every replica has."""
 
 
@@ -45,7 +45,7 @@ def may_have_sets(program: ir.Program) -> bool:
 def as_sent(row: Sequence[ir.Expr], columns: Sequence[ir.Column]) -> tuple[ir.Expr, ...]:
     """Return a row as a client gets it: sets in columns of `Any` become sorted tuples."""
     return tuple(
-        _typed(ir.Call(_AS_SENT, (value,)), column.type) if ANY in leaves(column.type) else value
+        _typed(ir.Call(AS_SENT, (value,)), column.type) if ANY in leaves(column.type) else value
         for value, column in zip(row, columns, strict=True)
     )
 

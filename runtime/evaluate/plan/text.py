@@ -1,18 +1,24 @@
 """A plan as text, for `bloomish show TARGET --format plan`.
 
-Each rule is shown once for each way in which it runs.  Steps run from top to bottom, and each step
-continues with every match of the steps above it.  A match takes the steps under "or, if" in place
-of all further ones.
+Each rule is shown with its source and its note on cost, and then once for each way in which it
+runs.  Steps run from top to bottom, and each step continues with every match of the steps above it.
+A match takes the steps under "or, if" in place of all further ones.
 """
 
 from __future__ import annotations
 
+import os
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import assert_never
 
-from bloomish.ir.errors import counted
+from bloomish import ir
+from bloomish.analysis.report.fields import is_line_of, on_one_line
+from bloomish.ir.errors import BloomishError, counted
 from bloomish.ir.text import value_text
+from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.evaluate.cost.notes import notes_on, rules_that_run
+from bloomish.runtime.evaluate.cost.sources import source_of, written_names
 from bloomish.runtime.evaluate.plan import data
 from bloomish.runtime.evaluate.plan.data import (
     AtomStep,
@@ -28,50 +34,100 @@ from bloomish.runtime.evaluate.plan.data import (
     ValueStep,
 )
 from bloomish.runtime.evaluate.plan.planner import plan
-from bloomish.targets.roles import Roles
+from bloomish.targets.roles import Role, Roles
+
+Remarks = Callable[[RulePlan], Sequence[str] | None]
+"""Returns the lines to print below the head of a rule, or None to leave the rule out."""
 
 
-def plans_text(target: Roles) -> str:
-    """Return the plans of a target's programs, one for the first node of each role."""
+def plans_text(target: Roles, wanted: str = "") -> str:
+    """Return the plans of a target's programs, one for the first node of each role.
+
+    `wanted` may select rules by their name, their head or their place in the source.  Raise
+    BloomishError if it selects none.
+    """
     texts = []
     for role in target.roles:
-        planned, callbacks = plan(role.program, role.externals, target.rosters, role.nodes[0])
-        texts.append(f"plan of {role.name}\n\n{plan_text(planned, callbacks.recipes.names)}")
+        made = rules_that_run(Compiled(role.program, role.externals))
+        planned, callbacks = plan(made.program, made.externals, target.rosters, role.nodes[0])
+        remarks = _remarks(role, made.program, wanted)
+        if not wanted or any(remarks(rule) is not None for rule in planned.rules):
+            text = _Text(planned, callbacks.recipes.names, remarks).text(not wanted)
+            texts.append(f"plan of {role.name}\n{text}")
+    if not texts:
+        raise BloomishError(
+            f"{target.name} has no rule {wanted!r}\n"
+            "  help: give the line of a rule, such as `shop.py:24` or `24`, or the name of its head"
+        )
     return "\n".join(texts)
+
+
+def _remarks(role: Role, running: ir.Program, wanted: str) -> Remarks:
+    """Return what gives each rule its source, and the note of `check` on its cost."""
+    rules = {rule.name: rule for rule in running.rules}
+    heads = {(rule.span, rule.head) for rule in role.program.rules}
+    notes = {one.span: one for one in notes_on(role.program, role.externals)}
+    file = os.path.basename(wanted.rpartition(":")[0])
+
+    def remarks(planned: RulePlan) -> list[str] | None:
+        name = written_names(planned.name)[0]
+        span = rules[name].span if name in rules else ir.Span()
+        is_there = is_line_of(span, wanted) and file in ("", os.path.basename(span.file))
+        owners = (head for place, head in heads if place == span and span.line)
+        is_named = wanted in (name, planned.name) or any(
+            wanted in (head, head.partition(".")[0]) for head in owners
+        )
+        if wanted and not (is_there or is_named):
+            return None
+        lines = [f"from {source_of(span)}: {on_one_line(span.text)}"] * bool(span.line)
+        if note := notes.get(span) if span.line else None:
+            lines += (f"note: {note.text}", f"help: {note.fix}")
+        return lines
+
+    return remarks
 
 
 def plan_text(plan: Plan, functions: Sequence[str]) -> str:
     """Return a plan as text; `functions` has the names of the Python functions that it calls."""
-    return "\n".join(_Text(plan, functions).lines()) + "\n"
+    return _Text(plan, functions, lambda rule: ()).text(with_relations=True).lstrip()
 
 
 class _Text:
-    def __init__(self, plan: Plan, functions: Sequence[str]) -> None:
+    def __init__(self, plan: Plan, functions: Sequence[str], remarks: Remarks) -> None:
         self._plan = plan
         self._functions = functions
+        self._remarks = remarks
         self._relations = _labels(plan)
         self._names: dict[int, str] = {}
 
-    def lines(self) -> Iterator[str]:
-        yield "relations"
+    def text(self, with_relations: bool) -> str:
+        lines = (*(self._declarations() if with_relations else ()), *self._strata())
+        return "".join(f"{line}\n" for line in lines)
+
+    def _declarations(self) -> Iterator[str]:
+        yield from ("", "relations")
         for label, relation in zip(self._relations, self._plan.relations, strict=True):
             yield f"  {label}: {_relation_text(relation)}"
         for output in self._plan.outputs:
             if output.shares is not None and output.view is not None:
                 yield f"  {output.name}: the rows of {self._relations[output.view]}"
+
+    def _strata(self) -> Iterator[str]:
         for stratum in self._plan.strata:
-            yield ""
-            heads = ", ".join(self._relations[relation] for relation in stratum.relations)
-            yield f"stratum {heads}" + (" (recursive)" if stratum.recursive else "")
-            for rule in stratum.rules:
-                yield from self._rule(self._plan.rules[rule])
+            rules = (self._plan.rules[number] for number in stratum.rules)
+            if lines := [line for rule in rules for line in self._rule(rule)]:
+                heads = ", ".join(self._relations[relation] for relation in stratum.relations)
+                yield from ("", f"stratum {heads}" + " (recursive)" * stratum.recursive, *lines)
 
     def _rule(self, rule: RulePlan) -> Iterator[str]:
+        if (remarks := self._remarks(rule)) is None:
+            return
         self._names = rule.names
         occasion = "at each tick" if rule.each_tick else "maintained"
         if rule.is_optional:
             occasion += " once calls have read many rows"
         yield f"  {rule.name}: {self._relations[rule.head]}({self._head(rule)}), {occasion}"
+        yield from (f"    {remark}" for remark in remarks)
         yield from self._steps("all matches", rule.full)
         if rule.totals is not None:
             reading = self._plan.rules[rule.totals.reading]
@@ -153,9 +209,17 @@ class _Text:
                 verb, by = "find", " by key"
             case _:
                 verb, by = "find", f" by {_columns(step.columns)}"
-        if step.order is not None and step.order.least and step.order.most:
-            ends = " to ".join(map(self._expr, (step.order.least, step.order.most)))
-            by += f", with {_columns([step.order.column])} from {ends}"
+        if (order := step.order) is not None:
+            by += f", with {_columns([order.column])}"
+            by += f" from {self._expr(order.least)}" if order.least else ""
+            by += (
+                f" {'to' if order.least else 'up to'} {self._expr(order.most)}"
+                if order.most
+                else ""
+            )
+            if order.first:
+                direction = "descending" if order.descending else "ascending"
+                by += f" {direction}, until the rule has {counted(order.first, 'row')}"
         return f"{'no' if step.kind == 'absent' else verb} {atom}{by}"
 
     # ---------------------------------------------------------- expressions

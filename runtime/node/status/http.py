@@ -25,6 +25,8 @@ from prometheus_client.core import (
 )
 from prometheus_client.exposition import CONTENT_TYPE_PLAIN_0_0_4
 
+from bloomish import ir
+from bloomish.runtime.evaluate.cost.sources import source_of, written_names
 from bloomish.runtime.network.tls import RENEW, expiry_warning
 from bloomish.runtime.node.node import Node
 from bloomish.runtime.node.status.latencies import BOUNDS, Latencies
@@ -54,6 +56,7 @@ class _Reading(NamedTuple):
     """All that the metrics say about a node, from one moment."""
 
     status: dict[str, Any]
+    program: ir.Program
     visited: Mapping[str, int]
     table_sizes: Mapping[str, int]
     latencies: Latencies
@@ -128,6 +131,7 @@ class HttpServer:
         return [
             _Reading(
                 one.administration.status(),
+                one.evaluator.program,
                 one.evaluator.visited(),
                 one.administration.table_sizes(),
                 deepcopy(one.latencies),
@@ -169,10 +173,7 @@ def _metrics(reading: _Reading) -> Iterator[Metric]:
         queued.add_metric([peer], size)
         down.add_metric([peer], peer in status["unreachable"])
     yield from (queued, down)
-    visited = CounterMetricFamily("bloomish_rule_rows_read", "Rows read", labels=["rule"])
-    for rule, rows in reading.visited.items():
-        visited.add_metric([rule], rows)
-    yield visited
+    yield from _of_rules(reading)
     for name, text in {
         "slot": "The slot of the log that is applied next",
         "behind": "How many slots other replicas are ahead",
@@ -208,6 +209,17 @@ def _metrics(reading: _Reading) -> Iterator[Metric]:
         bounds = (*map(str, BOUNDS), "+Inf")
         buckets = list(zip(bounds, accumulate(histogram.counts), strict=True))
         yield HistogramMetricFamily(f"bloomish_{name}_seconds", text, buckets, histogram.seconds)
+
+
+def _of_rules(reading: _Reading) -> Iterator[CounterMetricFamily]:
+    """Yield the work of each rule.  The rules that one statement became have the same `source`."""
+    spans = {rule.name: rule.span for rule in reading.program.rules}
+    for name, text, values in (("rows_read", "Rows read", reading.visited),):
+        family = CounterMetricFamily(f"bloomish_rule_{name}", text, labels=["rule", "source"])
+        for rule, value in values.items():
+            span = spans.get(written_names(rule)[0], ir.Span())
+            family.add_metric([rule, source_of(span)], value)
+        yield family
 
 
 def _of_pipes(status: dict[str, Any]) -> Iterator[GaugeMetricFamily]:

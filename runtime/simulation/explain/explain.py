@@ -14,6 +14,7 @@ from bloomish.analysis.fingerprints import fingerprint
 from bloomish.analysis.progress import counted
 from bloomish.analysis.services.bounds import asked_for
 from bloomish.analysis.services.causes import cause_of
+from bloomish.analysis.services.compiler.scans import lost_ties
 from bloomish.analysis.services.effort import Budget, OutOfSteps
 from bloomish.analysis.services.examples import Example
 from bloomish.analysis.services.explanation import Explained, Explanation, Witness
@@ -27,6 +28,7 @@ from bloomish.checks.lattice_elements import Elements
 from bloomish.ir.service import REFUSE, Written, part
 from bloomish.ir.walk import mentions
 from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.evaluate.cost.notes import notes_on
 from bloomish.runtime.simulation.explain.replay import Replay
 from bloomish.runtime.simulation.explain.search import confirmed, repaired
 from bloomish.runtime.simulation.explain.tour import Tour
@@ -49,7 +51,7 @@ def explain(service: Compiled) -> Explained:
 
 
 class Explainer:
-    """Makes the report on a service: first the classes of operations, then fixes and costs.
+    """Makes the report on a service: first the classes of operations and the costs, then fixes.
 
     With `thorough`, the solver has no limit on its steps.
     """
@@ -76,14 +78,15 @@ class Explainer:
         return plan_of(self._service, self.prover)
 
     def classes(self) -> Explained:
-        """Return the classes with their counterexamples, but without fixes and costs."""
+        """Return the classes with their counterexamples, and the costs, but no fixes."""
         return self._classes
 
     @cached_property
     def _classes(self) -> Explained:
         written = self.prover.written
+        costs = notes_on(self._service.program, self._service.externals)
         if self._is_split:
-            return replace(explained(written), warnings=self._warnings)
+            return replace(explained(written), warnings=self._warnings, costs=costs)
         found = {name: self._plain(one) for name, one in written.operations.items()}
         names = [name for name in self._ordered() if not written.operations[name].ordered]
         for name in counted("classing", names):
@@ -101,13 +104,10 @@ class Explainer:
             *self._warnings,
             *revocation_warnings(written, self.plan.free | self.plan.escrow),
         )
-        return Explained(written.program, tuple(found.values()), self.plan.file, warnings)
+        return Explained(written.program, tuple(found.values()), self.plan.file, warnings, costs)
 
     def whole(self, only: Container[str] | None = None) -> Explained:
         """Return the whole report.  With `only`, fixes are sought just for these operations."""
-        # Imported late: it loads the compiler and the log, which takes a second.
-        from bloomish.runtime.simulation.explain.costs import cost_notes
-
         written, found = (
             self.prover.written,
             {o.operation.name: o for o in self._classes.operations},
@@ -126,9 +126,9 @@ class Explainer:
         ):
             if budget.steps > 0:  # the other searches have left some steps
                 found[name] = self._with_fixes(found[name], partial(budget.share, 1))
-        for name, costs in cost_notes(self._service, self.plan).items():
-            keys = unstable_keys(written, written.operations[name])
-            notes = dict.fromkeys((*found[name].notes, *costs, *keys))
+        for name, operation in written.operations.items():
+            more = (*lost_ties(written, operation), *unstable_keys(written, operation))
+            notes = dict.fromkeys((*found[name].notes, *more))
             found[name] = replace(found[name], notes=tuple(notes))
         return replace(self._classes, operations=tuple(found.values()))
 

@@ -35,6 +35,7 @@ from bloomish.ir.limits import tick_limit
 from bloomish.ir.text import row_text
 from bloomish.ir.walk import atoms_of, mentions
 from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.evaluate.cost.notes import cost_notes
 from bloomish.runtime.simulation.explain.targets import parts_of
 from bloomish.runtime.simulation.explore.explorer import explore as explored
 from bloomish.runtime.simulation.explore.failures import Failures
@@ -142,6 +143,7 @@ def quick_check(
 ) -> tuple[Report, list[Race]]:
     """Return what `check_with_races` does, but without trying any fix."""
     source, report = loaded(target), infer(target, replicas, explain)
+    report = replace(report, costs=cost_notes(source))
     endless = [text for program, _ in source.programs for text in endless_warnings(program)]
     if endless:  # schedules would only run into the limit, again and again
         return replace(report, warnings=(*report.warnings, *dict.fromkeys(endless))), []

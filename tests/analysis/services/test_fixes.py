@@ -18,14 +18,13 @@ from bloomish import (
     variables,
 )
 from bloomish.analysis.progress import shown_by
-from bloomish.analysis.services.compiler.scans import without_order
 from bloomish.analysis.services.fixes import Fixes
 from bloomish.analysis.services.plan import plan_of
 from bloomish.cli.asked import Asked
 from bloomish.cli.reports import printed_report
-from bloomish.ir.service import Written
 from bloomish.runtime.simulation.explain import explain
 from tests.services.random_services import machine_of
+from tests.services.visits import notes_of
 
 at, i, k, n = variables("at i k n")
 pytestmark = pytest.mark.slow
@@ -103,9 +102,8 @@ def test_a_deadline_as_a_datetime_orders_nothing_and_has_an_index(is_over):
         leases(i) <- end(i)
     # fmt: on
 
-    service = Written(Leases.ir)
     assert plan_of(compile(Leases)).free == {"take"}
-    assert not any(without_order(service, service.operations["end"]))
+    assert not notes_of(Leases)
 
 
 @pytest.mark.parametrize(("other", "free"), [("b-", {"one", "two"}), ("a-b", set()), ("", set())])

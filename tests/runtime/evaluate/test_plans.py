@@ -6,6 +6,7 @@ before you commit it.
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import pytest
@@ -28,7 +29,8 @@ TARGETS = {
 
 
 def printed(target: str) -> str:
-    return plans_text(roles(load(target)))
+    """Return a plan without the remarks on its source, whose lines move."""
+    return re.sub(r"(?m)^    (from|note:|help:) .*\n", "", plans_text(roles(load(target))))
 
 
 @pytest.mark.parametrize("name", TARGETS)

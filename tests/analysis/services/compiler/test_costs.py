@@ -3,19 +3,15 @@
 import pytest
 
 from bloomish import compile
-from bloomish.analysis.services.compiler.service import compile_service
-from bloomish.analysis.services.plan import Plan
+from bloomish.analysis.services.compiler.service import compile_calls, compile_service
 from bloomish.programs.services.bank import Bank
 from bloomish.programs.services.hotel import Hotel
-from bloomish.programs.services.tpcc import Wholesale
 from bloomish.programs.services.tracker import Tracker
 from bloomish.runtime.evaluate.plan.planner import plan
-from bloomish.runtime.evaluate.plan.text import plan_text
-from bloomish.runtime.simulation.explain.costs import calls_alone, cost_notes
 from bloomish.runtime.simulation.services.machine import Call
 from tests.services.programs.box_office import Office
 from tests.services.random_services import loaded
-from tests.services.visits import Visits
+from tests.services.visits import Visits, notes_of
 
 CHAT = """\
 from bloomish import *
@@ -62,15 +58,16 @@ INDEXED = [
     ("min_(at)", f"{MARK} & {AFTER}"),
 ]
 WARNED = [
-    ("min_(m)", f"{MARK} & {AFTER}", "reads messages in order until enough rows pass"),
-    ("n", "users(x, n, _) & (x.lower() == user)", "reads all rows of users"),
-    ("count()", f"{MARK} & messages(m, ch, at) & (at - mark > 0)", "compares all rows of messages"),
-    ("count()", f"{MARK} & messages(m, ch, at) & either(at > mark, m < 0)", "compares all rows"),
+    ("min_(m)", f"{MARK} & {AFTER}", "reads messages in order by id in each call, and compares"),
+    ("n", "users(x, n, _) & (x.lower() == user)", "reads all rows of users in each call"),
+    ("count()", f"{MARK} & messages(m, ch, at) & (at - mark > 0)", "with one ch in each call"),
+    ("count()", f"{MARK} & messages(m, ch, at) & either(at > mark, m < 0)", "and compares each"),
 ]
 
 
-def notes_of(cls):
-    return {name: some for name, some in cost_notes(compile(cls), Plan({})).items() if some}
+def likely(cls):
+    """Return by operation the text of a note that the short report shows."""
+    return {name: one.text for one in notes_of(cls) if one.is_likely for name in one.operations}
 
 
 def visited(cls):
@@ -96,14 +93,14 @@ def chat(head, body):
 @pytest.mark.parametrize(("head", "body"), INDEXED)
 def test_a_computed_key_and_a_stored_bound_use_an_index(head, body):
     few, many = visited(cls := chat(head, body))
-    assert 0 < few == many and not notes_of(cls)
+    assert 0 < few == many and not likely(cls)
 
 
 @pytest.mark.slow(quick=1)
 @pytest.mark.parametrize(("head", "body", "warning"), WARNED)
 def test_what_no_index_fits_has_a_warning(head, body, warning):
     few, many = visited(cls := chat(head, body))
-    assert many >= few + 90 and warning in notes_of(cls)["ask"][0]
+    assert many >= few + 90 and warning in likely(cls)["ask"]
 
 
 @pytest.mark.slow
@@ -112,25 +109,22 @@ def test_a_table_of_one_column_bounds_another_one():
     assert 0 < few == many
 
 
-@pytest.mark.slow
-def test_check_names_the_calls_that_read_a_whole_table():
-    assert not notes_of(Tracker) and not notes_of(Hotel)
-    assert not notes_of(Wholesale)  # its invariants have their groups in tuples
-    notes = notes_of(Bank)
-    assert notes.keys() == {"total"} and "reads all rows of balance" in notes["total"][0]
-    assert "cannot stop after its first rows of seats" in notes_of(Office)["void"][0]
+def test_check_notes_a_search_through_one_tenant_and_no_total():
+    assert likely(Tracker).keys() == {"search"} and not likely(Hotel)
+    assert not notes_of(Bank)  # the engine keeps the sum of all balances
+    assert "keeps it from stopping early" in likely(Office)["void"]
 
 
 @pytest.mark.slow
-def test_the_rules_of_calls_have_the_same_plans_without_the_protocol():
-    def rules(program):
-        planned, callbacks = plan(program, replica.externals, {})
-        text = plan_text(planned, callbacks.recipes.names)
-        return {one for one in text.split("\n\n") if one.startswith("stratum")}
+@pytest.mark.parametrize("cls", [Hotel, Tracker, Office])
+def test_the_rules_of_calls_have_the_same_plans_without_the_protocol(cls):
+    def reads(made):
+        planned, _ = plan(made.program, made.externals, {})
+        return {
+            (rule.name, planned.relations[step.relation].name, *step.columns, bool(step.order))
+            for rule in planned.rules
+            for step in rule.full
+            if step.kind in ("rows", "absent")
+        }
 
-    replica = compile_service(compile(Hotel), frozenset())
-    assert (
-        set()
-        < {one.strip() for one in rules(calls_alone(replica.program))}
-        <= {one.strip() for one in rules(replica.program)}
-    )
+    assert set() < reads(compile_calls(compile(cls))) <= reads(compile_service(compile(cls), set()))

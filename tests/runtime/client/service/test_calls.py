@@ -30,11 +30,12 @@ from bloomish import (
     timer,
     variables,
 )
-from bloomish.analysis.services.compiler.scans import lost_ties, without_order
+from bloomish.analysis.services.compiler.scans import lost_ties
 from bloomish.ir.service import Written
 from bloomish.runtime.client.methods import methods
 from bloomish.runtime.evaluate.plan.planner import plan
 from tests.services.programs import desk as program
+from tests.services.visits import notes_of
 
 TARGET = "tests.services.programs.desk"
 
@@ -190,9 +191,15 @@ def test_the_plan_warns_if_no_index_fits():
         best.answer(x * x) <= rows(x, t)
         drop.due(x) <= rows(x, t) & (2 * t < now())
 
-    slow, quick = Written(Slow.ir), Written(program.Desk.ir)
-    assert [len([*without_order(slow, one)]) for one in slow.operations.values()] == [1, 1]
-    assert not any(any(without_order(quick, one)) for one in quick.operations.values())
+    assert [(one.operations, one.is_likely) for one in notes_of(Slow)] == [
+        (("best",), True),
+        (("drop",), True),
+    ]
+    indexed = {"newest", "oldest", "go_off"}
+    assert not [
+        one for one in notes_of(program.Desk) if one.is_likely and indexed & {*one.operations}
+    ]
+    quick = Written(program.Desk.ir)
     ((name, warning),) = [(n, w) for n, o in quick.operations.items() for w in lost_ties(quick, o)]
     assert name == "newest" and warning.startswith("pages by `at < before` in line 121 skip")
 

@@ -1,0 +1,43 @@
+"""The notes on cost as text.  The short report has only those that most data makes true."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from bloomish.analysis.cost_note import CostNote
+from bloomish.analysis.report.fields import height, is_line_of, wrapped
+from bloomish.ir.errors import counted, where
+
+COST = "cost"
+"""The name with which `--why` selects all notes on cost."""
+MOST = 2
+"""The most notes in the short report."""
+NONE = "no note on cost: `check` knows no rule here that reads many more rows than it derives"
+
+
+def note_lines(note: CostNote) -> list[str]:
+    """Return a note with its place and its fix."""
+    place = f"{where(note.span)}: " * bool(note.span.file)
+    return [*wrapped(place + note.text, "note  "), *wrapped(note.fix, "      help: ")]
+
+
+def short_lines(notes: Sequence[CostNote], room: int) -> list[str]:
+    """Return the likely notes that fit into `room` lines, and count the others."""
+    likely = [one for one in notes if one.is_likely][:MOST]
+    for count in range(len(likely), -1, -1) if likely else ():
+        lines = [line for one in likely[:count] for line in note_lines(one)]
+        if left := len(notes) - count:
+            more = f"and {counted(left, 'more note')}" if count else counted(left, "note")
+            lines.append(f"{more} on cost: see --why {COST}")
+        if height(lines) <= room:
+            return lines
+    return []
+
+
+def why_lines(notes: Sequence[CostNote], name: str, every: bool) -> Iterator[str]:
+    """Yield the notes on a line, a collection or an operation; or else `every` note."""
+    for one in notes:
+        is_named = name in (COST, one.head, *one.operations) or is_line_of(one.span, name)
+        yield from note_lines(one) if every or is_named else ()
+    if name == COST and not notes:
+        yield NONE

@@ -1,0 +1,410 @@
+"""Says in the user's names which rules may read many more rows than they derive, and what helps."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+
+from bloomish import ir
+from bloomish.analysis.cost_note import CostNote, likely_first
+from bloomish.analysis.library import in_library
+from bloomish.analysis.loading import Loaded
+from bloomish.checks.ephemeral import SOURCES, ephemeral_collections
+from bloomish.ir.binding import is_positive
+from bloomish.ir.externals import Externals
+from bloomish.ir.service import ANSWER, DUE_ROWS, METERED, SCANNING, TIMED, Written, is_source
+from bloomish.ir.walk import atoms_of
+from bloomish.notation.elaborate import Compiled
+from bloomish.runtime.evaluate.cost.sizes import Sizes, Tables, tables_of
+from bloomish.runtime.evaluate.cost.sources import written_names
+from bloomish.runtime.evaluate.cost.waste import Waste, wastes
+from bloomish.runtime.evaluate.plan.data import AtomStep
+from bloomish.runtime.evaluate.plan.planner import plan
+from bloomish.targets.externals import find_externals
+
+_LOOK_UP = "store what it tests in a column, and look that column up"
+_KEEP = "select the rows in a scratch that reads no event"
+READS = {
+    "test": ("and tests each", _LOOK_UP),
+    "inequality": ("and tests each", "look up the values that pass, or delete the other rows"),
+    "comparison": (
+        "and compares each",
+        "bound the column from both sides, or keep its `min_` or `max_` in a scratch and test that",
+    ),
+    "range": (
+        "and compares each",
+        "an index serves one column, alone on one side of a test such as `at > mark`",
+    ),
+    "negation": (
+        "and tests each against {other}",
+        "delete the rows that are done with, or mark them in a column and look that up",
+    ),
+    "join": (
+        "although {other} may match few of them",
+        "store the columns of both in one table, so that one lookup finds the rows",
+    ),
+    "ties": (
+        "and all rows that tie with the last one",
+        "sort by a further column, such as the key, or keep an extreme in a scratch",
+    ),
+    "bound": ("and all rows that equal its bound", "write the bound with `<=` or `>=`"),
+    "aggregate": (
+        "to aggregate them",
+        "aggregate {table} alone in a scratch, by the columns that are looked up, and read that",
+    ),
+    "repeats": (
+        "although many may give the same row",
+        "put the key into the head, or keep the different values of {table} in a table",
+    ),
+    "unused": (
+        "although the result needs few of them",
+        "state the other conditions in this rule, so that they narrow the lookup",
+    ),
+    "first": (
+        "although `first` returns few",
+        "sort by a column of that table, with no aggregate but `count`, `sum_` and `collect`",
+    ),
+    "unstopped": (
+        "because a scratch that joins or computes keeps it from stopping early",
+        "state the test of that scratch in this rule",
+    ),
+}
+"""By the reason for a read of many rows: what a note says after the read, and its fix."""
+OTHERS = {
+    "search": (
+        "{head} searches {table} for another match when it loses one",
+        "keep the columns that the rule joins by in the head, and compute others in a later rule",
+    ),
+    "recursion": (
+        "{head} is recursive, so it may derive many rows again when {table} loses one",
+        "make {head} a table if it need not lose rows, or delete many rows in one tick",
+    ),
+    "traversal": (
+        "{head} is recursive, so it visits all that {table} leads to {when}",
+        "bound the depth with a column, or derive {head} from tables alone, so that it is kept",
+    ),
+    "rebuild": (
+        "{head} is recursive and merges values, so it is computed anew when {table} loses a row",
+        "delete many rows in one tick, or leave them in place",
+    ),
+    "lattice": (
+        "{head} merges all rows of {table} for a key again when one of them goes",
+        "use `min_`, `max_` or `count` in place of the lattice, or delete no rows",
+    ),
+    "ranks": (
+        "{head} renumbers all later rows of a group when {table} changes",
+        "use `min_` or `argmax` if only the best row counts, or rank within smaller groups",
+    ),
+    "collect": (
+        "{head} builds the whole tuple of a group when {table} changes",
+        "keep one row for each value, and `collect` only where the tuple is asked for",
+    ),
+    "copy": (
+        "{head} has rows from events and from tables, so each tick copies all of the latter",
+        "give these two kinds of rules a collection each",
+    ),
+}
+"""The notes on work that is no single read, with their fixes."""
+_SEARCHES = ("test", "comparison", "range")
+
+
+def cost_notes(source: Loaded) -> tuple[CostNote, ...]:
+    """Return the notes on the roles of a target, the likely ones first.
+
+    Beside a role of the user, the roles that come from the library get none.
+    """
+    own = [pair for pair in source.programs if not in_library(pair[0].span.file)]
+    found: list[CostNote] = []
+    for program, externals in own or source.programs:
+        found += notes_on(program, externals or find_externals(program))
+    return likely_first(found)
+
+
+def notes_on(program: ir.Program, externals: Externals | None) -> tuple[CostNote, ...]:
+    """Return the notes on a program, or on a service as it was written, the likely ones first."""
+    inserted = {one.name for one in program.collections if one.inserted_by}
+    own = [rule for rule in program.rules if _is_own(rule, program, inserted)]
+    if not own or externals is None or program.notation == "dedalus":
+        return ()
+    if is_source(program):
+        return _OfService(Compiled(program, externals), own).notes()
+    tables = tables_of(program)
+    return _Notes(Compiled(_alone(program, own, tables), externals), tables, own).notes()
+
+
+def rules_that_run(source: Compiled) -> Compiled:
+    """Return a program as it is.  For a service, return what its rules become at a replica."""
+    if not is_source(source.program):
+        return source
+    # Imported late, so that the check of a program does not load the compiler.
+    from bloomish.analysis.services.compiler.service import compile_calls
+
+    return compile_calls(source)
+
+
+def _is_own(rule: ir.Rule, program: ir.Program, inserted: set[str]) -> bool:
+    """Return whether a rule is not from the library, and not written or changed by `coordinate`."""
+    names = (rule.head, *(one.collection for one in atoms_of(rule)))
+    if rule.origin.startswith("coordination") or not inserted.isdisjoint(names):
+        return False
+    is_example = rule.span.file == program.span.file and not rule.span.protocols
+    return is_example or not in_library(rule.span.file)
+
+
+def _alone(program: ir.Program, rules: Sequence[ir.Rule], tables: Tables) -> ir.Program:
+    """Return a program with only some rules, because planning a whole protocol takes long.
+
+    What the other rules derive becomes an input or a table, so that the join plans stay the same.
+    """
+    derived, events = {rule.head for rule in rules}, ephemeral_collections(program)
+    used = derived.union(one.collection for rule in rules for one in atoms_of(rule))
+    given = {rule.head for rule in program.rules} - derived
+    collections = []
+    for one in (one for one in program.collections if one.name in used or one.kind == "roster"):
+        if one.name in given and one.kind not in ("table", "channel"):
+            one = replace(one, kind="input" if one.name in events else "table")
+            tables.shrinking.add(one.name)
+        collections.append(one)
+    return replace(program, collections=tuple(collections), rules=tuple(rules), facts=())
+
+
+class _Notes:
+    """Words the waste of a program.  `own` has the rules that the user wrote."""
+
+    def __init__(self, made: Compiled, tables: Tables, own: Iterable[ir.Rule]) -> None:
+        self._plan, callbacks = plan(made.program, made.externals, {})
+        self._sizes = Sizes(self._plan, tables, callbacks.untyped)
+        self._rules = {rule.name: rule for rule in made.program.rules}
+        self._kinds = {one.name: one.kind for one in made.program.collections}
+        self._events = ephemeral_collections(made.program)
+        self._read = {one.collection for rule in self._rules.values() for one in atoms_of(rule)}
+        self._own: dict[object, ir.Rule] = {}
+        for rule in sorted(own, key=lambda one: bool(one.origin)):
+            self._own.setdefault(_place(rule), rule)
+
+    def notes(self) -> tuple[CostNote, ...]:
+        """Return at most one note for each statement of the source."""
+        found = [*wastes(self._sizes, self._is_result, self._is_demanded)]
+        needed = {self._identity(one) for one in found if one.is_needed}
+        notes: dict[object, list[CostNote]] = {}
+        for waste in (one for one in found if self._identity(one) not in needed):
+            if (rule := self._own.get(place := _place(self._rule_of(waste)))) is not None:
+                notes.setdefault(place, []).append(self._note(waste, rule))
+        best = (
+            replace(
+                max(some, key=lambda one: one.is_likely),
+                operations=tuple(dict.fromkeys(name for one in some for name in one.operations)),
+            )
+            for some in notes.values()
+        )
+        return likely_first(sorted(best, key=lambda one: (one.span.file, one.span.line)))
+
+    def _identity(self, waste: Waste) -> object:
+        """Return what is equal for the reads of a statement that became several rules."""
+        if waste.step is None or not waste.rule.each_tick or waste.why == "bound":
+            return waste
+        place = _place(self._rule_of(waste))
+        if waste.rule.name == self._own.get(place, waste.rule).name:
+            return waste
+        return (
+            place,
+            self._operations(waste),
+            waste.relation,
+            tuple(waste.step.columns),
+            waste.stops,
+        )
+
+    def _rule_of(self, waste: Waste) -> ir.Rule:
+        """Return the rule that a plan comes from.  For a copy, that is a rule of its view."""
+        names = written_names(waste.rule.name)
+        rules = [self._rules[name] for name in names if name in self._rules]
+        return min(rules, key=self._reads_an_event, default=ir.Rule("", "", (), "<=", ()))
+
+    def _reads_an_event(self, rule: ir.Rule) -> bool:
+        return any(one.collection in self._events for one in filter(is_positive, rule.body))
+
+    def _is_result(self, relation: int) -> bool:
+        name = self._plan.relations[relation].name
+        return self._kinds.get(name) != "scratch" or name not in self._read
+
+    def _is_demanded(self, relation: int) -> bool:
+        return False
+
+    def _operations(self, waste: Waste) -> tuple[str, ...]:
+        return ()
+
+    def _head(self, rule: ir.Rule) -> str:
+        return rule.head
+
+    def _name(self, relation: int) -> str:
+        """Return the user's name for a relation, or for the one that it is made from."""
+        name = self._plan.relations[relation].name
+        if name in self._sizes.tables.columns:
+            return name
+        reads = (read for rule in self._sizes.filling.get(relation, ()) for read in rule.reads)
+        return next((self._name(read) for read in reads if read < relation), "a scratch")
+
+    def _event_of(self, rule: ir.Rule) -> str:
+        """Return an input, a channel or a timer that makes a rule run, or "" if there is none."""
+        names = [one.collection for one in filter(is_positive, rule.body)]
+        for name in (name for name in names if name in self._events):
+            if self._kinds[name] in SOURCES:
+                return name
+            rules = (one for one in self._rules.values() if one.head == name)
+            read = (atom.collection for one in rules for atom in filter(is_positive, one.body))
+            names += [one for one in dict.fromkeys(read) if one not in names]
+        return ""
+
+    def _when(self, waste: Waste) -> str:
+        if waste.driver is not None:
+            return f"for each change of {self._name(waste.driver)}"
+        event = self._event_of(self._rule_of(waste))
+        return f"for each row of {event}" if event else "at each tick"
+
+    def _reason(self, waste: Waste) -> str:
+        return waste.why
+
+    def _fix(self, waste: Waste, reason: str) -> str:
+        is_event = waste.rule.each_tick and self._reads_an_event(self._rule_of(waste))
+        return _KEEP if is_event and waste.is_local else READS[reason][1]
+
+    def _note(self, waste: Waste, rule: ir.Rule) -> CostNote:
+        reason, table = self._reason(waste), self._name(waste.relation)
+        if reason in OTHERS or waste.step is None:
+            text, fix = OTHERS[reason]
+            is_likely = reason in ("rebuild", "ranks", "copy")
+        else:
+            text = f"{{head}} reads {self._rows(waste, waste.step)} {{when}}, "
+            text, fix = text + READS[reason][0], self._fix(waste, reason)
+            is_likely = self._is_likely(waste, waste.step, reason)
+        names = {
+            "head": (head := self._head(rule)),
+            "table": table,
+            "other": "" if waste.other is None else self._name(waste.other),
+            "when": self._when(waste),
+        }
+        text, fix = text.format(**names), fix.format(**names)
+        return CostNote(head, table, rule.span, text, fix, is_likely, self._operations(waste))
+
+    def _rows(self, waste: Waste, step: AtomStep) -> str:
+        """Return which rows a step reads."""
+        columns = self._sizes.columns(waste.relation)
+        if self._plan.relations[waste.relation].name not in self._sizes.tables.columns:
+            columns = ()
+        if step.order is not None:
+            by = f" by {columns[step.order.column].name}" if columns else ""
+            return f"{{table}} in order{by}" if waste.stops else f"a range of {{table}}{by}"
+        if not step.columns:
+            return "all rows of {table}"
+        if not columns:
+            return "many groups of {table}"
+        *others, last = (columns[column].name for column in step.columns)
+        return f"all rows of {{table}} with one {', '.join(others)}{' and ' * bool(others)}{last}"
+
+    def _is_likely(self, waste: Waste, step: AtomStep, reason: str) -> bool:
+        """Return whether a read is a scan of a whole table, or a search that an event starts."""
+        if waste.has_fork:
+            return False
+        if reason == "repeats" and (len(step.binds) > 1 or not waste.rule.each_tick):
+            return False  # rows seldom agree in several columns
+        if not step.columns and step.order is None:
+            return True
+        return waste.rule.each_tick and reason in _SEARCHES
+
+
+def _place(rule: ir.Rule) -> object:
+    """Return what the rules of one statement have in common."""
+    return rule.span if rule.span.line else rule.name
+
+
+class _OfService(_Notes):
+    """Words the waste of the rules that a replica runs for a service."""
+
+    def __init__(self, source: Compiled, own: Sequence[ir.Rule]) -> None:
+        self._service, made = Written(source.program), rules_that_run(source)
+        # The rules of a `reference` are in its declaration, so the user cannot change them.
+        references = {self._service.collections[name].span for name in self._service.invariants}
+        own = [rule for rule in own if not (rule.span.line and rule.span in references)]
+        super().__init__(made, tables_of(source.program), own)
+        self._stopping = {rule.span for rule in self._rules.values() if rule.stop_after}
+
+    def _split(self, name: str) -> tuple[str, str]:
+        """Return the operation that a compiled collection belongs to, and the rest of its name."""
+        for path in filter(name.startswith, (*METERED, TIMED, SCANNING)):
+            owners = (one for one in self._service.operations if name.startswith(f"{path}{one}."))
+            owner = max(owners, key=len)
+            return owner, re.sub(r"_\d+$", "", name.removeprefix(f"{path}{owner}."))
+        return "", name
+
+    def _is_result(self, relation: int) -> bool:
+        owner, rest = self._split(self._plan.relations[relation].name)
+        if rest == ANSWER and owner:
+            return not self._service.operations[owner].first
+        table, _, write = rest.partition(".")
+        is_write = bool(write) and table in self._service.tables
+        return is_write or rest in ("violation", DUE_ROWS)
+
+    def _is_demanded(self, relation: int) -> bool:
+        rest = self._split(self._plan.relations[relation].name)[1]
+        return rest.removeprefix("after.") in (*self._service.views, *self._service.tables)
+
+    def _operations(self, waste: Waste) -> tuple[str, ...]:
+        service = self._service
+        if waste.rule.each_tick:
+            return (*filter(None, self._split(self._rule_of(waste).head)[:1]),)
+        if owner := self._split(self._rule_of(waste).head)[0]:  # the rule keeps totals
+            return (owner,)
+        cause = waste.relation if waste.driver is None else waste.driver
+        changed = service.tables_below(self._name(cause))
+        writes = {
+            name: map(service.write_of, service.rules_of(name)) for name in service.operations
+        }
+        return tuple(
+            name for name, some in writes.items() if any(one and one[0] in changed for one in some)
+        )
+
+    def _head(self, rule: ir.Rule) -> str:
+        """Return the name of a head.  Each operation has a copy of a scratch that several share."""
+        name, _, owner = rule.head.rpartition("_of_")
+        is_copy = owner in self._service.operations and rule.head not in rule.span.text
+        return name if is_copy else rule.head
+
+    def _name(self, relation: int) -> str:
+        owner, rest = self._split(self._plan.relations[relation].name)
+        name = rest.removeprefix("after.").removeprefix("before__.")
+        return name if owner and name in self._service.collections else super()._name(relation)
+
+    def _when(self, waste: Waste) -> str:
+        head = self._rule_of(waste).head
+        if not waste.rule.each_tick:
+            return super()._when(waste)
+        if head.startswith(SCANNING):
+            return "ten times a second"
+        return "when it refuses a call" if ".before__." in head else "in each call"
+
+    def _reason(self, waste: Waste) -> str:
+        rule = self._rule_of(waste)
+        if waste.why == "comparison" and waste.rule.each_tick:
+            return "range"
+        if waste.step is None or not waste.rule.each_tick:
+            return waste.why
+        literal = rule.body[waste.step.literal] if waste.step.literal < len(rule.body) else None
+        is_ordered = isinstance(literal, ir.Atom) and literal.order is not None
+        if is_ordered and rule.span in self._stopping and rule.stop_after is None:
+            return "unstopped"
+        parts = (self._split(self._plan.relations[one].name)[1] for one in waste.reached)
+        return "first" if waste.why == "unused" and {ANSWER, "found"} & {*parts} else waste.why
+
+    def _fix(self, waste: Waste, reason: str) -> str:
+        if reason == "aggregate" and waste.rule.each_tick:
+            return "keep the result in a `counter` or a table, which the writes update"
+        if reason == "first" and self._rule_of(waste).stop_after:
+            return "store the rows of the answer in one table, and sort by a column of that table"
+        return READS[reason][1]
+
+    def _is_likely(self, waste: Waste, step: AtomStep, reason: str) -> bool:
+        rule = self._rule_of(waste)
+        if reason == "unstopped" or (reason == "first" and rule.stop_after is None):
+            return True
+        return ".before__." not in rule.head and super()._is_likely(waste, step, reason)

@@ -1,0 +1,302 @@
+"""Which lookups find few rows, and which values of a join follow from which.
+
+*Few* means a number that does not grow with the tables.  A lookup by key finds few rows.  So does a
+lookup that leaves open only columns with few values, such as a bool.  For a view, the answer
+follows from its rules.  An input or a channel has few rows, because each row is a change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import cache
+from typing import NamedTuple
+
+from bloomish import ir
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import atoms_of, mentions, variables_of
+from bloomish.runtime.evaluate.plan.data import (
+    AtomStep,
+    Data,
+    EachStep,
+    OffsetStep,
+    Plan,
+    RulePlan,
+    Step,
+    TestStep,
+    ValueStep,
+)
+
+STAMPS = (ir.Plain("float"), ir.Plain("datetime"))
+"""Few rows of a table are assumed to share a value of these types."""
+_INT = ir.Plain("int")
+_GIVEN: Data = ("const", None)
+
+
+class Tables(NamedTuple):
+    """What the whole program says about its collections, by their names."""
+
+    columns: dict[str, tuple[ir.Column, ...]]
+    fixed: set[str]
+    """The collections that have only the rows which the program states."""
+    shrinking: set[str]
+    """The collections that lose rows, although no rule of the plan shows that."""
+    narrow: set[tuple[str, int]]
+    """The columns that have few values."""
+    references: set[tuple[str, str, tuple[tuple[int, int], ...]]]
+    """Two tables, and pairs of their columns.  Each row of the first has a partner in the other."""
+
+
+def tables_of(program: ir.Program) -> Tables:
+    """Return what the declarations and the rules of a program say about its collections."""
+    writing: dict[str, list[ir.Rule]] = {one.name: [] for one in program.collections}
+    for rule in program.rules:
+        writing[rule.head].append(rule)
+    found = Tables(
+        {one.name: one.columns for one in program.collections}, set(), set(), set(), set()
+    )
+    for one in program.collections:
+        # An operator can load rows into any table of a service.
+        is_open = one.kind == "table" and program.service is not None
+        puts = [rule for rule in writing[one.name] if rule.op != "<-"]
+        is_stated = one.kind in ("table", "const", "roster") and not (puts or is_open)
+        if is_stated:
+            found.fixed.add(one.name)
+        if is_open or any(rule.op in ("<-", "<+-") for rule in writing[one.name]):
+            found.shrinking.add(one.name)
+        is_register = one.kind == "table" and _is_register(writing[one.name])
+        for place, column in enumerate(one.columns):
+            values = [rule.args[place] for rule in puts] if one.kind == "table" else []
+            is_constant = bool(values) and all(isinstance(v, (ir.Const, ir.Here)) for v in values)
+            if is_constant or is_register or _has_few_values(column.type):
+                found.narrow.add((one.name, place))
+        if one.kind == "invariant" and program.service is not None:
+            found.references.update(filter(None, map(_reference, writing[one.name])))
+    return found
+
+
+def _has_few_values(type_: ir.Type) -> bool:
+    if not isinstance(type_, ir.Plain):
+        return False
+    if type_.name == "Optional" and type_.of is not None:
+        return _has_few_values(type_.of)
+    return type_.name in ("bool", "Address") or bool(type_.choices)
+
+
+def _is_register(rules: Sequence[ir.Rule]) -> bool:
+    """Return whether each event that adds a row to a table also deletes all its older rows."""
+
+    def cause(rule: ir.Rule) -> set[str]:
+        return {one.collection for one in filter(is_positive, rule.body)} - {rule.head}
+
+    def clears(rule: ir.Rule) -> bool:
+        old = [one for one in atoms_of(rule) if one.collection == rule.head]
+        others = (variables_of(one) for one in atoms_of(rule) if one.collection != rule.head)
+        is_whole = bool(old) and all(isinstance(arg, ir.Var) for arg in old[0].args)
+        return rule.op == "<-" and is_whole and not variables_of(old[0]) & {*()}.union(*others)
+
+    clearing = [cause(rule) for rule in rules if clears(rule) and not _filters(rule)]
+    puts = [cause(rule) for rule in rules if rule.op != "<-"]
+    return bool(clearing) and all(any(one and one <= put for one in clearing) for put in puts)
+
+
+def _filters(rule: ir.Rule) -> bool:
+    return any(isinstance(one, ir.Condition) for one in rule.body)
+
+
+def _reference(rule: ir.Rule) -> tuple[str, str, tuple[tuple[int, int], ...]] | None:
+    """Return the reference that the rule of an invariant states, as `Tables` has them; or None."""
+    tests = [one.test for one in rule.body if isinstance(one, ir.Condition)]
+    if not all(isinstance(one, ir.Binary) and one.right == ir.Const(None) for one in tests):
+        return None
+    match sorted(atoms_of(rule), key=lambda one: one.negated):
+        case [ir.Atom(child, row, False) as atom, ir.Atom(parent, key, True)]:
+            named = [(place, arg) for place, arg in enumerate(key) if arg != ir.Wild()]
+            if all(arg in row for _, arg in named) and not mentions(atom, ir.Const):
+                return child, parent, tuple((row.index(arg), place) for place, arg in named)
+    return None
+
+
+def registers(data: object) -> set[int]:
+    """Return the registers that an expression reads, or a list of expressions."""
+    match data:
+        case ("reg", int(register)):
+            return {register}
+        case ("const", _):
+            return set()
+        case [*parts]:
+            return set[int]().union(*map(registers, parts))
+    return set()
+
+
+def cells(step: AtomStep) -> Iterator[tuple[int, Data]]:
+    """Yield the columns that a step looks up, checks or binds, each with its value."""
+    yield from zip(step.columns, step.key, strict=True)
+    yield from step.checks
+    yield from ((column, ("reg", register)) for column, register in step.binds)
+
+
+def _revealed(value: Data, known: set[int]) -> set[int]:
+    """Return the registers whose values follow from the value of an expression."""
+    match value:
+        case ("reg", register):
+            return {register}
+        case ("conform", _, _, inner) | ("neg", inner):
+            return _revealed(inner, known)
+        case ("tuple", items):
+            return set[int]().union(*(_revealed(item, known) for item in items))
+        case ("binary", "+" | "-" | "*", left, right):
+            for one, other in ((left, right), (right, left)):
+                if registers(other) <= known:
+                    return _revealed(one, known)
+    return set()
+
+
+def _equations(steps: Sequence[Step]) -> Iterator[tuple[Data, Data]]:
+    """Yield pairs of values that are equal in each match, or differ by a constant."""
+    for step in steps:
+        match step:
+            case ValueStep() | OffsetStep():
+                yield ("reg", step.register), step.value
+            case TestStep(test=("binary", "==", left, right)):
+                yield left, right
+            case EachStep():  # the size of one value is not that of a table
+                yield from ((("reg", item), ("size", step.source)) for _, item in step.binds)
+
+
+def _base(value: Data, steps: Sequence[Step]) -> Data:
+    """Return the value from which another one differs only by a constant."""
+    match value:
+        case ("const", _):
+            return _GIVEN
+        case ("binary", "+" | "-", inner, ("const", _)) | ("binary", "+", ("const", _), inner):
+            return _base(inner, steps)
+        case ("reg", register):
+            for step in steps:
+                if isinstance(step, (ValueStep, OffsetStep)) and step.kind != "same":
+                    if step.register == register:
+                        return _base(step.value, steps)
+    return value
+
+
+class Determined(NamedTuple):
+    """The registers of a join that have few values, and the places of its steps with few rows."""
+
+    registers: set[int]
+    places: set[int]
+
+
+class Sizes:
+    """Answers questions about the relations of one plan."""
+
+    def __init__(self, plan: Plan, tables: Tables, untyped: set[int]) -> None:
+        self.plan, self.tables, self._untyped = plan, tables, untyped
+        self.filling: dict[int, list[RulePlan]] = {}
+        """The rules that derive each relation."""
+        for number in (number for stratum in plan.strata for number in stratum.rules):
+            self.filling.setdefault(plan.rules[number].head, []).append(plan.rules[number])
+        self._stated = {one.relation for one in plan.facts if not one.table}
+        self._stated &= {n for n, one in enumerate(plan.relations) if one.kind == "base"}
+        self._few: dict[tuple[int, frozenset[int]], bool] = {}
+        self._below = cache(self._all_below)
+
+    def columns(self, relation: int) -> tuple[ir.Column, ...]:
+        """Return the declared columns of a relation; none if the planner has made it."""
+        name = self.plan.relations[relation].name
+        return () if relation in self._untyped else self.tables.columns.get(name, ())
+
+    def _is_fixed(self, relation: int) -> bool:
+        return relation in self._stated or self.plan.relations[relation].name in self.tables.fixed
+
+    def _all_below(self, relation: int) -> list[int]:
+        """Return a relation, and those that it follows from tick to tick."""
+        found = [relation]
+        for one in found:
+            rules = self.filling.get(one, ()) if self.plan.relations[one].kind == "view" else ()
+            found += {delta.relation for rule in rules for delta in rule.deltas} - {*found}
+        return found
+
+    def changes(self, relation: int) -> bool:
+        """Return whether the rows of a relation can change while a node runs."""
+        sources = (one for one in self._below(relation) if self.plan.relations[one].kind != "view")
+        return not all(map(self._is_fixed, sources))
+
+    def loses(self, rule: RulePlan) -> bool:
+        """Return whether a maintained rule can lose a match."""
+        below = {one for delta in rule.deltas for one in self._below(delta.relation)}
+        for relation in below:
+            spec = self.plan.relations[relation]
+            is_table = spec.kind == "table"
+            if is_table and (spec.name in self.tables.shrinking or spec.merges):
+                return True
+        views = (one for relation in below for one in self.filling.get(relation, ()))
+        return any(
+            self.changes(delta.relation) and (delta.negated or one.aggregate and one is not rule)
+            for one in (rule, *views)
+            for delta in one.deltas
+        )
+
+    def _narrow(self, relation: int) -> set[int]:
+        name = self.plan.relations[relation].name
+        return {n for n in range(len(self.columns(relation))) if (name, n) in self.tables.narrow}
+
+    def is_few(self, relation: int, columns: Iterable[int]) -> bool:
+        """Return whether few rows of a relation have given values in some columns."""
+        question = relation, frozenset(columns)
+        if question not in self._few:
+            self._few[question] = False  # what a recursion gets for an answer
+            self._few[question] = self._is_few(*question)
+        return self._few[question]
+
+    def _is_few(self, relation: int, columns: frozenset[int]) -> bool:
+        spec = self.plan.relations[relation]
+        if self._is_fixed(relation) or columns | self._narrow(relation) >= {*range(spec.key)}:
+            return True
+        if spec.kind == "base":
+            return spec.ephemeral
+        if spec.kind == "table":
+            return any(self.columns(relation)[column].type in STAMPS for column in columns)
+        return all(self._derives_few(rule, columns) for rule in self.filling.get(relation, ()))
+
+    def _derives_few(self, rule: RulePlan, columns: frozenset[int]) -> bool:
+        values = self.shown(rule)[: self.plan.relations[rule.head].key]
+        known = self.determined(rule.full, (v for n, v in enumerate(values) if n in columns))
+        return registers(values) <= known.registers
+
+    def shown(self, rule: RulePlan) -> list[Data]:
+        """Return the values that tell the rows of a rule's result apart, in the head's order."""
+        values, head = [arg.value for arg in rule.args], self.plan.relations[rule.head]
+        if rule.aggregate is None:
+            return values[: head.key] if head.merges else values
+        ranked = [values[one.value] for one in rule.aggregate.columns if one.name == "index"]
+        return [*values[: len(rule.aggregate.plain)], *ranked]
+
+    def short_range(self, step: AtomStep, steps: Sequence[Step]) -> Data | None:
+        """If a step reads a range of few ints, return the value on which that range depends."""
+        order, columns = step.order, self.columns(step.relation)
+        if order and order.least and order.most and columns and columns[order.column].type == _INT:
+            if (base := _base(order.least, steps)) == _base(order.most, steps):
+                return base
+        return None
+
+    def determined(self, steps: Sequence[Step], given: Iterable[Data]) -> Determined:
+        """Return what has few values, among the matches of a join that agree in some values."""
+        equations = [*_equations(steps), *((_GIVEN, value) for value in given)]
+        atoms = {n: s for n, s in enumerate(steps) if isinstance(s, AtomStep) and s.kind == "rows"}
+        found = Determined(set(), set())
+        known, size = found.registers, -1
+        while size < (size := len(known) + len(found.places)):
+            for pair in equations:
+                for one, other in (pair, pair[::-1]):
+                    if registers(one) <= known:
+                        known |= _revealed(other, known)
+            for place in atoms.keys() - found.places:
+                step = atoms[place]
+                columns = {column for column, value in cells(step) if registers(value) <= known}
+                columns |= self._narrow(step.relation)
+                if step.order and (base := self.short_range(step, steps)):
+                    columns |= {step.order.column} if registers(base) <= known else set()
+                stops = bool(step.order and step.order.first) and registers(step.key) <= known
+                if is_few := stops or self.is_few(step.relation, columns):
+                    found.places.add(place)
+                known |= registers([v for column, v in cells(step) if is_few or column in columns])
+        return found

@@ -1,0 +1,19 @@
+"""From the name of a rule in a plan to its place in the source, for metrics and printed plans."""
+
+from __future__ import annotations
+
+import os
+
+from bloomish import ir
+from bloomish.runtime.evaluate.plan.chains import PART_OF
+from bloomish.runtime.evaluate.plan.totals import TOTALS_OF
+
+
+def written_names(name: str) -> list[str]:
+    """Return the rules of the program that a rule of its plan comes from.  A copy has several."""
+    return name.removeprefix(PART_OF).removeprefix(TOTALS_OF).split(", ")
+
+
+def source_of(span: ir.Span) -> str:
+    """Return a place such as `shop.py:24`, which is the same on each machine; or ""."""
+    return f"{os.path.basename(span.file)}:{span.line}" if span.line else ""

@@ -1,0 +1,397 @@
+"""Finds the steps of a plan that may read many rows which do not reach the result.
+
+A step that finds many rows is fine if each of them gives a row of the result.  It is *waste* if a
+later step may drop the rows, or if the head may merge them.  The rows of an event are followed
+through further rules, until they reach a result.
+
+The engine cures some waste by itself, and that is left out here: it keeps totals, the summaries of
+large groups, and the matches of a computed column.  See `docs/explanation/engine.md`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import Literal
+
+from bloomish.runtime.evaluate.cost.sizes import Sizes, cells, registers
+from bloomish.runtime.evaluate.plan.data import (
+    DELTA,
+    AtomStep,
+    Data,
+    DeltaPlan,
+    EachStep,
+    ForkStep,
+    OffsetStep,
+    RulePlan,
+    Step,
+    TestStep,
+    ValueStep,
+)
+
+Why = Literal[
+    "test", "inequality", "comparison", "negation", "join", "ties", "bound", "aggregate", "repeats",
+    "unused", "search", "recursion", "traversal", "rebuild", "lattice", "ranks", "collect", "copy",
+]  # fmt: skip
+_ORDERING = ("<", "<=", ">", ">=")
+
+
+@dataclass(eq=False)
+class Waste:
+    """Rows of a stored relation that a rule reads, and why they may not reach the result."""
+
+    rule: RulePlan
+    relation: int
+    step: AtomStep | None = None
+    """The step that reads the rows, unless the engine does so in a way of its own."""
+    driver: int | None = None
+    """In a maintained rule: the relation whose change makes the rule read."""
+    why: Why = "unused"
+    other: int | None = None
+    """The relation that the rows are joined with, or tested against."""
+    is_local: bool = False
+    """Whether it depends only on stored rows which rows are dropped, and not on the event."""
+    has_fork: bool = False
+    """Whether the engine begins with another lookup if that finds fewer rows."""
+    reached: set[int] = field(default_factory=set)
+    """The events that have a row for each of the rows."""
+
+    is_needed: bool = False
+    """Whether the rows have turned out to reach the result, so that they are no waste after all."""
+
+    @property
+    def stops(self) -> bool:
+        """Whether the step reads in order, and only until the rule has enough rows."""
+        return bool(self.step and self.step.order and self.step.order.first)
+
+
+@dataclass
+class _Many:
+    """A step with many rows, while no later step has dropped any of them."""
+
+    place: int
+    wastes: list[Waste]
+    varying: set[int]
+    """The registers that differ between its rows."""
+
+    def drop(self, why: Why, other: int | None = None, is_local: bool = False) -> None:
+        """Note why the rows may not reach the result, unless there is a reason already."""
+        for waste in self.wastes:
+            if waste.why in ("unused", "ties", "bound"):
+                waste.why, waste.other, waste.is_local = why, other, is_local
+
+
+def wastes(
+    sizes: Sizes, is_result: Callable[[int], bool], is_demanded: Callable[[int], bool]
+) -> Iterator[Waste]:
+    """Yield all waste of a plan, and the reads of events that are needed.
+
+    `is_result` says which events the user asks for.  `is_demanded` says which events have only rows
+    that the rule which reads them has asked for.
+    """
+    plan, events = sizes.plan, _Events(sizes, is_demanded)
+    for stratum in plan.strata:
+        for rule in (plan.rules[number] for number in stratum.rules):
+            if any(delta.same for delta in rule.deltas):
+                yield from _of_recursion(sizes, rule)
+            if not rule.each_tick:
+                yield from _of_view(sizes, rule, stratum.recursive)
+            elif rule.copies is None or plan.relations[rule.copies].ephemeral:
+                events.follow(rule)
+            elif not sizes.is_few(rule.copies, ()):
+                yield Waste(rule, rule.copies, why="copy")
+    for one in events.wastes:
+        is_result_row = one.why != "bound" and any(map(is_result, one.reached))
+        one.is_needed = is_result_row or (one.stops and one.why == "unused")
+        yield one
+
+
+def _of_recursion(sizes: Sizes, rule: RulePlan) -> Iterator[Waste]:
+    head = sizes.plan.relations[rule.head]
+    stored = [one for one in rule.reads if not sizes.plan.relations[one].ephemeral]
+    large = [one for one in stored if not sizes.is_few(one, ()) and sizes.changes(one)]
+    loses = head.kind == "view" and sizes.loses(rule)
+    if large and (loses or rule.each_tick):
+        of_view: Why = "rebuild" if head.merges or rule.aggregate else "recursion"
+        read = min(large, key=lambda one: one == rule.head)
+        yield Waste(rule, read, why="traversal" if rule.each_tick else of_view)
+
+
+def _of_view(sizes: Sizes, rule: RulePlan, is_recursive: bool) -> Iterator[Waste]:
+    """Yield the waste of a rule that follows the changes of its body."""
+    deltas = [delta for delta in rule.deltas if sizes.changes(delta.relation)]
+    names = {one.name for one in rule.aggregate.columns} if rule.aggregate else set()
+    joins = [_of_change(sizes, rule, delta, names) for delta in deltas]
+    yield from (one for join in joins for one in join.wastes if one.why != "unused")
+    if rule.bound is None or not deltas:
+        return
+    head, width = sizes.plan.relations[rule.head], rule.bound.width
+    group = sizes.determined(rule.full, sizes.shown(rule)[:width])
+    large = [
+        step.relation
+        for place, step in enumerate(rule.full)
+        if isinstance(step, AtomStep) and step.kind == "rows" and place not in group.places
+    ]
+    if large and "index" in names:
+        yield Waste(rule, large[0], why="ranks")
+    elif large and "collect" in names:
+        yield Waste(rule, large[0], why="collect")
+    elif head.kind != "view" or not sizes.loses(rule):
+        return
+    elif large and head.merges:
+        yield Waste(rule, large[0], why="lattice")
+    elif not names or not names <= {"count", "sum"}:
+        # To keep the matches of a rule is cheap only if they can be counted, and if they are few.
+        positive = (join for delta, join in zip(deltas, joins, strict=True) if not delta.negated)
+        are_many = all(join.wastes for join in positive) or any(join.skips for join in joins)
+        if are_many or is_recursive or not rule.counts_changes:
+            for one in _Join(sizes, rule, rule.bound.steps, None).wastes:
+                if one.why != "unused" or (names and not rule.counts_changes):
+                    yield Waste(rule, one.relation, one.step, why="search")
+
+
+def _of_change(sizes: Sizes, rule: RulePlan, delta: DeltaPlan, aggregates: set[str]) -> _Join:
+    """Return the join for a change of one literal, with the reasons for its waste."""
+    join, given = _Join(sizes, rule, delta.steps, delta.relation), sizes.shown(rule)
+    start, change = next((n, s) for n, s in enumerate(delta.steps) if isinstance(s, AtomStep))
+    if aggregates:
+        given += (value for _, value in cells(change))
+    places = sizes.determined(delta.steps, given).places
+    # A match may derive a row that the view has already, or leave an extreme as it was.
+    if aggregates:
+        is_news = bool(aggregates & {"count", "sum", "avg", "index"})
+    else:
+        is_news = delta.negated or start in places
+    for many in join.open:
+        if not is_news or many.place not in places:
+            many.drop("aggregate" if aggregates else "repeats")
+    return join
+
+
+class _Events:
+    """Follows the rows that events read, from rule to rule."""
+
+    def __init__(self, sizes: Sizes, is_demanded: Callable[[int], bool]) -> None:
+        self._sizes, self.is_demanded = sizes, is_demanded
+        self.wastes: list[Waste] = []
+        self.carried: dict[int, list[Waste]] = {}
+        """For each event: the reads for whose rows it has a row."""
+        self.varying: dict[int, set[int]] = {}
+        """For each event: the columns that have many values."""
+
+    def follow(self, rule: RulePlan) -> None:
+        """Add the reads of a rule, and pass on to its head those that it does not drop."""
+        sizes, shown = self._sizes, self._sizes.shown(rule)
+        steps, given = rule.full, shown
+        if rule.totals is not None:
+            reading = sizes.plan.rules[rule.totals.reading]
+            plain = sizes.shown(reading)[: len(shown)]
+            # The engine uses totals only while each row of the result comes from one total.
+            if _atoms(reading.full) <= sizes.determined(reading.full, plain).places:
+                steps, given = reading.full, plain
+        if rule.aggregate is not None and steps is rule.full:
+            lists = (one.value for one in rule.aggregate.columns if one.name == "collect")
+            given = [*given, *(rule.args[place].value for place in lists)]
+        join = _Join(sizes, rule, steps, None, self)
+        self.wastes += join.wastes
+        if not join.open:
+            return
+        places, same = sizes.determined(steps, given).places, sizes.determined(steps, ()).registers
+        varying = {place for place, value in enumerate(given) if not registers(value) <= same}
+        self.varying.setdefault(rule.head, set()).update(varying)
+        for many in (one for one in join.open if not one.wastes[0].stops):
+            if many.place not in places:
+                many.drop("aggregate" if rule.aggregate else "repeats")
+                continue
+            self.carried.setdefault(rule.head, []).extend(many.wastes)
+            for waste in many.wastes:
+                waste.reached.add(rule.head)
+
+
+def _atoms(steps: Sequence[Step]) -> set[int]:
+    return {n for n, one in enumerate(steps) if isinstance(one, AtomStep) and one.kind == "rows"}
+
+
+class _Join:
+    """Goes through the steps of one join.
+
+    `wastes` has its reads of many stored rows, and `open` the steps whose rows reach the head.
+    """
+
+    def __init__(
+        self,
+        sizes: Sizes,
+        rule: RulePlan,
+        steps: Sequence[Step],
+        driver: int | None,
+        events: _Events | None = None,
+    ) -> None:
+        self._sizes, self._rule, self._steps = sizes, rule, steps
+        self._driver, self._events = driver, events
+        self._has_filtered = False
+        self.wastes: list[Waste] = []
+        self.open: list[_Many] = []
+        self.skips = False
+        """Whether a step matches many rows, but reads only the first."""
+        for place, step in enumerate(steps):
+            match step:
+                case AtomStep():
+                    self._atom(place, step)
+                case TestStep():
+                    self._test(step.test)
+                case ValueStep(kind="same"):
+                    self._test(("binary", "==", ("reg", step.register), step.value))
+                case ValueStep() | OffsetStep():
+                    self._derive({step.register}, registers(step.value))
+                case EachStep():
+                    self._derive({register for _, register in step.binds}, {*step.uses})
+                    if step.same or step.equal:
+                        self._test(("each", step.source, step.same))
+
+    def _derive(self, made: set[int], used: set[int]) -> None:
+        for many in self.open:
+            if many.varying & used:
+                many.varying |= made
+
+    def _drop(self, why: Why, used: set[int], other: int | None = None) -> None:
+        """Note that a step which reads the registers `used` may drop any match."""
+        for many in self.open:
+            many.drop(why, other, is_local=bool(used) and used <= many.varying)
+        self.open.clear()
+
+    def _test(self, test: Data) -> None:
+        used = registers(test)
+        tested = [many for many in self.open if many.varying & used]
+        self._has_filtered = True
+        if not tested or all(self._spares(many, test) for many in tested):
+            return  # a test of other values repeats what a lookup has ensured
+        op = test[1] if test[0] == "binary" else ""
+        self._drop("inequality" if op == "!=" else "comparison" if _orders(test) else "test", used)
+
+    def _spares(self, many: _Many, test: Data) -> bool:
+        """Return whether a test drops only few rows of a step, or only those at a range's end."""
+        step = self._steps[many.place]
+        assert isinstance(step, AtomStep)
+        if test[0] != "binary":
+            return False
+        _, op, left, right = test
+        for own, other, is_left in ((left, right, True), (right, left, False)):
+            column = next((n for n, value in cells(step) if value == _without_constant(own)), None)
+            if column is None or many.varying & registers(other):
+                continue
+            is_unique = self._sizes.is_few(step.relation, {*step.columns, column})
+            if op == "!=":
+                return is_unique
+            order, is_upper = step.order, ("<" in op) == is_left
+            if op in _ORDERING and order and order.column == column:
+                end = order.most if is_upper else order.least
+                if end and self._origin(end) == self._origin(other):
+                    if op in ("<", ">") and not is_unique:
+                        many.drop("bound")
+                    return True
+        return False
+
+    def _origin(self, value: Data) -> set[int]:
+        """Return the registers of rows from which a value is computed."""
+        found = registers(value)
+        for step in reversed(self._steps):
+            if isinstance(step, (ValueStep, OffsetStep)) and step.kind != "same":
+                if step.register in found:
+                    found = found - {step.register} | registers(step.value)
+        return found
+
+    def _atom(self, place: int, step: AtomStep) -> None:
+        if step.access == DELTA:
+            return
+        is_event = self._sizes.plan.relations[step.relation].ephemeral
+        used = registers([step.key, step.checks])
+        has_filtered = self._has_filtered
+        if is_event and not any(many.varying & used for many in self.open):
+            pass  # such as a lookup by the id of the call
+        elif step.kind == "absent":
+            self._drop("negation", used, step.relation)
+        elif (step.columns or step.checks or step.order) and not self._has_partner(place, step):
+            self._drop("join", used, step.relation)
+        self._has_filtered |= not is_event or bool(step.kind == "absent" or step.checks)
+        self._derive({register for _, register in step.binds}, used)
+        if step.kind == "absent" or not self._matches_many(step):
+            return
+        if not self._needs_each(place, step):
+            self.skips = True
+        elif is_event:
+            self._read_event(place, step, has_filtered)
+        else:
+            self._read_stored(place, step)
+
+    def _has_partner(self, place: int, step: AtomStep) -> bool:
+        """Return whether a lookup finds a row for each match so far."""
+        relations, wanted = self._sizes.plan.relations, [*zip(step.columns, step.key, strict=True)]
+        for earlier in () if step.checks or step.equal or step.order else self._steps[:place]:
+            if isinstance(earlier, AtomStep) and earlier.kind == "rows":
+                row, names = [*cells(earlier)], (earlier.relation, step.relation)
+                if earlier.relation == step.relation and all(one in row for one in wanted):
+                    return True
+                for *tables, pairs in self._sizes.tables.references:
+                    theirs = [(to, value) for of, to in pairs for n, value in row if n == of]
+                    if tables == [relations[one].name for one in names]:
+                        if all(one in theirs for one in wanted):
+                            return True
+        return False
+
+    def _matches_many(self, step: AtomStep) -> bool:
+        columns = {*step.columns}
+        if step.order and self._sizes.short_range(step, self._steps):
+            columns.add(step.order.column)
+        return not self._sizes.is_few(step.relation, columns)
+
+    def _needs_each(self, place: int, step: AtomStep) -> bool:
+        """Return whether a step reads all rows that it matches.  Otherwise the first is enough."""
+        later = registers([self._steps[place + 1 :], [arg.value for arg in self._rule.args]])
+        later |= {one.register for one in self._steps[place + 1 :] if isinstance(one, ValueStep)}
+        needs_values = any(register in later for _, register in step.binds)
+        return needs_values or bool(step.equal) or self._rule.aggregate is not None
+
+    def _open(self, place: int, step: AtomStep, found: list[Waste]) -> _Many:
+        varying = {register for column, register in step.binds if column not in step.columns}
+        many = _Many(place, found, varying)
+        self.open.append(many)
+        return many
+
+    def _read_stored(self, place: int, step: AtomStep) -> None:
+        has_fork = place > 0 and isinstance(self._steps[place - 1], ForkStep)
+        waste = Waste(self._rule, step.relation, step, self._driver, has_fork=has_fork)
+        self.wastes.append(waste)
+        many = self._open(place, step, [waste])
+        if step.order and waste.stops:
+            if not self._sizes.is_few(step.relation, {*step.columns, step.order.column}):
+                many.drop("ties")
+        if step.equal or step.checks:
+            self._drop("test", many.varying)
+
+    def _read_event(self, place: int, step: AtomStep, has_filtered: bool) -> None:
+        if self._events is None or not (found := self._events.carried.get(step.relation)):
+            return
+        tested = {*step.columns, *(column for column, _ in step.checks)}
+        needs_some = bool(step.equal or tested & self._events.varying[step.relation])
+        # All rows of the event were computed, although an earlier step may have ended the join.
+        may_need_none = has_filtered and not self._events.is_demanded(step.relation)
+        if not (needs_some or may_need_none):
+            self._open(place, step, found)
+
+
+def _without_constant(value: Data) -> Data:
+    match value:
+        case ("binary", "+" | "-", inner, ("const", _)) | ("binary", "+", ("const", _), inner):
+            found: Data = inner
+            return found
+    return value
+
+
+def _orders(test: object) -> bool:
+    """Return whether a condition is a comparison such as `<`, or combines one with others."""
+    match test:
+        case ("binary", "and" | "or", *parts) | ("not", *parts):
+            return any(map(_orders, parts))
+        case ("binary", op, *_):
+            return op in _ORDERING
+    return False

@@ -1,0 +1,141 @@
+"""`check` names the rules that get slow, and `show` and the metrics lead to the same line."""
+
+import json
+
+import pytest
+
+from bloomish import check
+from bloomish.analysis.loading import loaded
+from bloomish.analysis.report.fields import height
+from bloomish.cli.main import run
+from bloomish.runtime.evaluate.cost.notes import cost_notes, notes_on
+from tests.runtime.evaluate.randomprograms import Features, case
+from tests.services.random_services import loaded as loaded_class
+from tests.services.visits import notes_of
+
+SOURCE = """\
+from typing import Any
+from bloomish import *
+from bloomish import _
+
+k, n, t, x = variables("k n t x")
+
+class Desk(Program):
+    put = input(id=int, tenant=int, n=int)
+    close, ask, limit = (input(id=int) for _ in "123")
+    tickets = table(id=Key(int), tenant=int, n=int)
+    closed, bound = table(id=int), table(n=int)
+    levels = table(level=int)
+    h = scratch(one=int, other=int)
+    out = output(one=int, other=Any)
+    tickets <+ put
+    closed <+ close
+    bound(n) <+ limit(n)
+    bound(n) <- limit(_) & bound(n)
+    levels <= [(1,), (2,)]
+    {rules}
+"""
+LINE = SOURCE.count("\n")
+SEARCH = "out(k, n) <= ask(t) & tickets(k, t, n) & (n % 7 == t)"
+NOTED = {
+    "search": (SEARCH, "all rows of tickets with one tenant for each row of ask, and tests", True),
+    "scan": ("out(k, 0) <= ask(_) & tickets(k, _, _) & notin(closed(k))", "against closed", True),
+    "clock": ("out(k, 0) <= tickets(k, _, n) & (n < now())", "at each tick", True),
+    "view": ("out(k, x) <= closed(x) & tickets(k, _, n) & (n * k == x)", "change of closed", True),
+    "join": ("out(k, 0) <= ask(t) & tickets(k, t, _) & closed(k)", "closed may match few", False),
+    "projection": ("out(n, 0) <= ask(t) & tickets(_, t, n)", "may give the same row", False),
+    "through a scratch": (
+        "h(k, n) <= ask(t) & tickets(k, t, n); out(k, 0) <= h(k, n) & (n % 7 == 0)",
+        "h reads all rows of tickets with one tenant",
+        True,
+    ),
+    "collect": ("out(t, collect(k)) <= tickets(k, t, _)", "whole tuple", False),
+    "copy": ("h(k, k) <= closed(k); h(k, k) <= ask(k)", "each tick copies", True),
+}
+CHEAP = {
+    "a large result": "out(k, n) <= ask(t) & tickets(k, t, n)",
+    "by key": "out(k, n) <= tickets(k, 7, n) & ask(k) & (n > 3)",
+    "total": "out(t, sum_(n)) <= ask(t) & tickets(_, t, n)",
+    "view of totals": "out(n // 60, avg(k)) <= tickets(k, _, n)",
+    "kept totals": "h(t, max_(n)) <= tickets(_, t, n); out(t, n) <= ask(t) & h(t, n) & (n > 3)",
+    "short range": "out(k, x) <= ask(x) & tickets(k, _, _) & (x <= k) & (k < x + 5)",
+    "a setting": "out(k, 0) <= ask(k) & bound(n) & (k < n)",
+    "facts": "out(k, 0) <= ask(k) & levels(n) & (k < n)",
+    "a cure": "h(k, t) <= tickets(k, t, _) & notin(closed(k)); out(k, t) <= ask(_) & h(k, t)",
+}
+
+
+def notes(rules):
+    return notes_of(loaded_class(SOURCE.format(rules=rules), "Desk"))
+
+
+@pytest.mark.parametrize(("rules", "text", "is_likely"), NOTED.values(), ids=NOTED)
+def test_a_note_says_what_a_rule_of_a_program_reads(rules, text, is_likely):
+    (note,) = notes(rules)
+    assert text in note.text and (note.span.line, note.is_likely) == (LINE, is_likely)
+
+
+@pytest.mark.parametrize("rules", CHEAP.values(), ids=CHEAP)
+def test_a_cheap_rule_has_no_note(rules):
+    assert not notes(rules)
+
+
+@pytest.fixture
+def said(tmp_path, monkeypatch, capsys):
+    """Return a function that runs a command on a program with some rules."""
+    monkeypatch.chdir(tmp_path)
+
+    def command(rules, verb, *options):
+        (tmp_path / (file := f"desk{len([*tmp_path.glob('*.py')])}.py")).write_text(
+            SOURCE.format(rules=rules)
+        )
+        status = run([verb, file, *options, *["--no-explore"] * (verb == "check")])
+        printed = capsys.readouterr()
+        return status, printed.out + printed.err
+
+    return command
+
+
+def test_each_format_has_the_note_and_the_status_stays(said):
+    status, text = said(SEARCH, "check")
+    assert f"note  desk0.py:{LINE}: out reads all rows of tickets" in text and "help: " in text
+    assert status == said(CHEAP["a large result"], "check")[0]
+    (note,) = json.loads(said(SEARCH, "check", "--format", "json")[1])["costs"]
+    assert (note["head"], note["table"], note["span"]["line"]) == ("out", "tickets", LINE)
+    (log,) = json.loads(said(SEARCH, "check", "--format", "sarif")[1])["runs"]
+    (result,) = (one for one in log["results"] if one["ruleId"] == "growing-cost")
+    assert log["tool"]["driver"]["rules"][result["ruleIndex"]]["id"] == "growing-cost"
+
+
+def test_the_short_report_has_only_likely_notes_and_fits_the_screen(said):
+    rare = NOTED["join"][0]
+    assert "closed may match" not in said(rare, "check")[1]
+    for name in ("cost", "out", str(LINE), "all"):
+        assert "closed may match" in " ".join(said(rare, "check", "--why", name)[1].split())
+    assert "no note on cost" in said(CHEAP["total"], "check", "--why", "cost")[1]
+    text = said("\n    ".join(SEARCH.replace("7", str(n)) for n in range(2, 40)), "check")[1]
+    assert height(text.splitlines()) <= 40 and "notes on cost: see --why cost" in text
+
+
+def test_show_prints_the_plan_of_one_line_with_its_note(said):
+    for name in (str(LINE), "out", "out_1"):
+        status, text = said(SEARCH, "show", "--format", "plan", "--rule", name)
+        assert not status and f".py:{LINE}: {SEARCH}\n    note: out reads" in text
+        assert "find tickets(k, t, n) by column 2" in text and "closed" not in text
+    status, text = said(SEARCH, "show", "--format", "plan", "--rule", f"other.py:{LINE}")
+    assert status == 2 and "has no rule" in text
+    assert said(SEARCH, "show", "--rule", "out")[0] == 2
+
+
+@pytest.mark.slow
+def test_rules_of_the_library_get_no_note():
+    assert not cost_notes(loaded("bloomish.programs.multipaxos"))
+    text = "from bloomish.programs.garbage import *\nclass Mine(Node): pass"
+    assert not check(loaded_class(text, "Mine"), explore=False).costs
+
+
+@pytest.mark.slow
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_any_program_can_be_judged():
+    programs = [case(seed, Features(views=seed % 2 > 0)) for seed in range(60)]
+    assert sum(len(notes_on(one.program, one.externals)) for one in programs) > 0

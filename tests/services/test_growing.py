@@ -1,0 +1,61 @@
+"""The promise on cost holds for rules that a grammar composes: see `growing.py`."""
+
+from collections import Counter
+
+import pytest
+
+from bloomish.runtime.evaluate.cost import notes
+from tests.runtime.evaluate.test_agreement import needs_engine
+from tests.services import growing
+
+pytestmark = needs_engine
+
+
+def failures(test, seeds, counts):
+    return [what for seed in seeds for what in test(seed, counts)]
+
+
+@pytest.mark.slow(quick=1)
+@pytest.mark.parametrize("seeds", [range(1), range(1, 14), range(14, 42)], ids=str)
+def test_each_rule_whose_cost_grows_has_a_note_in_each_order_of_its_literals(seeds):
+    counts = Counter()
+    assert not failures(growing.unnoted, seeds, counts)
+    assert counts["flat, with a note"] <= 1 + counts["rules"] // 4, counts
+
+
+@pytest.mark.slow
+def test_each_call_of_a_composed_service_whose_cost_grows_has_a_note():
+    counts = Counter()
+    assert not failures(growing.unnoted_calls, range(5), counts) and counts["calls that grow"]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("test", [growing.unnoted, growing.unnoted_calls])
+def test_growth_is_found_if_check_has_no_notes(test, monkeypatch):
+    monkeypatch.setattr(notes, "wastes", lambda *_: ())
+    assert any(what for seed in range(8) for what in test(seed, Counter()))
+
+
+@pytest.mark.slow
+def test_growth_is_found_if_the_engine_keeps_no_state(monkeypatch):
+    monkeypatch.setattr(growing, "FEW", 2**60)
+    assert any(what for seed in KEEPING for what in growing.unnoted(seed, Counter()))
+
+
+KEEPING = range(0, 70, 7)
+"""Seeds of views, among which one needs the state that the engine keeps."""
+SWITCHING = (*range(13), 16, 33, 101, 120)
+"""Seeds among which each optimisation is used."""
+
+
+@pytest.mark.slow
+def test_each_optimisation_can_be_switched_off_with_equal_results():
+    counts = Counter()
+    assert not failures(growing.differing, SWITCHING, counts)
+    assert all(counts[name] for name in growing.SWITCHES), counts
+
+
+@pytest.mark.campaign
+@pytest.mark.parametrize("kind", ["rules", "results", "services"])
+def test_many_rules_keep_the_promise(kind, many_seeds):
+    assert growing.main(many_seeds.start, many_seeds.stop, kind) == 0
