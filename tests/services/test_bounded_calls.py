@@ -123,7 +123,8 @@ def test_a_due_rule_that_fails_on_one_row_fires_for_the_others(node):
 
 
 def test_an_optional_deadline_has_an_index():
-    assert not [one for one in notes_of(slow.Slow) if "expire" in one.operations]
+    (note,) = (one for one in notes_of(slow.Slow) if "expire" in one.operations)
+    assert "reads a range of passes" in note.text  # the rule also tests another column
 
 
 def test_a_call_whose_answer_no_message_can_carry_has_no_effect(node):

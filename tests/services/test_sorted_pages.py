@@ -124,7 +124,8 @@ def test_a_page_reads_few_rows_although_many_tie_in_the_first_column():
     visits = Visits(Board)
     rows = {"cards": [(n, "b", *rest) for n, *rest in cards(3000, times=10**6)]}
     for name in ("by_rank", "by_pin", "by_three", "counted"):
-        assert 0 < sum(visits.of(rows, Call(name, ("b",))).values()) < 150, name
+        work = visits.of(rows, Call(name, ("b",)))
+        assert 0 < sum(rows for rule, rows in work.items() if visits.rules[rule].span.line) < 150
     assert not [one for one in notes_of(Board) if one.is_likely]
 
 

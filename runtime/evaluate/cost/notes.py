@@ -393,18 +393,27 @@ class _OfService(_Notes):
         is_ordered = isinstance(literal, ir.Atom) and literal.order is not None
         if is_ordered and rule.span in self._stopping and rule.stop_after is None:
             return "unstopped"
-        parts = (self._split(self._plan.relations[one].name)[1] for one in waste.reached)
-        return "first" if waste.why == "unused" and {ANSWER, "found"} & {*parts} else waste.why
+        for relation in (waste.rule.head, *waste.reached):
+            owner, rest = self._split(self._plan.relations[relation].name)
+            if (
+                owner
+                and self._service.operations[owner].first
+                and rest in (ANSWER, f"{owner}.found")
+            ):
+                is_cut = waste.why == "unused" and relation in waste.reached
+                if is_cut or (waste.why == "repeats" and rule.span not in self._stopping):
+                    return "first"
+        return waste.why
 
     def _fix(self, waste: Waste, reason: str) -> str:
         if reason == "aggregate" and waste.rule.each_tick:
             return "keep the result in a `counter` or a table, which the writes update"
-        if reason == "first" and self._rule_of(waste).stop_after:
+        if reason == "first" and self._rule_of(waste).span in self._stopping:
             return "store the rows of the answer in one table, and sort by a column of that table"
         return READS[reason][1]
 
     def _is_likely(self, waste: Waste, step: AtomStep, reason: str) -> bool:
         rule = self._rule_of(waste)
-        if reason == "unstopped" or (reason == "first" and rule.stop_after is None):
+        if reason == "unstopped" or (reason == "first" and rule.span not in self._stopping):
             return True
         return ".before__." not in rule.head and super()._is_likely(waste, step, reason)

@@ -275,6 +275,11 @@ class _Join:
         if test[0] != "binary":
             return False
         _, op, left, right = test
+        if self._rule.lenient and op in _ORDERING and step.order and step.order.most:
+            # The compiler has solved a test of a `due` rule, such as `now() - at > 60`, for `at`.
+            own = {register for column, register in step.binds if column == step.order.column}
+            if registers(test) == own | self._origin(step.order.most):
+                return True
         for own, other, is_left in ((left, right, True), (right, left, False)):
             column = next((n for n, value in cells(step) if value == _without_constant(own)), None)
             if column is None or many.varying & registers(other):

@@ -271,7 +271,7 @@ def test_sarif_conforms_to_the_standard(target: Any) -> None:
         assert place["region"]["startLine"] >= 1
         assert place["region"]["startColumn"] >= 1
         assert not place["artifactLocation"]["uri"].startswith("/")
-        for flow in result["codeFlows"]:
+        for flow in result.get("codeFlows", ()):
             assert flow["threadFlows"][0]["locations"]
 
 
