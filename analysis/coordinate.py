@@ -29,7 +29,7 @@ from bloomish.analysis.coordination.splice import with_marks
 from bloomish.analysis.coordination.streams import with_warnings
 from bloomish.analysis.logic.solver import solver_version
 from bloomish.analysis.replicated import replicated, target_of
-from bloomish.analysis.result import Report
+from bloomish.analysis.result import Report, Verdict
 from bloomish.analysis.verdicts.evidence import FLAGGED
 from bloomish.ir.displayed import Displayed
 from bloomish.ir.errors import BloomishError
@@ -67,14 +67,19 @@ class Coordinated(Displayed):
 
         Inserted collections are listed only if none of the user's lacks a proof.
         """
-        written = self.before.modes.keys()
-        own = {
-            one.collection
-            for one in self.after.verdicts
-            if {one.collection, one.collection.removeprefix(f"{one.role}.")} & written
-        }
+        own = {one.collection for one in self.written_verdicts}
         gaps = self.plan.not_proved
         return tuple(gap for gap in gaps if gap.collection in own) or gaps
+
+    @property
+    def written_verdicts(self) -> tuple[Verdict, ...]:
+        """The verdicts after the insertion, without those on inserted collections."""
+        written = self.before.modes.keys()
+        return tuple(
+            one
+            for one in self.after.verdicts
+            if {one.collection, one.collection.removeprefix(f"{one.role}.")} & written
+        )
 
 
 def coordinate(

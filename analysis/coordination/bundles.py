@@ -5,13 +5,13 @@ Both come before a log or a queue, which then orders the new channel like any ot
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Set
 from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination import prices
 from bloomish.analysis.coordination.log.senders import Entry, as_submitted
-from bloomish.analysis.coordination.plan import Inserted, Insertion
+from bloomish.analysis.coordination.plan import Inserted, Insertion, Price
 from bloomish.analysis.coordination.splice import (
     embed,
     free_path,
@@ -26,14 +26,22 @@ from bloomish.analysis.coordination.splice import (
 from bloomish.analysis.coordination.template import columns_of, filled, insert
 from bloomish.analysis.coordination.templates import bundles as templates
 from bloomish.analysis.coordination.templates import log as log_templates
+from bloomish.analysis.coordination.voices import Speech
 from bloomish.analysis.graph import System, Unit
 from bloomish.checks.ephemeral import is_ephemeral
+from bloomish.ir.walk import atoms_of
 from bloomish.notation.cluster import CompiledCluster
 from bloomish.notation.program import Program
 
 VOICE, WHOLE_MODULE = "bloomish.programs.log.voice", "bloomish.programs.log.whole"
-GATE = "bloomish.programs.log.gate"
+GATE, SIEVE = "bloomish.programs.log.gate", "bloomish.programs.log.sieve"
 ONE_VOICE, WHOLE = "coordination: one voice", "coordination: whole messages"
+MODULES = {
+    (True, True): (f"{GATE}:Numbering", f"{GATE}:Gate"),
+    (False, True): (f"{SIEVE}:StampingForAll", f"{SIEVE}:SievingGate"),
+    (False, False): (f"{SIEVE}:StampingForEach", f"{SIEVE}:SievingEar"),
+}
+"""The modules at both ends of a speech, by its `is_in_unison` and `is_to_a_log`."""
 
 
 def insert_voice(
@@ -45,45 +53,82 @@ def insert_voice(
     deployed = _said(deployed, system, speaker, reasons, path, ONE_VOICE)
     for role in _readers(system, reasons):
         deployed = embed(deployed, role, path, f"{VOICE}:Ear", {"speaker": speaker}, ONE_VOICE)
-        for channel in _read_by(system, role, reasons):
-            names = {"entry": channel.name}
-            deployed = _with(deployed, role, templates.Heard, path, channel, names, ONE_VOICE)
-    deployed = with_fifo(deployed, {label_of(system.nodes[id].collection) for id in reasons})
+        deployed = _heard(deployed, system, role, reasons, path)
     size = system.sizes[speaker]
-    insertion = Insertion(
-        "one voice",
-        speaker,
-        (),
-        (),
-        tuple(reasons),
-        (),
-        f"what the {size} replicas send arrives once, in the order of their log",
-        prices.voice(size),
-        tuple(dict.fromkeys(new_rules(before, deployed))),
-        reasons=tuple(reasons.values()),
-    )
-    return Inserted(deployed, (insertion,))
+    what = f"what the {size} replicas send arrives once, in the order of their log"
+    return _one_voice(before, deployed, speaker, reasons, what, prices.voice(size))
 
 
-def insert_gate(
-    before: CompiledCluster, system: System, listener: str, reasons: Mapping[Unit, str]
-) -> Inserted:
-    """Let the replicas of a role speak as one to the log of the role `listener`.
-
-    `reasons` has the rules that send, each with the reason.
-    """
-    speaker = next(iter(reasons)).role
+def insert_speech(before: CompiledCluster, system: System, speech: Speech) -> Inserted:
+    """Let the replicas of a role speak as one in the rules of a speech."""
+    speaker, listener = speech.speaker, speech.listener
     path = free_path(before, f"voice_{speaker}_to_{listener}")
-    deployed = embed(before, speaker, path, f"{GATE}:Numbering", {"listener": listener}, ONE_VOICE)
-    deployed = embed(deployed, listener, path, f"{GATE}:Gate", {}, ONE_VOICE)
-    channels = {unit.head: why for unit, why in reasons.items()}
+    sending, taking = MODULES[speech.is_in_unison, speech.is_to_a_log]
+    speakers = {} if speech.is_in_unison else {"speaker": speaker}
+    deployed = embed(before, speaker, path, sending, {"listener": listener}, ONE_VOICE)
+    deployed = embed(deployed, listener, path, taking, speakers, ONE_VOICE)
+    units = {system.stated(speaker, rule)[0]: why for rule, why in speech.reasons.items()}
+    channels = {unit.head: why for unit, why in units.items()}
+    size, carried = system.sizes[speaker], {}
+    if speech.is_to_a_log:
+        deployed = _gated(deployed, system, listener, units, path)
+        deployed = without_unused_channels(before, deployed)
+        carried[_carrier(deployed, listener, f"{path}.copy")] = tuple(channels)
+    else:
+        deployed = _said(deployed, system, speaker, channels, path, ONE_VOICE, speech.reasons)
+        deployed = _heard(deployed, system, listener, channels, path)
+    to = f"the log of {listener}" if speech.is_to_a_log else listener
+    what = f"what the {size} replicas send to {to} counts once, and keeps its order"
+    if not speech.is_in_unison:
+        what = f"what some of the {size} replicas send to {to} counts once"
+    price = prices.voice(size, listener) if speech.is_to_a_log else prices.sieve(size)
+    return replace(_one_voice(before, deployed, speaker, channels, what, price), carried=carried)
+
+
+def with_slots(deployed: CompiledCluster, role: str, log: str) -> CompiledCluster:
+    """Tell the modules that stamp a role's rows which slot the log at the path `log` delivers."""
+    for module in role_of(deployed, role).program.modules:
+        if module.source.startswith(f"{SIEVE}:Stamping"):
+            slots = filled(templates.Slots, module.path, {"deliver": f"{log}.deliver"})
+            deployed = insert(deployed, role, (), slots.rules, ONE_VOICE)
+    return deployed
+
+
+def _one_voice(
+    before: CompiledCluster,
+    after: CompiledCluster,
+    speaker: str,
+    reasons: Mapping[str, str],
+    what: str,
+    price: Price,
+) -> Inserted:
+    rules = tuple(dict.fromkeys(new_rules(before, after)))
+    insertion = Insertion("one voice", speaker, (), (), tuple(reasons), (), what, price, rules)
+    return Inserted(after, (replace(insertion, reasons=tuple(reasons.values())),))
+
+
+def _heard(
+    deployed: CompiledCluster, system: System, role: str, channels: Collection[str], path: str
+) -> CompiledCluster:
+    """Let a role send each row that it takes to itself, on the row's channel."""
+    for channel in _read_by(system, role, channels):
+        names = {"entry": channel.name}
+        deployed = _with(deployed, role, templates.Heard, path, channel, names, ONE_VOICE)
+    return with_fifo(deployed, {label_of(system.nodes[id].collection) for id in channels})
+
+
+def _gated(
+    deployed: CompiledCluster, system: System, listener: str, senders: Collection[Unit], path: str
+) -> CompiledCluster:
+    """Lead the rows of some sending rules through the modules at `path`, into a role's log."""
+    channels = {unit.head for unit in senders}
     taken = {one.name: f"{path}.taken_{_flat(one)}" for one in _read_by(system, listener, channels)}
     rules = role_of(deployed, listener).program.rules
     deployed = replace_rules(deployed, listener, {one.name: [reading(one, taken)] for one in rules})
-    for unit in reasons:
+    for unit in senders:
         (channel,) = _read_by(system, listener, [unit.head])
         texts = Entry(unit.head, channel, False).texts
-        moved, is_for_all = as_submitted(system.program(speaker), unit.rule, listener)
+        moved, is_for_all = as_submitted(system.program(unit.role), unit.rule, listener)
         moved = replace(moved, head=f"{path}.{'all' if is_for_all else 'some'}_{_flat(channel)}")
         names = {
             "sent": moved.head,
@@ -96,27 +141,25 @@ def insert_gate(
         }
         sending = log_templates.Submitted if is_for_all else log_templates.SubmittedForSome
         taking = log_templates.Delivered if is_for_all else log_templates.DeliveredToSome
-        parts: list[tuple[str, type[Program]]] = [(speaker, sending), (listener, taking)]
-        if any(other not in reasons for other in system.producers[unit.head]):
+        parts: list[tuple[str, type[Program]]] = [(unit.role, sending), (listener, taking)]
+        if any(other not in senders for other in system.producers[unit.head]):
             parts.append((listener, templates.Beside))
         for role, template in parts:
             deployed = _with(deployed, role, template, path, channel, names, ONE_VOICE, texts)
-        deployed = replace_rules(deployed, speaker, {unit.rule.name: [moved]})
-    size = system.sizes[speaker]
-    insertion = Insertion(
-        "one voice",
-        speaker,
-        (),
-        (),
-        tuple(channels),
-        (),
-        f"what the {size} replicas send to the log of {listener} counts once, and keeps its order",
-        prices.voice(size, listener),
-        tuple(dict.fromkeys(new_rules(before, deployed))),
-        reasons=tuple(channels.values()),
-    )
-    carried = {_carrier(deployed, listener, f"{path}.copy"): tuple(channels)}
-    return Inserted(without_unused_channels(before, deployed), (insertion,), carried=carried)
+        deployed = replace_rules(deployed, unit.role, {unit.rule.name: [moved]})
+    return _without_idle_rules(deployed, unit.role, {f"{path}.say", f"{path}.say_whole"})
+
+
+def _without_idle_rules(deployed: CompiledCluster, role: str, views: Set[str]) -> CompiledCluster:
+    """Remove the rules that read one of these views, if no rule fills that view.
+
+    Otherwise the analyser would assume that the view has rows at any time, and not only in the tick
+    of a command.
+    """
+    rules = role_of(deployed, role).program.rules
+    empty = views - {rule.head for rule in rules}
+    idle = (rule for rule in rules if any(atom.collection in empty for atom in atoms_of(rule)))
+    return replace_rules(deployed, role, {rule.name: [] for rule in idle})
 
 
 def insert_whole_messages(
@@ -154,12 +197,13 @@ def _said(
     channels: Collection[str],
     path: str,
     origin: str,
+    rules: Collection[str] | None = None,
 ) -> CompiledCluster:
-    """Let the rules that send events on some channels derive `say` instead."""
+    """Let the rules that send events on some channels derive `say` instead: all, or `rules`."""
     program = role_of(deployed, role).program  # unlike in `system`, it may have its order by now
     declared = {one.name: one for one in program.collections}
     labels = {label_of(system.nodes[id].collection) for id in channels}
-    for rule in program.rules:
+    for rule in (one for one in program.rules if rules is None or one.name in rules):
         is_moved = rule.op == "<~" and label_of(declared[rule.head]) in labels
         if is_moved and (origin == WHOLE or is_ephemeral(program, rule)):
             channel = declared[rule.head]

@@ -28,6 +28,7 @@ from bloomish.analysis.modes import NONDET, PART, SEQ
 from bloomish.analysis.proofs.promises import covers
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Point
+from bloomish.programs.log.whole import PACKING
 
 SOURCE, SINK = "source", "sink"
 UNSETTLED = 1_000.0
@@ -205,6 +206,7 @@ def is_private(system: System, role: str, node: str) -> bool:
         if guard.scope
         else any(covers(guard, unit.rule) for unit in units)
         for guard in program.guards
+        if PACKING not in guard.by
     )
 
 

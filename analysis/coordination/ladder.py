@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from itertools import chain, combinations, permutations
+from itertools import chain, combinations
 from typing import Literal as OneOf
 
 from bloomish.analysis.coordination.copies import Copies
@@ -25,10 +25,21 @@ from bloomish.analysis.coordination.intent import Stated
 from bloomish.analysis.coordination.kept import Kept
 from bloomish.analysis.coordination.plan import Insertion
 from bloomish.analysis.coordination.splice import label_of
+from bloomish.analysis.coordination.voices import (
+    Speech,
+    among_replicas,
+    from_replicas,
+    has_the_same_senders,
+    in_unison,
+    misses_replicas,
+    reasons_by_rule,
+    reasons_for_one_voice,
+    why_once,
+)
 from bloomish.analysis.coordination.ways.terms import SEVERAL, exclude
 from bloomish.analysis.coordination.ways.visits import Visit
 from bloomish.analysis.coordination.ways.ways import Logs, Ways
-from bloomish.analysis.graph import System, Unit, reach
+from bloomish.analysis.graph import System, reach
 from bloomish.analysis.result import Point
 
 Rung = OneOf["once", "fifo"]
@@ -111,34 +122,50 @@ class Ladder:
         copies = self.copies(logs)
         spoken = [
             visit
-            for visit in _in_unison(copies.ways, role)
-            if visit.arrival not in parts and not self._is_read_behind_a_log(copies, visit.arrival)
+            for visit in in_unison(copies.ways, role)
+            if visit.arrival not in parts and not self._is_read_behind_a_log(copies, visit)
         ]
-        return _reasons_for_one_voice(copies.ways, spoken)
+        return reasons_for_one_voice(copies.ways, spoken)
 
-    def gated(self, logs: Logs, parts: Collection[str]) -> Iterator[tuple[str, dict[Unit, str]]]:
-        """Yield each role whose log gets rows from another log, with the rules that send them.
+    def speeches(self, logs: Logs, parts: Collection[str]) -> Iterator[Speech]:
+        """Yield what one of these logs sends to another, and what only some of its replicas send.
 
-        Each rule comes with the reason why its rows must count once.  A store that has these rows
-        in its log keeps them as they are.
+        A store that has such rows in its log keeps them as they are.
         """
-        ways, sizes = self.copies(logs).ways, self.system.sizes
-        for speaker, listener in permutations(logs, 2):
-            elsewhere = {visit.sender for visit in ways.visits if visit.role != listener}
-            spoken = [
-                visit
-                for visit in (_in_unison(ways, speaker) if sizes[speaker] > 1 else ())
-                if ways.is_logged(visit) and visit.sender not in elsewhere
-                if visit.arrival not in parts
-                if label_of(self.system.nodes[visit.arrival].collection) not in self.kept.commands
-            ]
-            if found := _reasons_for_one_voice(ways, spoken):
-                rules = ((one.sender, found.get(one.arrival)) for one in spoken)
-                yield listener, {rule: why for rule, why in rules if rule and why}
+        copies, nodes = self.copies(logs), self.system.nodes
+        ways = copies.ways
+        for speaker in (role for role in logs if self.system.sizes[role] > 1):
+            for is_in_unison in (True, False):
+                spoken = in_unison(ways, speaker) if is_in_unison else self._by_some(ways, speaker)
+                groups: dict[tuple[str, bool], list[Visit]] = {}
+                for visit in (one for one in spoken if one.arrival not in parts):
+                    is_kept = label_of(nodes[visit.arrival].collection) in self.kept.commands
+                    is_to_a_log = ways.is_logged(visit)
+                    is_heard = not (is_in_unison or self._is_read_behind_a_log(copies, visit))
+                    roles = {one.role for one in ways.visits if one.sender is visit.sender}
+                    if len(roles) == 1 and (not is_kept if is_to_a_log else is_heard):
+                        groups.setdefault((visit.role, is_to_a_log), []).append(visit)
+                for (listener, is_to_a_log), visits in groups.items():
+                    if rules := reasons_by_rule(ways, visits):
+                        yield Speech(speaker, listener, rules, is_in_unison, is_to_a_log)
 
-    def _is_read_behind_a_log(self, copies: Copies, channel: str) -> bool:
-        roles = {unit.role for unit in self.system.readers[channel]}
-        return any(role in self.kept.logs or channel in copies.logged(role) for role in roles)
+    def _by_some(self, ways: Ways, role: str) -> list[Visit]:
+        """Return the messages on channels that are not in unison, if two replicas may send one."""
+        unison = in_unison(ways, role)
+        spoken = [visit for visit in from_replicas(ways, role) if visit not in unison]
+        shared = {visit.role for visit in spoken if not self._has_one_sender(visit, role)}
+        return [visit for visit in spoken if visit.role in shared]
+
+    def _has_one_sender(self, visit: Visit, role: str) -> bool:
+        """Return whether only one replica of a role gets the command that sends a message."""
+        return all(
+            misses_replicas(cause) and not self.ways.is_spread(role, cause.arrival)
+            for cause in visit.causes
+        )
+
+    def _is_read_behind_a_log(self, copies: Copies, visit: Visit) -> bool:
+        roles = {unit.role for unit in self.system.readers[visit.arrival]}
+        return any(role in self.kept.logs or visit.arrival in copies.logged(role) for role in roles)
 
     # ------------------------------------------------------------------ all other channels
 
@@ -167,7 +194,7 @@ class Ladder:
                 senders = [
                     cause
                     for cause in hop.causes
-                    if hop.is_signed or not ways.is_logged(cause) or _misses_replicas(cause)
+                    if hop.is_signed or not ways.is_logged(cause) or misses_replicas(cause)
                 ]
                 if is_free and senders and not hop.is_repeated:
                     if hop.arrival not in needs or (rung, needs[hop.arrival].rung) == (
@@ -230,36 +257,56 @@ class Ladder:
                     torn |= {first.arrival, second.arrival}
         return torn
 
+    # ------------------------------------------------------------------ what is not guaranteed
+
     def gaps(self, insertions: Sequence[Insertion]) -> Iterator[str]:
         """Yield a warning for each guarantee that the inserted mechanisms cannot give."""
-        ways = self.copies(logs_of(insertions)).ways
+        logs = logs_of(insertions)
+        ways = self.copies(logs).ways
+        voiced = {e for one in insertions if one.mechanism == "one voice" for e in one.entries}
+        for role in (one for one in logs if self.system.sizes[one] > 1):
+            yield from self._echoes(ways, role, voiced)
+            yield from self._overtakings(ways, role, voiced)
         by_entry: Mapping[str, str] = {e: one.mechanism for one in insertions for e in one.entries}
-        for role in logs_of(insertions):
-            spoken = (*_from_replicas(ways, role), *_among_replicas(ways, role))
-            for visit in spoken if self.system.sizes[role] > 1 else ():
-                is_voiced = any(
-                    one.mechanism == "one voice" and visit.arrival in one.entries
-                    for one in insertions
-                )
-                is_single = all(
-                    _misses_replicas(cause) and not self.ways.is_spread(role, cause.arrival)
-                    for cause in visit.causes
-                )
-                matters = any(touch.how == "replace" for touch in visit.touches) or (
-                    any(map(_misses_replicas, visit.causes)) and _why_once(ways, visit)
-                )
-                if matters and not (is_voiced or is_single):
-                    yield (
-                        f"each replica of {role} sends {visit.arrival}, so {visit.role} takes each "
-                        f"row up to {self.system.sizes[role]} times, and in any order: give each "
-                        "row an id, and ignore the ids that are known"
-                    )
         for visit in ways.visits:
             if by_entry.get(visit.arrival) in ("local order", "consensus", "delivery"):
                 if relay := _crossing(ways, visit):
                     yield (
                         f"rows of {visit.arrival} come by different nodes of {relay}, so they may "
                         f"overtake each other: let the key of the row choose the node of {relay}"
+                    )
+
+    def _echoes(self, ways: Ways, role: str, voiced: Collection[str]) -> Iterator[str]:
+        """Warn of rows that count once for each replica of a role."""
+        for visit in (*from_replicas(ways, role), *among_replicas(ways, role)):
+            matters = any(touch.how == "replace" for touch in visit.touches) or (
+                any(map(misses_replicas, visit.causes)) and why_once(ways, visit)
+            )
+            if matters and visit.arrival not in voiced and not self._has_one_sender(visit, role):
+                yield (
+                    f"each replica of {role} sends {visit.arrival}, so {visit.role} takes each "
+                    f"row up to {self.system.sizes[role]} times, and in any order: give each "
+                    "row an id, and ignore the ids that are known"
+                )
+
+    def _overtakings(self, ways: Ways, role: str, voiced: Collection[str]) -> Iterator[str]:
+        """Warn if ordered writes to one key come from different sets of replicas.
+
+        One voice keeps the order of the log only among the rows of the same replicas.
+        """
+        spoken = [visit for visit in from_replicas(ways, role) if visit.arrival in voiced]
+        by_some = [
+            visit
+            for visit in spoken
+            if any(misses_replicas(one) and _makes_an_order(ways, one) for one in visit.causes)
+        ]
+        for visit in by_some:
+            for table in dict.fromkeys(touch.table for touch in visit.touches if touch.is_blind):
+                if not has_the_same_senders(self.ways, role, table):
+                    yield (
+                        f"different replicas of {role} send the rows for one key of {table}, so "
+                        f"they may overtake each other: give {table} the key that chooses the "
+                        f"nodes of {role}"
                     )
 
 
@@ -299,66 +346,6 @@ def _makes_an_order(ways: Ways, visit: Visit) -> bool:
 def _may_go_back(ways: Ways, visit: Visit) -> bool:
     """Return whether a standing rule sends rows that its node overwrites."""
     return bool(visit.table) and any(t.how == "replace" for _, t in ways.touches[visit.table])
-
-
-def _from_replicas(ways: Ways, role: str) -> list[Visit]:
-    """Return the unsigned messages that each replica behind a log sends once to another role."""
-    return [visit for visit, _ in _sent_behind_a_log(ways, role) if visit.role != role]
-
-
-def _in_unison(ways: Ways, role: str) -> list[Visit]:
-    """Return those of `_from_replicas` on whose channels all replicas send the same rows.
-
-    One voice numbers the rows at each replica.  If only some sent a row, the numbers would differ.
-    """
-    spoken = _from_replicas(ways, role)
-    apart = {visit.arrival for visit in spoken if any(map(_misses_replicas, visit.causes))}
-    return [visit for visit in spoken if visit.arrival not in apart]
-
-
-def _misses_replicas(command: Visit) -> bool:
-    """Return whether some replicas never get a command, neither directly nor forwarded."""
-    is_forwarded = any(one.role == command.role and one.is_for_all for one in command.effects)
-    return command.is_for_some and not is_forwarded
-
-
-def _among_replicas(ways: Ways, role: str) -> list[Visit]:
-    """Return the unsigned messages that all replicas send to their own role for one command."""
-    sent = _sent_behind_a_log(ways, role)
-    return [v for v, causes in sent if v.role == role and any(one.is_for_all for one in causes)]
-
-
-def _sent_behind_a_log(ways: Ways, role: str) -> Iterator[tuple[Visit, list[Visit]]]:
-    """Yield each unsigned message that is sent once, with the role's commands that cause it."""
-    for visit in ways.visits:
-        causes = [cause for cause in visit.causes if cause.role == role and ways.is_logged(cause)]
-        if causes and not (visit.is_signed or visit.is_repeated or visit.table):
-            yield visit, causes
-
-
-def _reasons_for_one_voice(ways: Ways, spoken: Sequence[Visit]) -> dict[str, str]:
-    """Return the channels of these visits whose rows must arrive once, each with the reason."""
-    found: dict[str, str] = {}
-    for visit in spoken:
-        if why := _why_once(ways, visit):
-            found.setdefault(visit.arrival, why)
-    written = {t.table for one in spoken if one.arrival in found for t in one.writes()}
-    for visit in spoken:
-        for touch in (t for t in ways.clashes(visit) if t.table in written):
-            found.setdefault(visit.arrival, f"it must not overtake other rows for {touch.table}")
-    return found
-
-
-def _why_once(ways: Ways, first: Visit) -> str:
-    """Return what goes wrong if a row arrives twice, or late; or "" if nothing does."""
-    for visit in reach([first], lambda one: [v for v in one.effects if not v.is_repeated]):
-        for touch in ways.clashes(visit):
-            # A client that waits for a reply takes the first one, and ignores the others.
-            if touch.how == "replace" or (touch.writes and not first.is_reply):
-                return f"{touch.unit.rule.name} writes {touch.table} in the order of arrival"
-        if visit.shown and not visit.is_reply:
-            return f"{min(visit.shown)} shows each row that arrives"
-    return ""
 
 
 def _crossing(ways: Ways, visit: Visit) -> str:

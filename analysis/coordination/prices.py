@@ -51,6 +51,12 @@ def voice(replicas: int, into_log_of: str = "") -> Price:
     return Price(replicas, formula, 0.5, stops)
 
 
+def sieve(replicas: int) -> Price:
+    formula = "one from each replica that has the command, and its acknowledgement"
+    stops = "nothing; rows for a node that is down wait at the replicas"
+    return Price(2 * replicas, formula, 0.5, stops)
+
+
 def commit(nodes: int) -> Price:
     formula = (
         "4n + 2 for n nodes: submission and answer; request, vote, decision and acknowledgement "

@@ -127,7 +127,7 @@ def _per_node(coordinated: Coordinated) -> Iterator[str]:
     """Yield the collections in which the replicas of an inserted log may still differ."""
     roles = {one.role for one in coordinated.plan.insertions if one.mechanism == "consensus"}
     by_reason: dict[str, list[str]] = {}
-    for one in coordinated.after.verdicts:
+    for one in coordinated.written_verdicts:
         if one.own and one.word == "ordered" and one.role in roles:
             by_reason.setdefault(SKIPPED if SKIPPED in one.advice else UNEQUAL, []).append(
                 one.collection

@@ -16,6 +16,8 @@
 - `outboxes.py`: senders that lose no command in a crash, and senders that keep their order.
 - `turns.py`: the order of a single node, which needs no message.
 - `voice.py`: how the replicas speak to another role with one voice.
+- `gate.py`: the same, if that role has a log, too.
+- `sieve.py`: the same, for rows that only some replicas send.
 - `whole.py`: keeps the rows of a FIFO message together, on their way through a log or a queue.
 - `contract.py`: the promise of `ordering.py` without faults, for exploration.
 - `restoring.py`: the tables with which a restored log begins.

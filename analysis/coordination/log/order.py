@@ -29,6 +29,7 @@ import networkx as nx
 
 from bloomish import ir
 from bloomish.analysis.coordination import prices
+from bloomish.analysis.coordination.bundles import with_slots
 from bloomish.analysis.coordination.copies import REPLICAS, Copies, Layout
 from bloomish.analysis.coordination.cut import (
     is_private,
@@ -424,6 +425,8 @@ class _Ordering:
             roles = {"replica": role} if log.outbox else {}
             deployed = embed(deployed, role, path, sending.keeper, roles, ORIGIN)
             deployed = _tell_submitters(deployed, role, path, sending.submitters)
+        if log.outbox:
+            deployed = with_slots(deployed, role, paths[0])
         read = [entry for entry in entries if entry is not agreed.beat]
         deployed = _deliver(deployed, role, paths, read, sending)
         if agreed:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from bloomish.analysis.coordination.bundles import insert_gate, insert_voice, insert_whole_messages
+from bloomish.analysis.coordination.bundles import insert_speech, insert_voice, insert_whole_messages
 from bloomish.analysis.coordination.cut import placement, sharing_an_order
 from bloomish.analysis.coordination.ladder import logs_of
 from bloomish.analysis.coordination.log.order import LogOptions, Ordered, by_role, insert_order
@@ -41,16 +41,16 @@ def insert_orders(
     turns = _Turns(before, inference, options, parts)
     # Several logs have no common order, and so cannot number their messages.
     if options.forced is None and options.shards == 1:
-        turns.gates(logs)
-    gates = len(turns.done.real.insertions)
+        turns.speeches(logs)
+    speeches = len(turns.done.real.insertions)
     for role in (*logs, *(role for role in roles if role not in logs)):
         mine, _ = roles[role]
         if role in logs and options.forced is None:
             turns.log(role, mine)
         else:
             turns.order(role, mine)
-    done = turns.done.real  # the plan shows a gate after the logs that it connects
-    return replace(done, insertions=(*done.insertions[gates:], *done.insertions[:gates]))
+    done = turns.done.real  # the plan shows a speech after its logs
+    return replace(done, insertions=(*done.insertions[speeches:], *done.insertions[:speeches]))
 
 
 def _new_logs(options: LogOptions, entries: Mapping[str, Sequence[str]]) -> Logs:
@@ -78,13 +78,11 @@ class _Turns:
         self._unordered = before
         """The deployment that `_inference` is about: it has the new channels, but no order."""
 
-    def gates(self, logs: Logs) -> None:
-        """Give one voice to the rows that one of these logs will send to another."""
-        for listener, reasons in self.options.ladder.gated(logs, self._parts):
-            system = self._inference.system
-            rules = {system.stated(u.role, u.rule.name)[0]: why for u, why in reasons.items()}
-            gate = partial(insert_gate, system=system, listener=listener, reasons=rules)
-            self._prepared(gate, lambda: True)
+    def speeches(self, logs: Logs) -> None:
+        """Give one voice to what these logs will send to each other, or from only some replicas."""
+        for speech in self.options.ladder.speeches(logs, self._parts):
+            insert = partial(insert_speech, system=self._inference.system, speech=speech)
+            self._prepared(insert, lambda: True)
 
     def log(self, role: str, points: Sequence[Point]) -> None:
         """Insert a log, with one voice for what its replicas send."""

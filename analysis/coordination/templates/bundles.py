@@ -5,7 +5,7 @@ In these templates, `row` stands for the columns of the user's channel, and "ent
 
 from bloomish import Address, Any, Program, _, channel, field, here, scratch, variables
 
-item, node, row = variables("item node row")
+item, node, row, slot = variables("item node row slot")
 
 
 class Bundle(Program):
@@ -29,6 +29,15 @@ class Heard(Bundle):
     entry = channel(to=Address, row=Any)
 
     entry(here, field(item, 1, Any)) <~ Bundle.take(_, item) & (field(item, 0, str) == "entry")
+
+
+class Slots(Program):
+    """Tells a module that stamps rows which slot the log delivers."""
+
+    deliver = scratch(slot=int, command=Any)
+    delivered = scratch(slot=int)
+
+    delivered(slot) <= deliver(slot, _)
 
 
 class Unpacked(Program):

@@ -41,6 +41,11 @@ class Touch:
     def writes(self) -> bool:
         return self.how in WRITES
 
+    @property
+    def is_blind(self) -> bool:
+        """Whether the touch overwrites a row without reading it, so that the last write wins."""
+        return self.how == "replace" and all(use.node != self.table for use in self.unit.uses)
+
     def clashes(self, other: Touch) -> bool:
         """Return whether the order of two touches decides what a table holds."""
         hows = {self.how, other.how}

@@ -23,6 +23,7 @@ from bloomish.targets.roles import Role, Roles
 REMEMBERING = {
     "bloomish.programs.log.turns:Turns",
     "bloomish.programs.log.voice:Ear",
+    "bloomish.programs.log.sieve:SievingEar",
     *(f"{STREAMS}:{name}" for name in ("Rising", "Closing", "Spans", "Frontier")),
     *(f"{STREAMS}:{name}" for name in ("Rounds", "Resting", "InTimeOrder")),
     *(

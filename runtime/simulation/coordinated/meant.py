@@ -164,12 +164,19 @@ class Meaning:
                     yield from self._different(one, other, table, needs_same_causes=not kind)
 
     def _is_elsewhere(self, one: Shadow, other: Shadow, table: str, key: Row) -> bool:
-        """Return whether a node has a key only as a fact, because its writes go to other nodes."""
+        """Return whether a node has a key only as a fact, because its writes go to other nodes.
+
+        A timer may change or delete that fact, too.
+        """
         declared, facts = one.role.declared[table], one.role.before.facts
         stated = {key_of(declared, row) for f in facts if f.collection == table for row in f.rows}
-        nodes = one.node.name, other.node.name
-        causes = {cause for node in nodes for cause in self._causes.get((node, table, key), ())}
-        unwritten = (node for node in nodes if (node, table, key) not in self._causes)
+        timers = {wire for wire, read in one.role.read.items() if read.kind == "periodic"}
+        by_node = {
+            node: {c for c in self._causes.get((node, table, key), ()) if c[0] not in timers}
+            for node in (one.node.name, other.node.name)
+        }
+        causes = set[tuple[str, Row]]().union(*by_node.values())
+        unwritten = (node for node, own in by_node.items() if not own)
         sent = (Message(node, *cause) in self._sent for node in unwritten for cause in causes)
         return key in stated and not all(sent)
 
@@ -180,9 +187,8 @@ class Meaning:
         mine, theirs = _by_key(one, table), _by_key(other, table)
         for key in (*mine, *theirs):
             causes = [self._causes.get((node, table, key)) for node in (first, second)]
-            is_shared = None not in causes or (
-                key in mine and key in theirs and not self._is_elsewhere(one, other, table, key)
-            )
+            is_at_both = None not in causes or (key in mine and key in theirs)
+            is_shared = is_at_both and not self._is_elsewhere(one, other, table, key)
             if needs_same_causes:
                 is_shared = bool(causes[0]) and causes[0] == causes[1]
             if is_shared and mine.get(key) != theirs.get(key):

@@ -6,6 +6,7 @@ import pytest
 
 from bloomish import coordinate, ir, simulate
 from bloomish.analysis.coordination.splice import role_of, with_role
+from bloomish.programs.log.sieve import BEAT
 from bloomish.runtime.node.status.health import health
 from bloomish.runtime.node.status.voices import accept_gaps, voice_status
 from bloomish.runtime.simulation.random.fault_rates import parse_rates
@@ -240,6 +241,65 @@ def test_a_row_that_only_one_replica_sends_counts_once():
     put(world, range(9))
     world.run(8 * SECOND)
     assert world.rows("worker-0", "other") == [(0, 9)]
+
+
+TWO_OF_THREE = """  server * 3:
+    assume("copies", value)
+    value(k, v) <+- a(_, k, v)
+    {}
+  worker * {}:
+    assume("{}", value, other)
+    other <= [(0, 0)]
+    other(0, n + 1) <+- b(_, _, _) & other(0, n)
+    value({}, v) <+- b(_, k, v)
+  client * 2:
+    rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= servers(x)
+    a(x, k, v) <~ put(k, v) & rank(k % 3, x)
+    a(x, k, v) <~ put(k, v) & rank((k + 1) % 3, x)
+"""
+LATER = "later = scratch(k=int, v=int); later(k, v) <+ a(_, k, v)"
+AGAIN = f"{TO_ALL}; {LATER}; b(x, k, v) <~ later(k, v) & workers(x)"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("server", "workers", "intent", "times"),
+    [(TO_ALL, 2, "varies", 1), (TO_ALL, 3, "copies", 1), (AGAIN, 1, "varies", 2)],
+    ids=["to queues", "to a log", "twice for a command"],
+)
+def test_a_row_that_two_of_three_replicas_send_counts_once(server, workers, intent, times):
+    """Some commands are equal.  Rows go on while a replica is down, which later repeats them."""
+    made = coordinate(cluster(TWO_OF_THREE.format(server, workers, intent, "k")))
+    assert not (made.status or made.plan.warnings)
+    outages = [NodeFault("restart", "server-1", 1, 12 * SECOND)]
+    world = World(simulated(made.deployed), 1, parse_rates(FAULTS), outages)
+    for number in range(12):
+        world.insert("client-0", "put", [(number % 3, number // 6)])
+        world.run(world.now + SECOND // 20)
+    for moment in (12 * SECOND - 1, 18 * SECOND):
+        world.run(moment)
+        stored = {*world.rows("server-0", "value"), *world.rows("server-2", "value")}
+        for worker in range(workers):
+            assert world.rows(f"worker-{worker}", "other") == [(0, 12 * times)]
+            assert {*world.rows(f"worker-{worker}", "value")} == stored
+
+
+@pytest.mark.slow
+def test_a_receiver_forgets_the_slots_that_all_replicas_have_passed():
+    """The third replica gets no command, and so has no row to send."""
+    made = coordinate(cluster(TWO_OF_THREE.format(TO_ALL, 1, "varies", "k")))
+    world = World(simulated(made.deployed), 1)
+    world.run(SECOND)
+    put(world, range(3 * BEAT))
+    world.run(world.now + SECOND)
+    assert world.rows("worker-0", "other") == [(0, 3 * BEAT)]
+    assert len(world.rows("worker-0", "voice_server_to_worker.seen")) <= BEAT + 2
+
+
+@pytest.mark.slow
+def test_a_plan_warns_if_different_replicas_overwrite_one_key():
+    made = coordinate(cluster(TWO_OF_THREE.format(TO_ALL, 1, "varies", "0")))
+    assert made.status == 1 and "may overtake each other" in made.plan.warnings[0]
 
 
 @pytest.fixture(scope="module")

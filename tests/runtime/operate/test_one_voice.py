@@ -14,6 +14,7 @@ n, m, node = variables("n m node")
 
 class Wire(Program):
     order = channel(to=Address, n=int)
+    hint = channel(to=Address, n=int)
     job = channel(to=Address, n=int)
     entry = channel(to=Address, n=int)
 
@@ -25,8 +26,11 @@ class Broker(Wire):
     counted <= [(0, 0)]
     Wire.order(node, n) <~ put(n) & brokers(node)
     counted(0, m + 1) <+- Wire.order(_, _) & counted(0, m)
-    Wire.job(node, n) <~ Wire.order(_, n) & workers(node)
-    Wire.entry(node, n) <~ Wire.order(_, n) & auditors(node)
+    place = scratch(n=Key(int), node=Address)
+    place(index(node), node) <= brokers(node)
+    {hints}
+    Wire.job(node, n) <~ Wire.{cause}(_, n) & counted(0, _) & workers(node)
+    Wire.entry(node, n) <~ Wire.{cause}(_, n) & counted(0, _) & auditors(node)
     {more}
 
 class Worker(Wire):
@@ -45,10 +49,14 @@ cluster = Cluster(broker=Broker * 2, worker=Worker, auditor=Auditor * 2)
 NODES = ("broker-0", "broker-1", "worker-0", "auditor-0", "auditor-1")
 SETTINGS = "coordinate = true"
 NEW_TABLE = "seen = table(n=int, durable=True); seen(n) <+ Wire.order(_, n)"
+HINT = "Wire.hint(node, n) <~ put(n) & place((n + {}) % 2, node)"
+SENDERS = {"all": "", "one": HINT.format(0), "some": f"{HINT.format(0)}; {HINT.format(1)}"}
+"""The rules that choose which replicas pass a row on."""
 
 
-def version(path, more=""):
-    path.write_text(SOURCE.format(more=more))
+def version(path, senders, more=""):
+    cause = "hint" if SENDERS[senders] else "order"
+    path.write_text(SOURCE.format(hints=SENDERS[senders], cause=cause, more=more))
     return str(path)
 
 
@@ -66,8 +74,9 @@ def put(site, numbers):
 
 
 @pytest.mark.slow
-def test_rows_under_way_count_once_after_a_restore_and_an_upgrade(tmp_path):
-    target = version(tmp_path / "first.py")
+@pytest.mark.parametrize("senders", SENDERS)
+def test_rows_under_way_count_once_after_a_restore_and_an_upgrade(tmp_path, senders):
+    target = version(tmp_path / "first.py", senders)
     with site_of(tmp_path, target, *NODES, settings=SETTINGS) as site:
         with repeating(lambda n: site.nodes["broker-0"].insert("put", [(n,)])):
             until(lambda: min(counts(site)) > 0)
@@ -80,7 +89,7 @@ def test_rows_under_way_count_once_after_a_restore_and_an_upgrade(tmp_path):
         site.nodes["broker-0"].insert("put", [(-4,), (-5,)])
         until(lambda: site.rows("counted", "broker-0") == [(0, restored_count + 4)])
         site.stop("broker-0", "broker-1", "auditor-0")
-        site.install(version(tmp_path / "second.py", NEW_TABLE))
+        site.install(version(tmp_path / "second.py", senders, NEW_TABLE))
         site.start(*NODES)
         until(lambda: site.run("status")[0] == 0)
         assert put(site, [-6]) == restored_count + 5

@@ -1,0 +1,104 @@
+"""Which rows the replicas behind a log send, and which of them need one voice."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from bloomish.analysis.coordination.ways.terms import Term
+from bloomish.analysis.coordination.ways.visits import Visit
+from bloomish.analysis.coordination.ways.ways import Ways
+from bloomish.analysis.graph import reach
+
+
+@dataclass(frozen=True, slots=True)
+class Speech:
+    """The rows that the replicas of one role send to another role, and that must count once."""
+
+    speaker: str
+    listener: str
+    reasons: Mapping[str, str]
+    """The names of the rules that send, each with the reason."""
+    is_in_unison: bool
+    """Whether all replicas send the same rows."""
+    is_to_a_log: bool
+
+
+def from_replicas(ways: Ways, role: str) -> list[Visit]:
+    """Return the unsigned messages that each replica behind a log sends once to another role."""
+    return [visit for visit, _ in _sent_behind_a_log(ways, role) if visit.role != role]
+
+
+def in_unison(ways: Ways, role: str) -> list[Visit]:
+    """Return those of `from_replicas` on whose channels all replicas send the same rows.
+
+    One voice numbers the rows at each replica.  If only some sent a row, the numbers would differ.
+    """
+    spoken = from_replicas(ways, role)
+    apart = {visit.arrival for visit in spoken if any(map(misses_replicas, visit.causes))}
+    return [visit for visit in spoken if visit.arrival not in apart]
+
+
+def misses_replicas(command: Visit) -> bool:
+    """Return whether some replicas never get a command, neither directly nor forwarded."""
+    is_forwarded = any(one.role == command.role and one.is_for_all for one in command.effects)
+    return command.is_for_some and not is_forwarded
+
+
+def among_replicas(ways: Ways, role: str) -> list[Visit]:
+    """Return the unsigned messages that all replicas send to their own role for one command."""
+    sent = _sent_behind_a_log(ways, role)
+    return [v for v, causes in sent if v.role == role and any(one.is_for_all for one in causes)]
+
+
+def _sent_behind_a_log(ways: Ways, role: str) -> Iterator[tuple[Visit, list[Visit]]]:
+    """Yield each unsigned message that is sent once, with the role's commands that cause it."""
+    for visit in ways.visits:
+        causes = [cause for cause in visit.causes if cause.role == role and ways.is_logged(cause)]
+        if causes and not (visit.is_signed or visit.is_repeated or visit.table):
+            yield visit, causes
+
+
+def reasons_for_one_voice(ways: Ways, spoken: Sequence[Visit]) -> dict[str, str]:
+    """Return the channels of these visits whose rows must arrive once, each with the reason."""
+    found: dict[str, str] = {}
+    for visit in spoken:
+        if why := why_once(ways, visit):
+            found.setdefault(visit.arrival, why)
+    written = {t.table for one in spoken if one.arrival in found for t in one.writes()}
+    for visit in spoken:
+        for touch in (t for t in ways.clashes(visit) if t.table in written):
+            found.setdefault(visit.arrival, f"it must not overtake other rows for {touch.table}")
+    return found
+
+
+def reasons_by_rule(ways: Ways, spoken: Sequence[Visit]) -> dict[str, str]:
+    """Return the same reasons, by the names of the rules that send."""
+    found = reasons_for_one_voice(ways, spoken)
+    return {v.sender.rule.name: found[v.arrival] for v in spoken if v.sender and v.arrival in found}
+
+
+def why_once(ways: Ways, first: Visit) -> str:
+    """Return what goes wrong if a row arrives twice, or late; or "" if nothing does."""
+    for visit in reach([first], lambda one: [v for v in one.effects if not v.is_repeated]):
+        for touch in ways.clashes(visit):
+            # A client that waits for a reply takes the first one, and ignores the others.
+            if touch.how == "replace" or (touch.writes and not first.is_reply):
+                return f"{touch.unit.rule.name} writes {touch.table} in the order of arrival"
+        if visit.shown and not visit.is_reply:
+            return f"{min(visit.shown)} shows each row that arrives"
+    return ""
+
+
+def has_the_same_senders(ways: Ways, role: str, table: str) -> bool:
+    """Return whether the key of a table decides which nodes of a role send the writes to it.
+
+    `ways` must know of no log at that role, or else all its nodes would count as one.
+    """
+    senders: dict[object, set[Term]] = defaultdict(set)
+    for visit, touch in ways.touches[table]:
+        for cause in (one for one in visit.causes if one.role == role and touch.writes):
+            senders[cause.arrival, visit.arrival].add(cause.at.by_key(touch.key))
+    is_open = any(at.has("column", "stored", "origin") for one in senders.values() for at in one)
+    return not is_open and len({*map(frozenset, senders.values())}) <= 1
