@@ -20,6 +20,7 @@ from dataclasses import dataclass, replace
 
 from bloomish.analysis.checking import Checkable, deployed_of
 from bloomish.analysis.coordination.attempt import Request, analysed
+from bloomish.analysis.coordination.commit.doubts import diverging_copies
 from bloomish.analysis.coordination.groups import with_groups
 from bloomish.analysis.coordination.guesses import broken, guesses, in_one_tick, warnings
 from bloomish.analysis.coordination.log.order import with_unproved_tables
@@ -124,7 +125,11 @@ def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
     gaps = (one for one in after.verdicts if one.collection in after.only_unproved)
-    broken_by = [*best.ladder.gaps(best.insertions), *in_one_tick(best.interfering, option)]
+    broken_by = [
+        *best.ladder.gaps(best.insertions),
+        *diverging_copies(best.ladder, best.insertions),
+        *in_one_tick(best.interfering, option),
+    ]
     plan = Plan(
         start.report.name,
         tuple(with_groups(one, start.inference.system) for one in with_warnings(best)),

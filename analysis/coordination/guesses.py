@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.coordination.commit.claims import Group, Transactions
+from bloomish.analysis.coordination.commit.doubts import ignored_guards
 from bloomish.analysis.coordination.copies import Table
 from bloomish.analysis.coordination.groups import as_groups
 from bloomish.analysis.coordination.intent import line_text, written
@@ -117,6 +118,7 @@ def in_one_tick(points: Sequence[Point], forced: str) -> Iterator[str]:
 def warnings(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
     """Yield what the author may not expect of a plan."""
     yield from dict.fromkeys(_copies_without_rows(ladder, logs_of(insertions)))
+    yield from ignored_guards(ladder, insertions)
     for commit in (one for one in insertions if one.mechanism == "atomic commit"):
         for role in sorted(Transactions(ladder).claim.roles):
             listed = (v.arrival for v in ladder.ways.at(role, commit.entries) if v.at.has("each"))

@@ -11,7 +11,7 @@ the node has refused it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -107,6 +107,39 @@ class Effects:
             rules = [rule for rule in rules if not self.is_certain(rule)]
         return tuple(rules)
 
+    def beside_a_refusal(self, entry: str) -> tuple[ir.Rule, ...]:
+        """Return the rules that may change a table, although the node refuses an entry's message."""
+        effects, mine = self.by_entry(entry), Effects(self.program, frozenset({entry}))
+        if any(map(self.is_certain, effects)):
+            return ()
+        return tuple(rule for rule in mine.changing if rule not in effects)
+
+    def outvoted(self, entry: str) -> Iterator[tuple[ir.Rule, ir.Rule]]:
+        """Yield each guarded effect with an effect on another table that may hold without it.
+
+        A node votes yes if any effect holds, so the guard of the first rule stops no transaction.
+        """
+        by_table: dict[str, list[ir.Rule]] = {}
+        for rule in self.by_entry(entry):
+            by_table.setdefault(rule.head, []).append(rule)
+        for table, rules in by_table.items():
+            # An update and an insertion for a missing key together take every message.
+            if all(map(self.is_guarded, rules)):
+                others = (one for name in by_table if name != table for one in by_table[name])
+                for other in others:
+                    if not any(self._guards(rule) <= self._guards(other) for rule in rules):
+                        yield rules[0], other
+                        break
+
+    def _guards(self, rule: ir.Rule) -> set[ir.Literal]:
+        """Return the tests of a rule, and of the views behind it, that the state can fail."""
+        return {
+            part
+            for one in self._with_rules_behind(rule)
+            for part in one.body
+            if self._is_guard(part, one)
+        }
+
     def is_certain(self, rule: ir.Rule, seen: frozenset[str] = frozenset()) -> bool:
         """Return whether a rule holds for every message, whatever is in it or in the node's state.
 
@@ -143,7 +176,7 @@ class Effects:
 
     def is_guarded(self, rule: ir.Rule) -> bool:
         """Return whether the node's state can keep a rule, or a view behind it, from holding."""
-        return any(map(self._has_guard, self._with_rules_behind(rule)))
+        return bool(self._guards(rule))
 
     def _with_rules_behind(self, rule: ir.Rule) -> tuple[ir.Rule, ...]:
         """Return `rule`, and the rules of the views through which messages reach it."""
@@ -160,17 +193,13 @@ class Effects:
                     queue.append(other)
                     yield other
 
-    def _has_guard(self, rule: ir.Rule) -> bool:
-        state = [p for p in rule.body if isinstance(p, ir.Atom) and self._is_state(p.collection)]
-        if any(atom.negated or self._may_be_missing(atom, rule) for atom in state):
-            return True
-        stored = self._stored(rule, self._stored_columns)
-        return any(
-            isinstance(part, ir.Condition)
-            and not _binds(part, rule)
-            and variables_of(part.test) & stored
-            for part in rule.body
-        )
+    def _is_guard(self, part: ir.Literal, rule: ir.Rule) -> bool:
+        if isinstance(part, ir.Atom):
+            is_state = self._is_state(part.collection)
+            return is_state and (part.negated or self._may_be_missing(part, rule))
+        if not isinstance(part, ir.Condition) or _binds(part, rule):
+            return False
+        return bool(variables_of(part.test) & self._stored(rule, self._stored_columns))
 
     def _stored(self, rule: ir.Rule, columns: Collection[tuple[str, int]]) -> set[str]:
         """Return the variables of a rule whose values come from the node's state.

@@ -10,7 +10,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
-from bloomish.analysis.coordination.bundles import insert_speech, insert_voice, insert_whole_messages
+from bloomish.analysis.coordination.bundles import (
+    insert_speech,
+    insert_voice,
+    insert_whole_messages,
+)
 from bloomish.analysis.coordination.cut import placement, sharing_an_order
 from bloomish.analysis.coordination.ladder import logs_of
 from bloomish.analysis.coordination.log.order import LogOptions, Ordered, by_role, insert_order

@@ -394,3 +394,59 @@ def test_a_commit_over_copies_points_to_replicated(clients, copies):
     plan = coordinate(cluster(text)).plan
     assert [one.mechanism for one in plan.insertions] == ["atomic commit"]
     assert any("`server=replicated(Server, 3) * n`" in one for one in plan.warnings) == (copies > 1)
+
+
+TRANSFERS = """  server * 2:
+    assume("varies", value, other)
+    value(k, n - v) <+- a(_, k, v) & value(k, n) & (n >= v)
+    value(k, n + v) <+- b(_, k, v) & value(k, n)
+    value(k, v) <+ b(_, k, v) & notin(value(k, _))
+    {}
+  client:
+    assume("together", a, b)
+    rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= servers(x)
+    a(x, k, v) <~ put(k, v) & rank(k % 2, x)
+    b(x, k + 1, v) <~ put(k, v) & rank((k + 1) % 2, x)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("condition", "warns"),
+    [("", True), (" & value(k, n) & (n < v)", True), (" & value(k, n) & (n >= v)", False)],
+    ids=["attempts", "refusals", "debits"],
+)
+def test_a_plan_warns_if_a_counter_hides_a_refusal(condition, warns):
+    counter = f"other(0, v + m) <+- a(_, k, v) & other(0, m){condition}"
+    plan = coordinate(cluster(TRANSFERS.format(counter))).plan
+    assert [one.mechanism for one in plan.insertions] == ["atomic commit"]
+    assert any("even if value_1 does not" in one for one in plan.warnings) == warns
+
+
+@pytest.mark.slow
+def test_a_plan_fails_if_a_refused_part_changes_copies():
+    text = """  server * 2:
+    assume("copies", value, other)
+    value(k, v) <+ a(_, k, v) & notin(value(k, _))
+    other(k, v) <+- a(_, k, v)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+    made = coordinate(cluster(text), "2pc")
+    assert made.status == 1 and "may differ after an abort" in made.plan.warnings[0]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "text",
+    [
+        TWO_LOGS.format(f"{TO_ALL}; other(k, v) <+- a(_, k, v) & (now() > 0)", "pass"),
+        BROKERS.replace("b(", "d(").replace(
+            "    d(x", "    d(x, k + 2, v) <~ a(_, k, v) & workers(x)\n    d(x"
+        ),
+    ],
+    ids=["a clock before a second log", "a FIFO message of two rows"],
+)
+def test_one_voice_is_no_reason_for_a_refusal(text):
+    made = coordinate(cluster(text))
+    assert not made.status and "one voice" in {one.mechanism for one in made.plan.insertions}
