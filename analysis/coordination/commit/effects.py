@@ -108,7 +108,7 @@ class Effects:
         return tuple(rules)
 
     def beside_a_refusal(self, entry: str) -> tuple[ir.Rule, ...]:
-        """Return the rules that may change a table, although the node refuses an entry's message."""
+        """Return the rules that may change a table even if the node refuses the message."""
         effects, mine = self.by_entry(entry), Effects(self.program, frozenset({entry}))
         if any(map(self.is_certain, effects)):
             return ()
