@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from bloomish import ir
 from bloomish.analysis.coordination import prices
+from bloomish.analysis.coordination.cut import PACKER
 from bloomish.analysis.coordination.log.senders import Entry, as_submitted
 from bloomish.analysis.coordination.plan import Inserted, Insertion, Price
 from bloomish.analysis.coordination.splice import (
@@ -169,7 +170,7 @@ def insert_whole_messages(
     deployed = before
     path = free_path(deployed, "whole")
     for role in dict.fromkeys(unit.role for id in channels for unit in system.producers[id]):
-        deployed = embed(deployed, role, path, f"{WHOLE_MODULE}:Packer", {}, WHOLE)
+        deployed = embed(deployed, role, path, PACKER, {}, WHOLE)
         deployed = _said(deployed, system, role, channels, path, WHOLE)
     for role in _readers(system, channels):
         deployed = embed(deployed, role, path, f"{WHOLE_MODULE}:Unpacker", {}, WHOLE)

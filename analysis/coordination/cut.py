@@ -28,9 +28,10 @@ from bloomish.analysis.modes import NONDET, PART, SEQ
 from bloomish.analysis.proofs.promises import covers
 from bloomish.analysis.properties.contracts import within
 from bloomish.analysis.result import Point
-from bloomish.programs.log.whole import PACKING
 
 SOURCE, SINK = "source", "sink"
+PACKER = "bloomish.programs.log.whole:Packer"
+"""A protocol that only packs rows into messages, and gives these messages no order."""
 UNSETTLED = 1_000.0
 """Multiplies the cost of cutting a channel whose rows depend on a clock or on chance."""
 TIMER = 1_000_000.0
@@ -201,12 +202,13 @@ def is_private(system: System, role: str, node: str) -> bool:
     program = system.program(role)
     names = [c.name for c in program.collections if system.id(role, c.name) == node]
     units = [u for u in (*system.readers[node], *system.producers[node]) if u.role == role]
+    packers = {one.path for one in program.modules if one.source == PACKER}
     return any(
         any(within(name, guard.scope) for name in names)
         if guard.scope
         else any(covers(guard, unit.rule) for unit in units)
         for guard in program.guards
-        if PACKING not in guard.by
+        if guard.scope not in packers
     )
 
 

@@ -8,9 +8,6 @@ from bloomish import Address, Any, Program, _, channel, collect, each, protocol,
 
 node, row, rows = variables("node row rows")
 
-PACKING = "the rows of one tick are one message, as on a FIFO channel"
-"""The promise of the sender. It says nothing about the order of the messages."""
-
 
 class Whole(Program):
     message = channel(to=Address, rows=Any, fifo=True)
@@ -21,7 +18,7 @@ class Packer(Whole):
 
     say = scratch(to=Address, row=Any)
 
-    protocol(by=PACKING)
+    protocol(by="the rows of one tick are one message, as on a FIFO channel")
     Whole.message(node, collect(row)) <~ say(node, row)
 
 
