@@ -84,6 +84,7 @@ class Hooks:
 
     def failed(self, rule: str, rows: Sequence[Arrival], message: str) -> TickFailed:
         """Return the exception for a failed tick, with the source line of its rule."""
+        rule = rule.removeprefix(PART_OF)
         named = [self._spans[name] for name in rule.split(", ") if name in self._spans]
         return TickFailed(rule, rows, message, named[-1] if named else None)
 

@@ -6,13 +6,16 @@
 use mimalloc::MiMalloc;
 use std::alloc::{GlobalAlloc, Layout, System};
 
-/// A block of at least this many bytes comes from the system's allocator.
-const LARGE: usize = 1 << 18;
+/// A block of at least this many bytes comes from the system's allocator. mimalloc would set aside
+/// megabytes for each size of such blocks.
+const LARGE: usize = 1 << 16;
+/// A block of at least this many bytes lies in huge pages.
+const HUGE: usize = 1 << 22;
 
 /// Ask Linux for huge pages if a block is very large. Huge pages make lookups in it faster.
 fn in_huge_pages(block: *mut u8, size: usize) -> *mut u8 {
     #[cfg(target_os = "linux")]
-    if size >= 16 * LARGE && !block.is_null() {
+    if size >= HUGE && !block.is_null() {
         let before = block as usize % 4096;
         // SAFETY: this advice changes no content, and nothing depends on whether Linux takes it.
         unsafe {

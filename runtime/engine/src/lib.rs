@@ -84,6 +84,7 @@ mod maintenance {
     pub mod keeping;
     pub mod maintain;
     pub mod matches;
+    pub mod ranks;
     pub mod selectors;
     pub mod snapshot;
     pub mod stage;

@@ -2,14 +2,31 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from bloomish import ir
 from bloomish.ir.walk import group_of
+from bloomish.runtime.evaluate.plan.cuts import per_of, rank_column
 from bloomish.runtime.evaluate.plan.data import (
     AggregateColumn,
     AggregatePlan,
     Grouping,
     RelationRule,
 )
+
+
+def with_whole_group(rule: RelationRule) -> RelationRule:
+    """Add the values of `per` that the head of a maintained ranking lacks, as further columns.
+
+    Without them, all rows would be one group, and each change would rank all of them anew.
+    """
+    place = rank_column(rule.args)
+    if place is None or rule.each_tick or rule.source is None:
+        return rule
+    index = rule.args[place]
+    assert isinstance(index, ir.Aggregate)
+    args = (*rule.args, *(one for one in dict.fromkeys(per_of(index)) if one not in rule.args))
+    return replace(rule, args=args, source=replace(rule.source, args=args))
 
 
 def grouping_of(rule: RelationRule) -> Grouping:
@@ -46,7 +63,9 @@ def aggregate_plan(rule: RelationRule, grouping: Grouping, number: int) -> Aggre
             in_head_order.append(
                 next(at for at in plain if args[at] == arg and at not in in_head_order)
             )
-    return AggregatePlan(grouping.group, in_head_order, columns, number, grouping.running)
+    return AggregatePlan(
+        grouping.group, in_head_order, columns, number, grouping.running, grouping.cut
+    )
 
 
 def _is_running(rule: RelationRule) -> bool:

@@ -1,20 +1,36 @@
-"""Splits a recursive join of three views in two, so that equal partial results count once.
+"""Splits a long recursive join, so that equal partial results count once.
 
-In `alias(x, y) <= flow(z, x) & same(z, w) & flow(w, y)`, many values of `z` lead to the same pair
-`(x, w)`.  Each of them would join the third atom again.  So the pairs get a view of their own.
+In `points(x, w) <= load(x, y) & points(y, z) & points(z, w)`, many values of `y` lead to the same
+pair `(x, z)`.  Each of them would join the third atom again.  So the pairs get a view of their own.
+
+That pays if a rule reads its own recursion twice, because such a rule joins most rows many times.
+Only a rule that cannot fail is split, so no error shows the rows of a part.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Iterator
 from dataclasses import replace
+from itertools import combinations
+from typing import NamedTuple
 
 from bloomish import ir
+from bloomish.ir.binding import is_positive
+from bloomish.ir.walk import LEAVES, variables_of
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.data import RelationPlan, RelationRule
 
 PART_OF = "part of "
-"""The prefix of the name of the rule, and of the view, for the first two atoms."""
+"""The prefix of the name of the rule, and of the view, for two atoms."""
+LONG = 3
+"""A rule with fewer atoms than this is not split."""
+
+
+class _Part(NamedTuple):
+    """Two atoms of a body, and those of their variables that the rest of the rule needs."""
+
+    places: tuple[int, int]
+    columns: tuple[ir.Var, ...]
 
 
 def split_chain(
@@ -23,21 +39,57 @@ def split_chain(
     relations: list[RelationPlan],
     callbacks: CallbackTable,
 ) -> list[RelationRule]:
-    """Return the rules that take the place of a rule.  Add the view between them to `relations`."""
-    if len(rule.body) != 3 or not _only_joins(rule, stratum, relations, callbacks):
+    """Return the rules that replace a rule.  Add the views of its parts to `relations`."""
+    recursive = {relation for _, relation in rule.body if relation in stratum}
+    if not recursive or not _only_joins(rule, stratum, relations, callbacks):
         return [rule]
-    first, second, third = (set(atom.args) for atom, _ in rule.body if isinstance(atom, ir.Atom))
-    needed = (first | second) & (third | set(rule.args))
-    if not needed & third or first & second <= needed:
-        return [rule]
-    columns = tuple(sorted((one for one in needed if isinstance(one, ir.Var)), key=repr))
-    name, view, arity = PART_OF + rule.name, len(relations), len(columns)
-    relations.append(RelationPlan(name, arity, arity, "view", [("any",)] * arity))
-    callbacks.untyped.add(view)
-    return [
-        replace(rule, name=name, head=view, args=columns, body=rule.body[:2], raw=True),
-        replace(rule, body=((ir.Atom(name, columns), view), rule.body[2]), raw=True),
-    ]
+    parts = []
+    while part := min(
+        _parts(rule, recursive), key=lambda one: _rank(rule, recursive, one), default=None
+    ):
+        name, view, arity = PART_OF + rule.name, len(relations), len(part.columns)
+        relations.append(RelationPlan(name, arity, arity, "view", [("any",)] * arity))
+        callbacks.untyped.add(view)
+        recursive.add(view)
+        pair = tuple(rule.body[place] for place in part.places)
+        rest = (one for place, one in enumerate(rule.body) if place not in part.places)
+        parts.append(replace(rule, name=name, head=view, args=part.columns, body=pair, raw=True))
+        rule = replace(rule, body=((ir.Atom(name, part.columns), view), *rest), raw=True)
+    return [*parts, rule]
+
+
+def _parts(rule: RelationRule, recursive: Container[int]) -> Iterator[_Part]:
+    """Yield the pairs of atoms that are joined by a variable which nothing else needs."""
+    names = [variables_of(literal) for literal, _ in rule.body]
+    atoms = [place for place, (literal, _) in enumerate(rule.body) if is_positive(literal)]
+    inner = {place for place in atoms if rule.body[place][1] in recursive}
+    for first, second in combinations(atoms, 2) if len(atoms) >= LONG and len(inner) > 1 else ():
+        others = (one for place, one in enumerate(names) if place not in (first, second))
+        joined = (names[first] | names[second]) & frozenset[str]().union(*others)
+        needed = joined | (names[first] | names[second]) & _head_names(rule).keys()
+        is_narrow = len(needed) <= max(len(names[first]), len(names[second]))
+        if (
+            joined
+            and names[first] & names[second] - needed
+            and is_narrow
+            and inner & {first, second}
+        ):
+            yield _Part((first, second), tuple(map(ir.Var, sorted(needed))))
+
+
+def _rank(rule: RelationRule, recursive: Container[int], part: _Part) -> tuple[object, ...]:
+    """Rank a part, whatever the order of the literals is; the least rank is the best.
+
+    A part with an atom from outside the recursion tends to be the smaller one.
+    """
+    inner = sum(rule.body[place][1] in recursive for place in part.places)
+    head = _head_names(rule)
+    earliest = min(head.get(column.name, len(rule.args)) for column in part.columns)
+    return inner, earliest, [column.name for column in part.columns]
+
+
+def _head_names(rule: RelationRule) -> dict[str, int]:
+    return {arg.name: place for place, arg in enumerate(rule.args) if isinstance(arg, ir.Var)}
 
 
 def _only_joins(
@@ -46,16 +98,31 @@ def _only_joins(
     relations: list[RelationPlan],
     callbacks: CallbackTable,
 ) -> bool:
-    """Return whether a rule only joins keyless views of its own stratum, without conversions."""
+    """Return whether a rule fills a keyless view from stored rows, and computes nothing."""
 
     def is_plain(relation: int, args: tuple[ir.HeadArg, ...]) -> bool:
         spec = relations[relation]
-        if relation not in stratum or spec.kind != "view" or spec.key < spec.arity:
+        if relation in callbacks.untyped or spec.merges or spec.ephemeral:
             return False
-        types = [rule.types.get(arg.name) if isinstance(arg, ir.Var) else None for arg in args]
-        return relation not in callbacks.untyped and types == list(callbacks.columns[spec.name])
+        if relation in stratum and (spec.kind != "view" or spec.key < spec.arity):
+            return False
+        return all(
+            rule.types.get(arg.name) == type_
+            if isinstance(arg, ir.Var)
+            else isinstance(arg, LEAVES)
+            for arg, type_ in zip(args, callbacks.columns[spec.name], strict=True)
+        )
 
-    return is_plain(rule.head, rule.args) and all(
-        isinstance(atom, ir.Atom) and not atom.negated and is_plain(relation, atom.args)
-        for atom, relation in rule.body
+    def never_fails(literal: ir.Literal, relation: int) -> bool:
+        match literal:
+            case ir.Atom(args=args, at=None):
+                return is_plain(relation, args)
+            case ir.Condition(ir.Binary("!=", ir.Var() | ir.Const(), ir.Var() | ir.Const())):
+                return True
+        return False
+
+    return (
+        all(isinstance(arg, ir.Var) for arg in rule.args)
+        and is_plain(rule.head, rule.args)
+        and all(never_fails(*one) for one in rule.body)
     )

@@ -170,6 +170,7 @@ class AggregatePlan:
     columns: list[AggregateColumn]
     rule: int
     running: bool  # results are updated from changes; a last column counts the group's matches
+    cut: int | None = None  # only rows with a lower rank are derived: see `cuts.py`
 
 
 @dataclass
@@ -315,6 +316,15 @@ class FactsPlan:
 
 
 @dataclass
+class CutPlan:
+    """A collection whose relation lacks the ranks behind a cut, and how to compute all its rows."""
+
+    relation: int
+    rule: int  # the rule that ranks
+    columns: list[int]  # for each column of the collection: its place in the rows of that rule
+
+
+@dataclass
 class BudgetPlan:
     """The limit on the size of the metered relations: see `runtime/evaluate/budget.py`."""
 
@@ -338,6 +348,7 @@ class Plan:
     facts: list[FactsPlan] = field(default_factory=list)
     # Each collection with its relation.
     contents: list[tuple[str, int]] = field(default_factory=list)
+    cuts: list[CutPlan] = field(default_factory=list)
     budget: BudgetPlan = field(default_factory=BudgetPlan)
     last_time: int = 0  # the last tick number that a rule or fact names
     few: int = field(default_factory=lambda: FEW)
@@ -353,6 +364,7 @@ class Grouping(NamedTuple):
     group: int  # how many columns identify a group
     ranks: bool  # `index` keeps every row of a group
     running: bool  # results are updated from changes; a last column counts the group's matches
+    cut: int | None = None
 
 
 @dataclass(frozen=True)

@@ -21,7 +21,8 @@ SORTED = tuple(map(ir.Plain, ("int", "float", "Decimal", "date", "datetime", "ti
 """The types whose ranges are read from an ordered index."""
 LARGEST_OFFSET = 1 << 48
 """As in `interner.rs`: the engine notices ints that a constant up to this could make overflow."""
-_REVERSED = {"==": "==", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
+REVERSED = {"==": "==", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
+"""For each comparison: the one that holds if its sides are swapped."""
 
 
 class Offset(NamedTuple):
@@ -57,7 +58,7 @@ def _compared(
     if not isinstance(arg, ir.Var) or arg.name in bound:
         return
     for op, left, right in planned.comparisons:
-        for relation, side, known in ((op, left, right), (_REVERSED[op], right, left)):
+        for relation, side, known in ((op, left, right), (REVERSED[op], right, left)):
             added = _added(side, arg) if type_ == INT else None
             if (side == arg or added is not None) and usable(known, bound):
                 if _type_of(planned, known) == type_:

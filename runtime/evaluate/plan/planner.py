@@ -32,13 +32,15 @@ from bloomish.ir.walk import atoms_of
 from bloomish.lattices.values import Values
 from bloomish.runtime.evaluate.budget import budget_of
 from bloomish.runtime.evaluate.lenient import lenient_rules
-from bloomish.runtime.evaluate.plan.aggregates import aggregate_plan, grouping_of
+from bloomish.runtime.evaluate.plan.aggregates import aggregate_plan, grouping_of, with_whole_group
 from bloomish.runtime.evaluate.plan.callbacks import CallbackTable
 from bloomish.runtime.evaluate.plan.chains import split_chain
+from bloomish.runtime.evaluate.plan.cuts import cuts_of
 from bloomish.runtime.evaluate.plan.data import (
     NO_RELATION,
     ArrivalPlan,
     BudgetPlan,
+    CutPlan,
     DeltaPlan,
     FactsPlan,
     OutputPlan,
@@ -107,6 +109,7 @@ class _Planner:
             self._feeding[rule.head].append(rule)
         self._with_facts = {facts.collection for facts in program.facts}
         self._places = {rule.name: place for place, rule in enumerate(program.rules)}
+        self._cuts = cuts_of(program, self._collections)
         self._visible: dict[str, int] = {}
         """The relation that rules see when they read a collection."""
         self._events: dict[str, int] = {}
@@ -116,6 +119,8 @@ class _Planner:
         self._remembered: dict[tuple[str, int], int] = {}
         """By collection and tick number: the relation with the collection's rows at that tick."""
         self._rules: list[RelationRule] = []
+        self._results: dict[int, tuple[int, list[int]]] = {}
+        """For the relation of an aggregate: the head that gets its rows, and in which order."""
         self._totals: dict[int, tuple[int, RelationRule]] = {}
         """For each rule that has totals: the number of the rule that keeps them, and the rule that
         reads them."""
@@ -145,6 +150,7 @@ class _Planner:
         self._add_totals()
         self._stratify()
         self._link_totals()
+        self._list_cuts()
         return self._plan
 
     # ------------------------------------------------------------ relations
@@ -347,30 +353,42 @@ class _Planner:
 
     def _aggregated(self, rule: RelationRule, c: ir.Collection) -> None:
         """Add a relation for the rule's results, and a rule that copies them to the head."""
-        grouping = grouping_of(rule)
+        whole, cut = with_whole_group(rule), None if rule.each_tick else self._cuts.get(c.name)
+        grouping = grouping_of(whole)._replace(cut=cut)
         order = grouping.order
         arity = len(order) + grouping.running
-        relation = self._add(
-            RelationPlan(
-                name=c.name,
-                arity=arity,
-                key=len(order) if grouping.ranks else grouping.group,
-                kind="event" if rule.each_tick else "view",
-                types=[("any",)] * arity,
-                ephemeral=rule.each_tick,
-                indexes=[list(range(grouping.group))] if grouping.ranks else [],
+        indexes = [list(range(grouping.group))] if grouping.ranks else []
+        columns = [order.index(place) for place in range(len(rule.args))]
+        head = self._plan.relations[rule.head]
+        # The rows of a ranking with a cut need no conversion, so they may need no copy either.
+        if cut and columns == list(range(arity)) and head.key == arity:
+            relation, head.indexes = rule.head, indexes
+        else:
+            relation = self._add(
+                RelationPlan(
+                    name=c.name,
+                    arity=arity,
+                    key=len(order) if grouping.ranks else grouping.group,
+                    kind="event" if rule.each_tick else "view",
+                    types=[("any",)] * arity,
+                    ephemeral=rule.each_tick,
+                    indexes=indexes,
+                )
             )
-        )
-        self._callbacks.untyped.add(relation)
-        args = tuple(rule.args[place] for place in order)
-        self._rules.append(replace(rule, head=relation, args=args, grouping=grouping, raw=True))
-        results = _variables(len(order))
+            self._callbacks.untyped.add(relation)
+        args = tuple(whole.args[place] for place in order)
+        self._rules.append(replace(whole, head=relation, args=args, grouping=grouping, raw=True))
+        self._results[relation] = rule.head, columns
+        if relation == rule.head:
+            return
+        results = _variables(arity)
+        read = tuple(one if at in columns else ir.Wild() for at, one in enumerate(results))
         self._rules.append(
             RelationRule(
                 rule.name,
                 rule.head,
-                tuple(results[order.index(place)] for place in range(len(order))),
-                ((ir.Atom(c.name, results + (ir.Wild(),) * grouping.running), relation),),
+                tuple(results[at] for at in columns),
+                ((ir.Atom(c.name, read), relation),),
                 {},
                 rule.each_tick,
                 head_types=rule.head_types,
@@ -489,7 +507,13 @@ class _Planner:
         for number, rule in enumerate(tuple(self._rules)):
             if rule.head in recursive or rule.name in lenient_rules(self._program):
                 continue
+            # The ranks of an event get a cut only together with totals.  All rows of a metered
+            # relation count towards the budget, so it gets none.
+            if rule.grouping and rule.source and not self._plan.relations[rule.head].metered:
+                cut = self._cuts.get(rule.source.head)
+                rule = replace(rule, grouping=rule.grouping._replace(cut=cut))
             if found := totals_rules(rule, self._plan.relations, self._callbacks):
+                self._rules[number] = rule
                 self._totals[number] = len(self._rules), found[1]
                 self._rules.append(found[0])
 
@@ -500,6 +524,13 @@ class _Planner:
             rules[keeping].is_optional = True
             rules[number].totals = TotalsPlan(keeping, len(rules))
             rules.append(self._planned(reading, {reading.head}, is_alone=False))
+
+    def _list_cuts(self) -> None:
+        """Tell the engine which collections lack the ranks behind a cut."""
+        for number, rule in enumerate(self._rules):
+            if rule.grouping and rule.grouping.cut and rule.head in self._results:
+                head, columns = self._results[rule.head]
+                self._plan.cuts.append(CutPlan(head, number, columns))
 
     def _stratify(self) -> None:
         """Plan each rule, and group the relations into strata."""

@@ -40,6 +40,15 @@ Compiled = Callable[[Match], Any]
 class Failure(Exception):
     """The reason why a tick fails, as text.  The evaluator adds the rule and the rows."""
 
+    is_fault = False
+    """Whether this machine is to blame.  The engine then looks for no other failure of the rule."""
+
+
+class MachineFailure(Failure):
+    """A function was interrupted, or has met an error of this machine."""
+
+    is_fault = True
+
 
 class Unknown:
     """Stands in a match for a value that could not be computed."""
@@ -349,13 +358,14 @@ def _call(name: str, function: Callable[..., Any], *args: Any) -> Any:
     except Failure:
         raise
     except Unfinished as fault:
-        raise Failure(str(fault)) from None
+        raise MachineFailure(str(fault)) from None
     except Exception as error:
         how = f"raised {type(error).__name__}: {error}"
         if isinstance(error, ERRORS) and (watch := WATCH.get()):
             watch.note(name, args, Cause.ERROR, how)
         shown = ", ".join(map(repr, args))
-        raise Failure(f"{name}({shown}) {how}") from error
+        failure = MachineFailure if isinstance(error, ERRORS) else Failure
+        raise failure(f"{name}({shown}) {how}") from error
 
 
 def _revealed(name: str, conform: Callable[[object], Any], value: Any) -> Any:

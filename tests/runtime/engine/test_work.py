@@ -49,12 +49,12 @@ def evaluator(folder, rules, type_="int", columns="one=Any, other=Any", which="e
 
 def work(node, **rows):
     """Insert rows, and return how many rows the engine reads until they have had their effect."""
-    before = node.visited().total()
+    before = sum(node.visited().values())
     for name, some in rows.items():
         node.insert(name, some)
     node.tick()
     node.tick()
-    return node.visited().total() - before
+    return sum(node.visited().values()) - before
 
 
 def assert_flat(cost):
@@ -311,3 +311,22 @@ def test_random_programs_agree_if_no_shortcut_is_taken(monkeypatch):
     monkeypatch.setattr(joins, "BRANCHES", ())
     for seed in range(7000, 7020):
         agree(case(seed, Features(views=True)))
+
+
+@pytest.mark.parametrize(
+    "rules",
+    [
+        "out(k, 0) <= a(k, _, v) & b(_, k) & (v * 2**61 > 0) & (k * 2**61 > 0)",
+        "out(g, sum_(v * 2**56 + k)) <= a(k, g, v) & b(_, k)",
+        "twice = scratch(g=Key(int), k=int); twice(g, k) <= a(k, g, _) & b(_, k)",
+    ],
+    ids=["matches", "groups", "keys"],
+)
+def test_the_error_does_not_depend_on_the_order_of_the_stored_rows(tmp_path, rules):
+    errors = set()
+    for seed in range(4):
+        node, keys = evaluator(tmp_path, rules), random.Random(seed).sample(range(60), 60)
+        with pytest.raises(TickFailed) as failed:
+            work(node, put_a=[(k, k % 5, 60 - k) for k in keys], put_b=[(0, k) for k in keys])
+        errors.add(failed.value.message)
+    assert len(errors) == 1

@@ -65,6 +65,11 @@ pub struct Env<'a> {
     pub visited: usize,
     /// See `Plan::few`.
     pub few: usize,
+    /// How many failures of one rule are compared before one is reported: see `Failures`.
+    pub compared_failures: usize,
+    /// Set if a function was interrupted, or has met a fault of this machine. More calls could each
+    /// take as long.
+    pub has_fault: bool,
     pub memory: Memory,
     pub stopwatch: Stopwatch,
     /// Set while a rule runs that counts towards the time limit of its call.
@@ -171,7 +176,11 @@ impl Env<'_> {
             }
             self.externals.functions[number].bind(py).call1(PyTuple::new(py, values)?)
         };
-        let value = run().map_err(|error| error.value(py).to_string())?;
+        let value = run().map_err(|error| {
+            let is_fault = error.value(py).getattr("is_fault").and_then(|one| one.extract());
+            self.has_fault |= is_fault.unwrap_or(true);
+            error.value(py).to_string()
+        })?;
         from_python(self.interner, &value)
     }
 

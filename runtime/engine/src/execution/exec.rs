@@ -20,6 +20,7 @@ use crate::relations::relation::Relation;
 use crate::values::lattice::Type;
 use crate::values::word::{Value, Word, NONE};
 use pyo3::prelude::*;
+use std::cmp::Ordering;
 
 /// The report of a failure omits rows whose values nest deeper than this, because the text of a
 /// value can double with each level.
@@ -32,18 +33,74 @@ pub struct Fail {
     pub origins: Vec<u32>,
     pub rows: Vec<(usize, Vec<Word>)>,
     pub message: String,
+    /// Set if the tick must end at once, without a search for other failures.
+    pub is_final: bool,
 }
 
 impl Fail {
+    pub fn new(origins: Vec<u32>, rows: Vec<(usize, Vec<Word>)>, message: String) -> Box<Fail> {
+        Box::new(Fail { origins, rows, message, is_final: false })
+    }
+
     /// Blame a rule for exceeding a limit. No single row is at fault.
     #[cold]
     pub fn beyond(rule: usize, message: &str) -> Box<Fail> {
         let origins = vec![RULES + rule as u32];
-        Box::new(Fail { origins, rows: Vec::new(), message: message.into() })
+        Box::new(Fail { origins, rows: Vec::new(), message: message.into(), is_final: true })
     }
 }
 
 pub type Run<T> = Result<T, Box<Fail>>;
+
+/// Chooses among the failures of several matches, groups or keys: the least message wins.
+///
+/// The first failure would depend on the plan and on the order of the stored rows. Both differ
+/// between replicas, which must give a failed call the same reason.
+#[derive(Default)]
+pub struct Failures {
+    least: Option<Box<Fail>>,
+    count: usize,
+}
+
+impl Failures {
+    /// Keep the failure of a result. Fail only if the search for other failures must end.
+    #[inline(always)]
+    pub fn note(&mut self, result: Run<()>, env: &Env) -> Run<()> {
+        result.or_else(|fail| self.compare(fail, env))
+    }
+
+    #[cold]
+    fn compare(&mut self, fail: Box<Fail>, env: &Env) -> Run<()> {
+        self.count += 1;
+        let is_final = fail.is_final || env.has_fault || self.count >= env.compared_failures;
+        let is_less = |least: &Fail| {
+            let rows = fail.rows.iter().zip(&least.rows);
+            let mut orders = rows.map(|(a, b)| env.interner.cmp_rows(&a.1, &b.1));
+            let by_rows = || orders.find(|order| order.is_ne()).unwrap_or(Ordering::Equal);
+            fail.message.cmp(&least.message).then_with(by_rows).is_lt()
+        };
+        let mut least = match self.least.take() {
+            Some(least) if is_final || !is_less(&least) => least,
+            _ => fail,
+        };
+        if is_final {
+            least.is_final = true;
+            return Err(least);
+        }
+        self.least = Some(least);
+        Ok(())
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.least.is_none()
+    }
+
+    /// Fail with the least failure so far, if there is one.
+    #[inline(always)]
+    pub fn end(&mut self) -> Run<()> {
+        self.least.take().map_or(Ok(()), Err)
+    }
+}
 
 #[derive(Clone, Copy, PartialEq)]
 pub enum Mode {
@@ -136,6 +193,7 @@ pub struct Exec<'a, 'e> {
     pending: Option<String>,
     /// The registers that have no value because of that failure.
     unknown: Vec<u16>,
+    failures: Failures,
 }
 
 /// Run a plan. Return whether a match exists, if `exists` was asked for.
@@ -156,11 +214,16 @@ pub fn run(
     columns[start..].iter_mut().zip(words).for_each(|(column, &word)| column[0] = word);
     env.timed = !job.calls.is_empty();
     env.stopwatch.begin();
-    let mut exec = Exec { job, relations, env, out, pending: None, unknown: Vec::new() };
+    let (unknown, failures) = Default::default();
+    let mut exec = Exec { job, relations, env, out, pending: None, unknown, failures };
     if exec.env.timed && !exec.env.overdue.is_empty() {
         exec.refuse_overdue()?;
     }
-    exec.go(0, Batch { columns, lanes: Lanes::first(1), trail: None })
+    match exec.go(0, Batch { columns, lanes: Lanes::first(1), trail: None }) {
+        Ok(over) => exec.failures.end().map(|()| over),
+        Err(fail) if exec.failures.is_empty() => Err(fail),
+        Err(fail) => exec.failures.compare(fail, exec.env).map(|()| false),
+    }
 }
 
 impl Exec<'_, '_> {
@@ -368,8 +431,9 @@ impl Exec<'_, '_> {
     #[inline(never)]
     fn emit(&mut self, mut batch: Batch) -> Run<bool> {
         if let Some(message) = &self.pending {
+            let message = message.clone();
             for lane in batch.lanes {
-                self.stop(&batch, lane, message)?;
+                self.stop(&batch, lane, &message)?;
             }
             return Ok(false);
         }
@@ -509,12 +573,10 @@ impl Exec<'_, '_> {
             // it would have failed an earlier tick.
             return Ok(());
         }
-        let first = self.pending.is_none();
-        self.pending.get_or_insert(message);
+        let earlier = self.pending.clone();
+        self.pending = earlier.clone().into_iter().chain([message]).min();
         let result = self.skip(at, binds, batch);
-        if first {
-            self.pending = None;
-        }
+        self.pending = earlier;
         result.map(drop)
     }
 
@@ -567,9 +629,9 @@ impl Exec<'_, '_> {
         self.rows(at, &Atom { checks, key, access, order: None, ..atom.clone() }, batch)
     }
 
-    /// Fail the tick, and report the matched rows. A lenient rule only reports them.
+    /// Make the run fail, and report the matched rows. A lenient rule only reports them.
     #[cold]
-    fn stop(&self, batch: &Batch, lane: usize, message: &str) -> Run<()> {
+    fn stop(&mut self, batch: &Batch, lane: usize, message: &str) -> Run<()> {
         if self.job.mode == Mode::Lost {
             return Ok(());
         }
@@ -589,7 +651,7 @@ impl Exec<'_, '_> {
             return Ok(());
         }
         let origins = vec![RULES + self.job.rule as u32];
-        Err(Box::new(Fail { origins, rows, message: message.into() }))
+        self.failures.compare(Fail::new(origins, rows, message.into()), self.env)
     }
 
     /// Return (literal, relation, row id) for each row of a partial match, in the order of the

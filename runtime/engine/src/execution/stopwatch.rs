@@ -69,3 +69,41 @@ impl Stopwatch {
         *taken > BRIEF && *taken >= *known.get_or_insert_with(limit)
     }
 }
+
+/// A run that takes this many seconds is slow enough to read the clock for each further run.
+const SLOW_RUN: f64 = 20e-6;
+/// Of the quick runs of a rule, one in this many is timed.
+const STRIDE: u32 = 127;
+/// A run that was not timed, and has read this many rows, is charged `ROW` seconds for each.
+const MANY_ROWS: usize = 1 << 10;
+const ROW: f64 = 10e-9;
+
+/// Estimates the time of one rule's runs. Reading the clock costs as much as a quick run does.
+#[derive(Clone, Default)]
+pub struct RuleClock {
+    pub seconds: f64,
+    /// How many more runs are not timed, and how many were not since the last timed one.
+    skips: u32,
+    skipped: u32,
+}
+
+impl RuleClock {
+    #[inline(always)]
+    pub fn begin(&self) -> Option<Instant> {
+        (self.skips == 0).then(Instant::now)
+    }
+
+    #[inline(always)]
+    pub fn end(&mut self, begun: Option<Instant>, rows: usize) {
+        if let Some(begun) = begun {
+            let taken = begun.elapsed().as_secs_f64();
+            self.seconds += taken + f64::from(self.skipped) * taken.min(SLOW_RUN);
+            (self.skips, self.skipped) = (if taken < SLOW_RUN { STRIDE - 1 } else { 0 }, 0);
+        } else if rows < MANY_ROWS {
+            (self.skips, self.skipped) = (self.skips - 1, self.skipped + 1);
+        } else {
+            self.seconds += rows as f64 * ROW;
+            self.skips = 0;
+        }
+    }
+}

@@ -9,6 +9,7 @@
 
 use crate::execution::batch::Column;
 use crate::execution::limits::{Followers, Role};
+use crate::execution::stopwatch::RuleClock;
 use crate::maintenance::matches::Matches;
 use crate::maintenance::selectors::{bit_of, selected, shared_selectors, Selector};
 use crate::plan::program::{Kind, Plan, RulePlan, StratumPlan};
@@ -207,6 +208,8 @@ pub struct Work {
     /// snapshot includes neither.
     pub visited: Vec<usize>,
     pub matches: Vec<Option<Box<Matches>>>,
+    /// For each rule: the time of its joins so far.
+    pub clocks: Vec<RuleClock>,
 }
 
 impl Work {
@@ -227,6 +230,7 @@ impl Work {
             shown: vec![false; plan.outputs.len()],
             visited: vec![0; plan.rules.len()],
             matches: plan.rules.iter().map(|_| None).collect(),
+            clocks: vec![RuleClock::default(); plan.rules.len()],
             found: vec![0; agenda.selectors.len()],
         }
     }

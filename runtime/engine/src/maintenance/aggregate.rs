@@ -10,12 +10,13 @@
 //! If every match uses a new row, the engine computes all groups from those rows.
 
 use crate::execution::env::Env;
-use crate::execution::exec::{Fail, Mode, Run};
+use crate::execution::exec::{Fail, Failures, Mode, Run};
 use crate::maintenance::maintain::{Fixpoint, Source, CHUNK};
 use crate::maintenance::matches::Group;
+use crate::maintenance::ranks::ranked_rows;
 use crate::maintenance::summary::Summary;
 use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan};
-use crate::plan::program::{BoundPlan, DeltaPlan, RULES};
+use crate::plan::program::{BoundPlan, CutPlan, DeltaPlan, RULES};
 use crate::plan::steps::Steps;
 use crate::relations::relation::Relation;
 use crate::values::interner::Interner;
@@ -120,10 +121,11 @@ impl Fixpoint<'_, '_> {
                 }
             }
         }
+        let mut failures = Failures::default();
         for group in affected.rows() {
-            self.group_anew(rule, aggregate, bound, group, 0)?;
+            failures.note(self.group_anew(rule, aggregate, bound, group, 0), &self.env)?;
         }
-        Ok(())
+        failures.end()
     }
 
     /// Update the results of groups from the matches that they gained and lost.
@@ -136,6 +138,7 @@ impl Fixpoint<'_, '_> {
         once: bool,
     ) -> Run<()> {
         let (head, mut row) = (self.plan.rules[rule].head, Vec::new());
+        let mut failures = Failures::default();
         for id in tallies.groups.ids() {
             row.clear();
             let group = tallies.groups.row(id);
@@ -147,10 +150,12 @@ impl Fixpoint<'_, '_> {
                 self.replace_group(head, aggregate, group, &row);
             } else {
                 let Tally { gained, count, .. } = tallies.counts[id as usize];
-                self.group_anew(rule, aggregate, bound, group, (2 * gained - count) as usize)?;
+                let changes = (2 * gained - count) as usize;
+                failures
+                    .note(self.group_anew(rule, aggregate, bound, group, changes), &self.env)?;
             }
         }
-        Ok(())
+        failures.end()
     }
 
     /// Compute the rows of one group from its summary, or else from all its matches. Give the group
@@ -172,8 +177,8 @@ impl Fixpoint<'_, '_> {
         let plan = self.plan;
         let spec = &plan.rules[rule];
         let found = self.group_matches(rule, bound, group)?;
-        let matches: Vec<&[Word]> = found.chunks_exact(spec.args.len()).collect();
-        group_rows(&mut self.env, rule, aggregate, &matches, &mut rows)?;
+        let mut matches: Vec<&[Word]> = found.chunks_exact(spec.args.len()).collect();
+        group_rows(&mut self.env, rule, aggregate, &mut matches, &mut rows)?;
         self.replace_group(spec.head, aggregate, group, &rows);
         // A group that has lost its least or greatest value is often a queue, and will soon lose
         // the next one. So its summary pays sooner.
@@ -181,13 +186,16 @@ impl Fixpoint<'_, '_> {
             |one: &AggregateColumn| matches!(one.name, AggregateName::Min | AggregateName::Max);
         let few = if aggregate.columns.iter().all(is_extreme) { plan.few / 4 } else { plan.few };
         let is_large = matches.len() > few.saturating_mul(1 + changes / 8);
-        let summary = (is_large && spec.counts_changes)
-            .then(|| Summary::of(&mut self.env, aggregate, &matches));
-        if let Some(mut summary) = summary.flatten() {
-            if let Summary::Ranks(ranks) = &mut summary {
-                ranks.renumber(self.env.interner, group); // the relation has these rows already
-            }
+        // A summary that could not tell these rows must not serve the next change.
+        let kept = self.work.matches[rule].as_deref_mut().filter(|kept| !kept.groups.is_empty());
+        let old = kept.and_then(|kept| kept.groups.get_mut(group)?.summary.take());
+        let is_wanted = spec.counts_changes && (is_large || old.is_some()) && !matches.is_empty();
+        let summary =
+            is_wanted.then(|| Summary::of(&mut self.env, aggregate, &matches, old.is_some()));
+        if let Some(summary) = summary.flatten() {
             self.kept(rule).groups.insert(group.into(), Group::summarised(matches.len(), summary));
+        } else if old.is_some() {
+            self.forget(rule);
         }
         self.work.give_back(rows);
         self.work.give_back(found);
@@ -215,13 +223,16 @@ impl Fixpoint<'_, '_> {
                 self.replace_group(head, aggregate, group, row);
             }
             Summary::Ranks(ranks) => {
-                let [lost, gained] = ranks.renumber(self.env.interner, group);
-                let relation = &mut self.relations[head];
-                for row in lost.chunks_exact(relation.arity) {
-                    relation.find_exact(row).into_iter().for_each(|id| relation.remove(id));
-                }
-                relation.insert_all(&gained, self.round, RULES);
-                self.work.visited[rule] += gained.len() / relation.arity;
+                let (relation, visited) = (&mut self.relations[head], &mut self.work.visited[rule]);
+                ranks.update(self.env.interner, aggregate, group, row, |row, is_gained| {
+                    if is_gained {
+                        let _ = relation.insert(row, self.round);
+                        *visited += 1;
+                    } else if let Some(id) = relation.find_exact(row) {
+                        relation.remove(id);
+                    }
+                })?;
+                ranks.trim(self.env.interner, kept.count as usize);
             }
         }
         Some(())
@@ -250,17 +261,40 @@ impl Fixpoint<'_, '_> {
         let all = matches.chunks_exact(spec.args.len()).collect();
         let (width, is_empty) = (aggregate.group, self.relations[spec.head].is_empty());
         let mut rows = self.work.buffer();
-        for members in grouped(all, width, &mut self.work.keys).chunk_by(alike_in(width)) {
-            group_rows(&mut self.env, rule, aggregate, members, &mut rows)?;
-            if !is_empty {
+        let mut failures = Failures::default();
+        for members in grouped(all, width, &mut self.work.keys).chunk_by_mut(alike_in(width)) {
+            let made = group_rows(&mut self.env, rule, aggregate, members, &mut rows);
+            failures.note(made, &self.env)?;
+            if !is_empty && failures.is_empty() {
                 self.replace_group(spec.head, aggregate, &members[0][..width], &rows);
                 rows.clear();
             }
         }
+        failures.end()?;
         self.relations[spec.head].insert_all(&rows, self.round, RULES);
         self.work.give_back(rows);
         self.work.give_back(matches);
         Ok(())
+    }
+
+    /// Return all rows of a collection whose relation has only the first ranks.
+    pub fn all_ranks(&mut self, cut: &CutPlan) -> Run<Relation> {
+        let (plan, mut all) = (self.plan, self.relations[cut.relation].without_rows());
+        let spec = &plan.rules[cut.rule];
+        let Some(aggregate) = &spec.aggregate else {
+            return Ok(all);
+        };
+        let found = self.collect(cut.rule, &spec.full, None, Source::All, Mode::Now, (0, &[]))?;
+        let mut matches: Vec<&[Word]> = found.chunks_exact(spec.args.len()).collect();
+        let (mut rows, mut row) = (Vec::new(), Vec::new());
+        ranked_rows(self.env.interner, aggregate, &mut matches, u32::MAX, &mut rows);
+        for ranked in rows.chunks_exact(plan.relations[spec.head].arity) {
+            row.clear();
+            row.extend(cut.columns.iter().map(|&place| ranked[place]));
+            let _ = all.insert(&row, 0);
+        }
+        all.commit();
+        Ok(all)
     }
 
     /// Replace the rows of a group by `rows`.
@@ -274,11 +308,24 @@ impl Fixpoint<'_, '_> {
         let arity = self.plan.relations[head].arity;
         let relation = &mut self.relations[head];
         if aggregate.ranks {
-            let columns: Vec<u16> = (0..aggregate.group as u16).collect();
-            relation.ensure_index(0, &columns);
+            relation.ensure_index(0, &self.plan.relations[head].indexes[0]);
             let old = relation.rows_of(0, group).to_vec();
-            old.into_iter().for_each(|id| relation.remove(id));
-        } else if let Some(id) = relation.find(group).filter(|&id| relation.row(id) != rows) {
+            if old.iter().map(|&id| relation.row(id)).eq(rows.chunks_exact(arity))
+                && old.iter().all(|&id| relation.alive(id))
+            {
+                return;
+            }
+            let inserted = rows.chunks_exact(arity).map(|row| relation.insert(row, self.round));
+            let mut staying: Vec<u32> = inserted.filter_map(Result::err).collect();
+            staying.sort_unstable();
+            for id in old {
+                if relation.alive(id) && staying.binary_search(&id).is_err() {
+                    relation.remove(id);
+                }
+            }
+            return;
+        }
+        if let Some(id) = relation.find(group).filter(|&id| relation.row(id) != rows) {
             relation.remove(id);
         }
         for row in rows.chunks_exact(arity) {
@@ -464,7 +511,7 @@ fn group_rows(
     env: &mut Env,
     rule: usize,
     aggregate: &AggregatePlan,
-    matches: &[&[Word]],
+    matches: &mut [&[Word]],
     rows: &mut Vec<Word>,
 ) -> Run<()> {
     if matches.is_empty() {
@@ -472,6 +519,10 @@ fn group_rows(
     }
     if !aggregate.ranks {
         return one_row(env, rule, aggregate, matches, rows);
+    }
+    if aggregate.columns.len() == 1 {
+        ranked_rows(env.interner, aggregate, matches, aggregate.cut, rows);
+        return Ok(());
     }
     let plain = aggregate.plain.len();
     let groups = grouped(matches.to_vec(), plain, &mut Relation::new(0, 0, false, false, 0));
@@ -525,9 +576,8 @@ fn one_row(
 ) -> Run<()> {
     row.extend_from_slice(&matches[0][..aggregate.plain.len()]);
     for column in &aggregate.columns {
-        let value = fold(env, aggregate, column, matches).map_err(|message| {
-            Box::new(Fail { origins: vec![RULES + rule as u32], rows: Vec::new(), message })
-        })?;
+        let value = fold(env, aggregate, column, matches)
+            .map_err(|message| Fail::new(vec![RULES + rule as u32], Vec::new(), message))?;
         row.push(value);
     }
     if aggregate.running {

@@ -31,6 +31,10 @@ const STAGES: usize = 4;
 /// tick may have failed for lack of memory.
 const LARGE: u32 = 1 << 16;
 
+/// Outside a service, at most this many failures of a rule are compared. A batch of bad rows is
+/// tried many times, so each try must be quick.
+const COMPARED_FAILURES: usize = 128;
+
 /// Everything that a node holds between ticks, and the plan that it runs.
 pub struct Engine {
     pub plan: Arc<Plan>,
@@ -90,6 +94,8 @@ pub struct Engine {
     pub selections: Vec<Weak<Vec<Word>>>,
     /// Set if the next call of `sweep` must free all values that nothing refers to.
     pub must_sweep: bool,
+    /// Until the next tick: the last relation with a cut that a client has read, and all its rows.
+    uncut: Option<(usize, Relation)>,
 }
 
 /// The changes of a durable table since they were last taken.
@@ -134,6 +140,47 @@ impl Series {
         self.rows_in += then.rows_in;
         self.rows_out += then.rows_out;
     }
+}
+
+/// Make the `Fixpoint` for the next tick of an engine. A method would borrow the whole engine.
+macro_rules! fixpoint {
+    ($engine:ident, $gil:expr, $now:expr, $allowed:expr) => {
+        Fixpoint {
+            plan: &$engine.plan,
+            relations: &mut $engine.relations,
+            env: Env {
+                interner: &mut $engine.interner,
+                externals: &$engine.externals,
+                converted: &mut $engine.converted,
+                gil: $gil,
+                here: $engine.here,
+                now: $now,
+                now_word: None,
+                tick: $engine.number + 1,
+                last_union: [NONE; 3],
+                last_computed: None,
+                last_fitted: ((NONE, std::ptr::null()), None),
+                derived: 0,
+                allowed: $allowed,
+                metered: 0,
+                visited: 0,
+                few: $engine.plan.few,
+                compared_failures: match $engine.plan.budget.values {
+                    0 => COMPARED_FAILURES,
+                    _ => usize::MAX,
+                },
+                has_fault: false,
+                memory: Memory::default(),
+                stopwatch: Stopwatch::default(),
+                timed: false,
+                overdue: &mut $engine.overdue,
+            },
+            first: $engine.number == 0,
+            round: $engine.round,
+            agenda: &$engine.agenda,
+            work: &mut $engine.work,
+        }
+    };
 }
 
 impl Engine {
@@ -207,6 +254,7 @@ impl Engine {
             snapshots: Vec::new(),
             selections: Vec::new(),
             must_sweep: false,
+            uncut: None,
             relations,
         }
     }
@@ -268,6 +316,33 @@ impl Engine {
     /// Drop the matches that are kept for rules, because the rows of relations were replaced.
     pub fn forget_matches(&mut self) {
         self.work.matches.fill_with(|| None);
+        self.uncut = None;
+    }
+
+    /// Compute the ranks beyond the cut of a relation, if it has one, so that `rows` has them.
+    pub fn complete(&mut self, py: Python<'_>, place: usize) -> Run<()> {
+        let is_known = self.uncut.as_ref().is_some_and(|(known, _)| *known == place);
+        let cut = self.plan.cuts.iter().find(|cut| cut.relation == place);
+        if let Some(cut) = cut.filter(|_| !is_known && !self.relations[place].is_empty()) {
+            let gil = Gil::new(py);
+            let mut run = fixpoint!(self, &gil, 0.0, usize::MAX);
+            self.uncut = Some((place, run.all_ranks(cut)?));
+        }
+        Ok(())
+    }
+
+    /// Return the rows of a relation for a client. Call `complete` first.
+    pub fn rows(&self, place: usize) -> &Relation {
+        match &self.uncut {
+            Some((known, rows)) if *known == place => rows,
+            _ => &self.relations[place],
+        }
+    }
+
+    /// Return the name of each rule, and about how many seconds its joins have taken so far.
+    pub fn seconds(&self) -> impl Iterator<Item = (&str, f64)> {
+        let clocks = self.plan.rules.iter().zip(&self.work.clocks);
+        clocks.map(|(rule, clock)| (rule.name.as_str(), clock.seconds))
     }
 
     /// Return the name of each rule, and how many rows it has read so far.
@@ -422,23 +497,21 @@ impl Engine {
         now: f64,
         arrivals: &[Vec<Word>],
     ) -> Run<(Outcome, Vec<Mark>)> {
-        let plan = Arc::clone(&self.plan);
-        let agenda = Arc::clone(&self.agenda);
-        let externals = Arc::clone(&self.externals);
         let number = self.number + 1;
+        self.uncut = None;
         if number == 1 {
             self.take_stock(); // tables may have been loaded
         }
         if std::mem::replace(&mut self.overdue_at, number) != number {
             self.overdue.clear();
         }
-        self.work.begin(&agenda, number == 1);
+        self.work.begin(&self.agenda, number == 1);
         self.next.clear();
         self.lapsed_sizes.clear();
         for &(place, tracked) in &self.lapsing {
             if tracked {
                 self.relations[place].remove_all();
-                self.work.change(&agenda, place);
+                self.work.change(&self.agenda, place);
             } else {
                 // If this tick fails, the rows of the last tick come back.
                 self.lapsed_sizes.push(self.relations[place].move_into(&mut self.lapsed));
@@ -446,46 +519,17 @@ impl Engine {
             }
         }
         for &table in self.tables.iter().filter(|&&table| !self.contested[table].is_empty()) {
-            self.work.recheck(&agenda, table);
+            self.work.recheck(&self.agenda, table);
         }
         // The first tick after a restart has no limit, because it must derive, in one go, the rows
         // that were built up over many earlier ticks.
         let allowed = match self.loaded && number == 1 {
             true => usize::MAX,
             false => {
-                externals.limits.values + STAGES * arrivals.iter().map(Vec::len).sum::<usize>()
+                self.externals.limits.values + STAGES * arrivals.iter().map(Vec::len).sum::<usize>()
             }
         };
-        let mut run = Fixpoint {
-            plan: &plan,
-            relations: &mut self.relations,
-            env: Env {
-                interner: &mut self.interner,
-                externals: &externals,
-                converted: &mut self.converted,
-                gil,
-                here: self.here,
-                now,
-                now_word: None,
-                tick: number,
-                last_union: [NONE; 3],
-                last_computed: None,
-                last_fitted: ((NONE, std::ptr::null()), None),
-                derived: 0,
-                allowed,
-                metered: 0,
-                visited: 0,
-                few: plan.few,
-                memory: Memory::default(),
-                stopwatch: Stopwatch::default(),
-                timed: false,
-                overdue: &mut self.overdue,
-            },
-            first: number == 1,
-            round: self.round,
-            agenda: &agenda,
-            work: &mut self.work,
-        };
+        let mut run = fixpoint!(self, gil, now, allowed);
         let mut outcome = Outcome { number, ..Outcome::default() };
         let next = &mut self.next;
         let begun = run.start(&self.tables, &self.pending, &self.staged, arrivals, self.loaded);
@@ -608,6 +652,7 @@ impl Engine {
     /// The result of a tick refers to values without marking them. So hand it to Python before this
     /// call.
     pub fn sweep(&mut self, gil: &Gil<'_>) {
+        self.uncut = None;
         let is_whole = std::mem::take(&mut self.must_sweep);
         if is_whole {
             self.interner.finish_sweep();

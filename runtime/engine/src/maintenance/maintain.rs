@@ -25,7 +25,7 @@
 //! rebuilt.
 
 use crate::execution::env::Env;
-use crate::execution::exec::{self, Delta, Fail, Job, Mode, Run, ALL};
+use crate::execution::exec::{self, Delta, Fail, Failures, Job, Mode, Run, ALL};
 use crate::execution::limits::Role;
 use crate::maintenance::agenda::{Agenda, Work};
 use crate::plan::program::{
@@ -107,7 +107,11 @@ impl Fixpoint<'_, '_> {
                     true => self.keep_totals(rule),
                     false => self.aggregate_view(rule)?,
                 }
-                self.relations[plan.rules[rule].head].settle();
+                let head = &mut self.relations[plan.rules[rule].head];
+                head.settle();
+                // No other rule copies these rows if the relation is the collection's own.
+                let is_own = plan.cuts.iter().any(|cut| cut.relation == plan.rules[rule].head);
+                self.work.fired[rule] |= is_own && !head.is_empty();
                 return Ok(());
             }
         }
@@ -310,7 +314,9 @@ impl Fixpoint<'_, '_> {
 
     fn exec(&mut self, job: &Job<'_>, out: &mut Vec<Word>) -> Run<bool> {
         self.env.memory.role = self.agenda.roles[job.rule];
+        let begun = self.work.clocks[job.rule].begin();
         let done = exec::run(job, self.relations, &mut self.env, &mut self.work.columns, out);
+        self.work.clocks[job.rule].end(begun, self.env.visited);
         self.work.visited[job.rule] += std::mem::take(&mut self.env.visited);
         done
     }
@@ -331,12 +337,13 @@ impl Fixpoint<'_, '_> {
         let plan = self.plan;
         let mut buffer = self.work.buffer();
         let mut job = Job { driver, caps: &caps, ..Job::new(rule, &plan.rules[rule], steps) };
+        let mut failures = Failures::default();
         match source {
             Source::All => self.gather(&job, &mut buffer)?,
             Source::Ids(ids) => {
                 for chunk in ids.chunks(CHUNK as usize) {
                     job.delta = Delta::Ids(chunk);
-                    self.gather(&job, &mut buffer)?;
+                    failures.note(self.gather(&job, &mut buffer), &self.env)?;
                 }
             }
             Source::Range(mut from, to) => {
@@ -344,13 +351,13 @@ impl Fixpoint<'_, '_> {
                     let next = to.min(from.saturating_add(CHUNK));
                     job.delta = Delta::Range(from, next);
                     from = next;
-                    self.gather(&job, &mut buffer)?;
+                    failures.note(self.gather(&job, &mut buffer), &self.env)?;
                 }
             }
         }
-        self.flush(rule, &mut buffer)?;
+        failures.note(self.flush(rule, &mut buffer), &self.env)?;
         self.work.give_back(buffer);
-        Ok(())
+        failures.end()
     }
 
     /// Run a job, and add its rows to the buffer. Insert them once the buffer is large.
@@ -365,7 +372,7 @@ impl Fixpoint<'_, '_> {
             return Err(fail);
         }
         match buffer.len() > BATCH {
-            true => self.flush(job.rule, buffer),
+            true => self.flush(job.rule, buffer).inspect_err(|_| buffer.clear()),
             false => Ok(()),
         }
     }
@@ -374,15 +381,17 @@ impl Fixpoint<'_, '_> {
     fn meter(&mut self, rule: usize, rows: &[Word]) -> Run<()> {
         let head = self.plan.rules[rule].head;
         let arity = self.plan.relations[head].arity;
+        let mut failures = Failures::default();
         for rows in rows.chunks(BATCH * arity) {
             let before = self.relations[head].live();
-            self.put_all(head, rows, RULES + rule as u32, self.work.hi[head])?;
+            let inserted = self.put_all(head, rows, RULES + rule as u32, self.work.hi[head]);
+            failures.note(inserted, &self.env)?;
             let new = self.relations[head].live() - before;
             self.env.metered += new * arity.max(2);
             self.afford(rule, self.env.metered)?;
             self.reserve(rule, &rows[..new * arity])?;
         }
-        Ok(())
+        failures.end()
     }
 
     /// Fail if the replica lacks the memory for these rows of an ordered call.
@@ -478,15 +487,16 @@ impl Fixpoint<'_, '_> {
         }
         let arity = self.relations[head].arity;
         debug_assert_eq!(rows.len() % arity, 0, "a row is cut off");
+        let mut failures = Failures::default();
         for rows in rows.chunks(AT_ONCE * arity) {
             let others = self.relations[head].insert_all(rows, self.round, origin);
             for row in others.chunks_exact(arity) {
                 if !self.is_beaten(head, row) {
-                    self.put_from(head, row, origin, fresh)?;
+                    failures.note(self.put_from(head, row, origin, fresh).map(drop), &self.env)?;
                 }
             }
         }
-        Ok(())
+        failures.end()
     }
 
     /// A quick test: would merging this row into the stored row with the same key change nothing?
@@ -587,11 +597,11 @@ impl Fixpoint<'_, '_> {
 
     fn merge_failed(&self, head: usize, origin: u32, row: &[Word], reason: &str) -> Box<Fail> {
         let name = &self.plan.relations[head].name;
-        Box::new(Fail {
-            origins: vec![origin],
-            rows: vec![(head, row.to_vec())],
-            message: format!("merging into {name}: {reason}"),
-        })
+        Fail::new(
+            vec![origin],
+            vec![(head, row.to_vec())],
+            format!("merging into {name}: {reason}"),
+        )
     }
 
     pub fn origin_name(&self, origin: u32) -> &str {
@@ -622,7 +632,7 @@ impl Fixpoint<'_, '_> {
         );
         let origins =
             if first == second || first == TABLE { vec![second] } else { vec![first, second] };
-        Box::new(Fail { origins, rows: vec![(head, there), (head, new)], message })
+        Fail::new(origins, vec![(head, there), (head, new)], message)
     }
 
     // -------------------------------------------------------------- deletion

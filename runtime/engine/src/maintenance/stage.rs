@@ -1,7 +1,7 @@
 //! How a tick ends: what it stages for the next one, what it sends, and what it hands out.
 
 use crate::execution::env::Env;
-use crate::execution::exec::{Fail, Run};
+use crate::execution::exec::{Fail, Failures, Run};
 use crate::maintenance::maintain::Fixpoint;
 use crate::maintenance::state::{Change, Outcome, Rows, Shown};
 use crate::plan::program::{Kind, RelationPlan, TablePlan, RULES, TABLE};
@@ -67,11 +67,17 @@ impl Fixpoint<'_, '_> {
                 self.relations[source].ensure_index(slot, columns);
             }
         }
-        let mut row = StagedRow::default();
+        let (mut row, mut failures) = (StagedRow::default(), Failures::default());
         for padded in touched.chunks_exact(width.max(1)) {
             let key = &padded[..width];
             let there = self.relations[table.relation].find(key);
-            let masked = self.staged_row(table, key, there, &mut row)?;
+            let masked = match self.staged_row(table, key, there, &mut row) {
+                Ok(masked) => masked,
+                Err(fail) => {
+                    failures.note(Err(fail), &self.env)?;
+                    continue;
+                }
+            };
             let old = there.map(|id| self.relations[table.relation].row(id));
             if old != row.get() {
                 change.out.extend_from_slice(old.unwrap_or_default());
@@ -86,7 +92,7 @@ impl Fixpoint<'_, '_> {
             }
         }
         self.work.give_back(touched);
-        Ok(())
+        failures.end()
     }
 
     /// Stage the usual case: all staged rows are new, and have different keys.
@@ -243,11 +249,8 @@ impl Fixpoint<'_, '_> {
         }
         for (place, lattice) in &spec.merges {
             row[*place] = self.env.merge(row[*place], new[*place], lattice).map_err(|reason| {
-                Box::new(Fail {
-                    origins: vec![origin],
-                    rows: vec![(head, new.to_vec())],
-                    message: format!("merging into {}: {reason}", spec.name),
-                })
+                let message = format!("merging into {}: {reason}", spec.name);
+                Fail::new(vec![origin], vec![(head, new.to_vec())], message)
             })?;
         }
         Ok(())

@@ -7,8 +7,9 @@
 //! fails, it returns `None`. The group is then computed from its matches, as a small group is.
 
 use crate::execution::env::Env;
+use crate::maintenance::ranks::Ranks;
 use crate::plan::program::{AggregateColumn, AggregateName, AggregatePlan};
-use crate::relations::ordered::{Entry, Ordered, Pair, UNRANKED};
+use crate::relations::ordered::{Ordered, UNRANKED};
 use crate::values::interner::Interner;
 use crate::values::operators::Arith;
 use crate::values::scalar::Scalar;
@@ -30,8 +31,14 @@ pub enum State {
 }
 
 impl Summary {
-    /// Return the summary of a group's matches, of which there is at least one.
-    pub fn of(env: &mut Env, aggregate: &AggregatePlan, matches: &[&[Word]]) -> Option<Summary> {
+    /// Return the summary of a group's matches, of which there is at least one. For `is_whole`, see
+    /// `Ranks::new`.
+    pub fn of(
+        env: &mut Env,
+        aggregate: &AggregatePlan,
+        matches: &[&[Word]],
+        is_whole: bool,
+    ) -> Option<Summary> {
         let state = |column: &AggregateColumn| match column.name {
             AggregateName::Count => State::Count,
             AggregateName::Sum | AggregateName::Avg => State::Sum(Sum::default()),
@@ -39,10 +46,16 @@ impl Summary {
         };
         let mut summary = match &aggregate.columns[..] {
             columns if !aggregate.ranks => Summary::Row(columns.iter().map(state).collect()),
-            [index] => Summary::Ranks(Box::new(Ranks::new(matches[0][index.by]))),
+            [index] => Summary::Ranks(Box::new(Ranks::new(matches[0][index.by], is_whole))),
             _ => return None,
         };
         matches.iter().try_for_each(|found| summary.take(env, aggregate, found, 1))?;
+        if let Summary::Ranks(ranks) = &mut summary {
+            // The relation has these rows already.
+            let group = &matches[0][..aggregate.group];
+            ranks.update(env.interner, aggregate, group, &mut Vec::new(), |_, _| ())?;
+            ranks.trim(env.interner, matches.len());
+        }
         Some(summary)
     }
 
@@ -79,9 +92,9 @@ impl Summary {
                 _ => [value, value],
             };
             match sign > 0 {
-                true => values.add(env.interner, pair),
-                false => drop(values.remove(env.interner, pair)?),
-            }
+                true => values.add(env.interner, pair, UNRANKED),
+                false => values.remove(env.interner, pair)?,
+            };
         }
         Some(())
     }
@@ -95,10 +108,7 @@ impl Summary {
                     mark(values);
                 }
             }),
-            Summary::Ranks(ranks) => {
-                mark(&ranks.members);
-                interner.mark(&[ranks.per]);
-            }
+            Summary::Ranks(ranks) => ranks.mark(interner),
         }
     }
 }
@@ -193,77 +203,5 @@ impl Sum {
             None if mean => env.python_mean(self.of_ints, count as usize).ok(),
             None => Some(env.interner.int(self.of_ints.try_into().ok()?)),
         }
-    }
-}
-
-/// The rows of a group whose only aggregate is `index`.
-pub struct Ranks {
-    /// For each row: the ranked value, and a tuple of the plain columns outside the group.
-    members: Ordered,
-    /// The value of `per`, which all matches must share.
-    per: Word,
-    /// The least and the greatest value that came or left since the last `renumber`.
-    changed: Option<Pair>,
-    /// The entries that have left since then.
-    gone: Vec<Entry>,
-}
-
-impl Ranks {
-    fn new(per: Word) -> Ranks {
-        Ranks { members: Ordered::default(), per, changed: None, gone: Vec::new() }
-    }
-
-    fn take(
-        &mut self,
-        interner: &mut Interner,
-        aggregate: &AggregatePlan,
-        found: &[Word],
-        sign: i64,
-    ) -> Option<()> {
-        let column = &aggregate.columns[0];
-        if found[column.by] != self.per {
-            return None;
-        }
-        let value = found[column.value];
-        let pair = [value, interner.tuple(&found[aggregate.group..aggregate.plain.len()])];
-        if sign > 0 {
-            self.members.add(interner, pair);
-        } else {
-            let entry = self.members.remove(interner, pair)?;
-            self.gone.extend(Some(entry).filter(|one| one.count == 0 && one.rank != UNRANKED));
-        }
-        let [least, most] = self.changed.get_or_insert([value, value]);
-        *least = std::cmp::min_by(*least, value, |&a, &b| interner.cmp(a, b));
-        *most = std::cmp::max_by(*most, value, |&a, &b| interner.cmp(a, b));
-        Some(())
-    }
-
-    /// Bring the ranks up to date. Return the rows that the group loses, and those that it gains.
-    pub fn renumber(&mut self, interner: &mut Interner, group: &[Word]) -> [Vec<Word>; 2] {
-        let (mut lost, mut gained) = (std::mem::take(&mut self.gone), Vec::new());
-        if let Some([least, most]) = self.changed.take() {
-            let (mut last, entries) = self.members.split_at(interner, least);
-            for entry in entries {
-                let after = |last: Entry| last.rank + u32::from(last.pair[0] != entry.pair[0]);
-                let rank = last.map_or(0, after);
-                if rank != entry.rank {
-                    lost.extend(Some(*entry).filter(|old| old.rank != UNRANKED));
-                    entry.rank = rank;
-                    gained.push(*entry);
-                } else if interner.cmp(entry.pair[0], most).is_gt() {
-                    break; // no later rank moves, either
-                }
-                last = Some(*entry);
-            }
-        }
-        [lost, gained].map(|entries| {
-            let mut rows = Vec::new();
-            for entry in entries {
-                rows.extend_from_slice(group);
-                rows.extend_from_slice(interner.tuple_items(entry.pair[1]));
-                rows.push(interner.int(entry.rank.into()));
-            }
-            rows
-        })
     }
 }

@@ -102,6 +102,8 @@ pub struct AggregatePlan {
     pub plain: Vec<usize>,
     pub columns: Vec<AggregateColumn>,
     pub ranks: bool,
+    /// Only the rows with a lower rank than this are derived.
+    pub cut: u32,
     pub rule: usize,
     /// Set if results can be updated from changes alone. A last column then counts the matches of
     /// the group.
@@ -114,6 +116,17 @@ pub struct AggregatePlan {
 pub struct Totals {
     pub keeping: u32,
     pub reading: u32,
+}
+
+/// A collection whose relation has only the first ranks of an `index`: see
+/// `runtime/evaluate/plan/cuts.py`.
+#[derive(FromPyObject)]
+pub struct CutPlan {
+    pub relation: usize,
+    /// The rule that ranks.
+    pub rule: usize,
+    /// For each column of the collection: its place in the rows of that rule.
+    pub columns: Vec<usize>,
 }
 
 /// The plan of one rule. The fields that every run reads come first, so that they share few cache
@@ -250,6 +263,7 @@ pub struct Plan {
     pub arrivals: Vec<ArrivalPlan>,
     pub facts: Vec<FactsPlan>,
     pub contents: Vec<(String, usize)>,
+    pub cuts: Vec<CutPlan>,
     pub budget: BudgetPlan,
     /// The last tick number that a rule or fact names.
     pub last_time: i64,

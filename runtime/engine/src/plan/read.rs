@@ -371,6 +371,7 @@ fn read_aggregate(value: Any<'_, '_>) -> PyResult<AggregatePlan> {
         plain: field!(value, "plain")?.extract()?,
         ranks: columns.iter().any(|c| c.name == AggregateName::Index),
         columns,
+        cut: field!(value, "cut").map_or(Ok(None), |one| one.extract())?.unwrap_or(u32::MAX),
         rule: field!(value, "rule")?.extract()?,
         running: field!(value, "running")?.extract()?,
     })
@@ -469,6 +470,7 @@ pub fn read_plan(value: Any<'_, '_>, interner: &mut Interner) -> PyResult<Plan> 
         outputs: field!(value, "outputs")?.extract()?,
         arrivals: field!(value, "arrivals")?.extract()?,
         contents: field!(value, "contents")?.extract()?,
+        cuts: field!(value, "cuts").map_or(Ok(Vec::new()), |one| one.extract())?,
         budget: field!(value, "budget")?.extract()?,
         last_time: field!(value, "last_time")?.extract()?,
         few: field!(value, "few").map_or(Ok(usize::MAX), |one| one.extract())?,

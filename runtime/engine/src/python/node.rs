@@ -127,6 +127,21 @@ impl Node {
         self.named.get(collection).copied().ok_or_else(unknown)
     }
 
+    /// Return the relation of a collection, after which `Engine::rows` has all its rows.
+    fn completed(slf: &Bound<'_, Node>, collection: &str) -> PyResult<usize> {
+        let node = slf.try_borrow()?;
+        let place = node.relation(collection)?;
+        if node.engine.plan.cuts.iter().all(|cut| cut.relation != place) {
+            return Ok(place);
+        }
+        drop(node);
+        let mut node = slf.try_borrow_mut()?;
+        match node.engine.complete(slf.py(), place) {
+            Ok(()) => Ok(place),
+            Err(fail) => Err(PyErr::from_value(node.failure(slf.py(), &fail)?)),
+        }
+    }
+
     fn rows_out<'py>(&self, py: Python<'py>, rows: &[Vec<Word>]) -> PyResult<Rows<'py>> {
         // A row often repeats a value of the previous row, such as the token in a reply.
         let (list, mut last) = (PyList::empty(py), Vec::<(Word, Bound<PyAny>)>::new());
@@ -620,6 +635,11 @@ impl Node {
         visited.map(|(rule, rows)| (rule.to_owned(), rows)).collect()
     }
 
+    fn seconds(&self) -> Vec<(String, f64)> {
+        let taken = self.engine.seconds().filter(|&(_, seconds)| seconds > 0.0);
+        taken.map(|(rule, seconds)| (rule.to_owned(), seconds)).collect()
+    }
+
     fn keep_to_itself(&mut self) {
         self.engine.keep_to_itself();
     }
@@ -636,11 +656,13 @@ impl Node {
         Ok(())
     }
 
-    fn contents<'py>(&self, py: Python<'py>, collection: &str) -> PyResult<Rows<'py>> {
-        let relation = &self.engine.relations[self.relation(collection)?];
+    fn contents<'py>(slf: Bound<'py, Node>, collection: &str) -> PyResult<Rows<'py>> {
+        let (py, place) = (slf.py(), Node::completed(&slf, collection)?);
+        let node = slf.try_borrow()?;
+        let relation = node.engine.rows(place);
         let mut rows = Vec::with_capacity(relation.live());
-        for id in self.sorted(relation, relation.ids().collect()) {
-            rows.push(row_to_python(py, &self.engine.interner, relation.row(id))?);
+        for id in node.sorted(relation, relation.ids().collect()) {
+            rows.push(row_to_python(py, &node.engine.interner, relation.row(id))?);
         }
         PyList::new(py, rows)
     }
@@ -655,14 +677,14 @@ impl Node {
         mut work: isize,
         patience: f64,
     ) -> PyResult<Option<(Selected, isize)>> {
-        let place = slf.borrow().relation(collection)?;
+        let place = Node::completed(&slf, collection)?;
         let engine = &mut slf.borrow_mut().engine;
         let mut known = Vec::new();
         for (column, holds, value) in tests {
             let value = from_python(&mut engine.interner, &value).map_err(PyValueError::new_err)?;
             known.push(Test { column, holds, value });
         }
-        Ok(Selection::new(&engine.relations[place], known, limit, &mut work).map(|selection| {
+        Ok(Selection::new(engine.rows(place), known, limit, &mut work).map(|selection| {
             engine.selections.retain(|words| words.strong_count() > 0);
             engine.selections.push(Arc::downgrade(&selection.words));
             let patience = Duration::try_from_secs_f64(patience).unwrap_or_default();
@@ -671,8 +693,9 @@ impl Node {
     }
 
     /// Return the number of rows of a collection.
-    fn count(&self, collection: &str) -> PyResult<usize> {
-        Ok(self.engine.relations[self.relation(collection)?].live())
+    fn count(slf: Bound<'_, Node>, collection: &str) -> PyResult<usize> {
+        let place = Node::completed(&slf, collection)?;
+        Ok(slf.try_borrow()?.engine.rows(place).live())
     }
 
     /// Return the names of the rules that have derived something since this node was made.

@@ -53,7 +53,14 @@ impl Ordered {
         }
     }
 
-    pub fn add(&mut self, interner: &Interner, pair: Pair) {
+    /// Return the first entry whose first value is `value`.
+    pub fn first_with(&self, interner: &Interner, value: Word) -> Option<&Entry> {
+        let (chunk, at) = self.place(interner, &[value]);
+        self.chunks.get(chunk)?.get(at).filter(|entry| entry.pair[0] == value)
+    }
+
+    /// Add a pair once, and return its entry after that. A new entry gets this `rank`.
+    pub fn add(&mut self, interner: &Interner, pair: Pair, rank: u32) -> Entry {
         // In a queue, most values come after all others, and the first one leaves.
         let (chunk, at) = match self.chunks.last() {
             Some(last) if interner.cmp_rows(&last[last.len() - 1].pair, &pair).is_lt() => {
@@ -67,15 +74,17 @@ impl Ordered {
         let entries = &mut self.chunks[chunk];
         if let Some(entry) = entries.get_mut(at).filter(|entry| entry.pair == pair) {
             entry.count += 1;
-            return;
+            return *entry;
         }
-        entries.insert(at, Entry { pair, count: 1, rank: UNRANKED });
+        let entry = Entry { pair, count: 1, rank };
+        entries.insert(at, entry);
         self.distinct += 1;
         if entries.len() > CHUNK {
             let upper = entries.split_off(CHUNK / 2);
             entries.shrink_to(CHUNK / 2);
             self.chunks.insert(chunk + 1, upper);
         }
+        entry
     }
 
     /// Remove a pair once. Return its entry after that, or `None` if there is no such pair.
@@ -94,6 +103,16 @@ impl Ordered {
             }
         }
         Some(entry)
+    }
+
+    /// Remove the entries whose first value is above `value`.
+    pub fn drop_above(&mut self, interner: &Interner, value: Word) {
+        let stays = |entry: &Entry| interner.cmp(entry.pair[0], value).is_le();
+        self.chunks.truncate(self.chunks.partition_point(|chunk| stays(&chunk[0])));
+        if let Some(last) = self.chunks.last_mut() {
+            last.truncate(last.partition_point(stays));
+        }
+        self.distinct = self.chunks.iter().map(Vec::len).sum();
     }
 
     /// Return the last entry whose first value is below `value`, and all entries after it.
@@ -124,7 +143,7 @@ mod tests {
             state = mix(state);
             let number = (state % 1000) as i64;
             let pair = [interner.int(number), NONE];
-            ordered.add(&interner, pair);
+            ordered.add(&interner, pair, UNRANKED);
             plain.push(number);
             if state % 3 == 0 {
                 let gone = plain.swap_remove((state >> 32) as usize % plain.len());
