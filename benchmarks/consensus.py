@@ -20,6 +20,7 @@ from benchmarks import omnipaxos
 from benchmarks.closed_loop import Sessions
 from benchmarks.commit import figures
 from benchmarks.counting import quiet, sent
+from benchmarks.crates import OMNIPAXOS
 from benchmarks.programs.sessions import SAMPLED, WORDS
 from benchmarks.row import Row, at_most, beside
 from bloomish import launch
@@ -62,11 +63,11 @@ class Measured:
 def run(quick: bool) -> Iterable[Row]:
     """Yield all figures."""
     seconds = 3.0 if quick else 10.0 * TURNS
-    omnipaxos.build()
+    OMNIPAXOS.build()
     memory = asyncio.run(multipaxos(seconds, None))
     yield beside(
-        "Multi-Paxos in memory", "commands/s", memory.rate, omnipaxos.name(), memory.peer,
-        at_least=TIMES_OMNIPAXOS,
+        "Multi-Paxos in memory", "commands/s", memory.rate, f"OmniPaxos {OMNIPAXOS.version}",
+        memory.peer, at_least=TIMES_OMNIPAXOS,
         note=f"{REPLICAS} replicas, {CLIENTS} sessions, {memory.batch:.0f} commands a batch",
     )  # fmt: skip
     yield from _latency("Multi-Paxos in memory", memory, MEDIAN_MS)

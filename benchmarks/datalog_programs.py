@@ -91,7 +91,9 @@ def rows(path: Path) -> list[tuple[int, ...]]:
 
 
 def checksum(found: list[tuple[int, ...]]) -> int:
-    """Return a checksum of a set of rows that does not depend on their order."""
+    """Return a checksum of pairs or triples that does not depend on their order."""
+    if found and len(found[0]) == 3:
+        found = [(a, b * 100_003 + c) for a, b, c in found]
     return sum(a * 31 + b * 17 + a * b % 1009 for a, b in found)
 
 

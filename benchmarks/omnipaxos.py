@@ -1,31 +1,14 @@
-"""Builds and runs a small key-value store on the Rust crate OmniPaxos: see `peers/omnipaxos`."""
+"""Runs a small key-value store on the Rust crate OmniPaxos: see `peers/omnipaxos`."""
 
 from __future__ import annotations
 
 import asyncio
-import subprocess
-import tomllib
 from asyncio.subprocess import PIPE
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 
-from benchmarks.embedded import MEMBERS, ROOT, free_ports
-
-SOURCE = ROOT / "benchmarks" / "peers" / "omnipaxos"
-TARGET = ROOT / "build" / "peers" / "omnipaxos"
-PROGRAM = TARGET / "release" / "omnipaxos-store"
-
-
-def name() -> str:
-    """Return the name of the crate, with its version."""
-    packages = tomllib.loads((SOURCE / "Cargo.lock").read_text())["package"]
-    return next(f"OmniPaxos {one['version']}" for one in packages if one["name"] == "omnipaxos")
-
-
-def build() -> None:
-    """Build the store, unless it is up to date."""
-    command = ["cargo", "build", "--quiet", "--release", "--locked", "--target-dir", str(TARGET)]
-    subprocess.run(command, cwd=SOURCE, check=True)
+from benchmarks.crates import OMNIPAXOS
+from benchmarks.embedded import MEMBERS, free_ports
 
 
 @asynccontextmanager
@@ -35,7 +18,7 @@ async def replicas() -> AsyncIterator[Callable[[int, float], Awaitable[float]]]:
 
     async def start(*words: object) -> asyncio.StreamReader:
         process = await asyncio.create_subprocess_exec(
-            PROGRAM, *map(str, words), stdout=PIPE, start_new_session=True
+            OMNIPAXOS.program, *map(str, words), stdout=PIPE, start_new_session=True
         )
         processes.append(process)
         assert process.stdout is not None

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable
+import json
+import subprocess
+from collections.abc import Awaitable, Callable, Sequence
 from statistics import median
+from typing import Any
 
 import psutil
 
@@ -23,6 +26,20 @@ async def medians(turns: int, *sides: Callable[[], Awaitable[float]]) -> list[fl
         for side, seen in list(zip(sides, figures, strict=True))[:: -1 if turn % 2 else 1]:
             seen.append(await side())
     return [median(seen[1:]) for seen in figures]
+
+
+def fastest(turns: int, *commands: Sequence[object]) -> list[dict[str, Any]]:
+    """Run commands in turns, and return the result of each with the least `cpu`.
+
+    Each command prints its result as JSON.  Raise RuntimeError unless all checksums are equal.
+    """
+    results = [
+        [json.loads(subprocess.check_output([*map(str, command)])) for command in commands]
+        for _ in range(turns)
+    ]
+    if len({one["checksum"] for turn in results for one in turn}) > 1:
+        raise RuntimeError(f"the results of {commands} differ: {results}")
+    return [min(seen, key=lambda one: one["cpu"]) for seen in zip(*results, strict=True)]
 
 
 def processor_seconds(*processes: psutil.Process) -> float:

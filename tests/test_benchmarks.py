@@ -16,12 +16,15 @@ import pytest
 from click.testing import CliRunner
 
 from benchmarks import __main__ as figures
-from benchmarks import cold_starts, durable, etcd, state
+from benchmarks import batch_inputs, batch_programs, batches, cold_starts, durable, etcd, state
 from benchmarks.embedded import System
 from benchmarks.embedded.with_pysyncobj import TUNED, pysyncobj
 from benchmarks.etcd import Played
 from benchmarks.growth.sizes import grown
 from benchmarks.row import Row, at_least, at_most, beside
+from benchmarks.turns import fastest
+from bloomish import compile
+from tests.runtime.evaluate.test_agreement import needs_engine
 
 
 def test_a_ratio_is_ours_over_the_peers() -> None:
@@ -124,6 +127,26 @@ def test_a_group_that_fails_loses_no_other_figures(monkeypatch: pytest.MonkeyPat
 def test_every_group_says_what_it_measures() -> None:
     """`python -m benchmarks` accepts any module of the folder that has a `run`."""
     assert all(name.isidentifier() for name in figures.groups())
+
+
+def test_a_peer_with_another_checksum_gets_no_figure() -> None:
+    def printing(checksum: int, cpu: float) -> tuple[str, str]:
+        return "echo", json.dumps({"checksum": checksum, "cpu": cpu})
+
+    assert [one["cpu"] for one in fastest(2, printing(7, 0.5), printing(7, 0.25))] == [0.5, 0.25]
+    with pytest.raises(RuntimeError, match="differ"):
+        fastest(1, printing(7, 0.5), printing(8, 0.25))
+
+
+@pytest.mark.slow
+@needs_engine
+def test_the_triangles_are_those_of_plain_python_in_each_order(tmp_path: Path) -> None:
+    batch_inputs.make(tmp_path, 500)
+    links, workload = batch_inputs.links(600)["link"], batch_programs.WORKLOADS["triangles"]
+    wanted = sum((x, z) in links for x, y in links for middle, z in links if middle == y)
+    programs = batches.orders(compile(workload.program).program)
+    rows = [batch_programs.computed(workload, tmp_path, one)["rows"] for one in programs]
+    assert wanted > 0 and rows == [wanted] * 6
 
 
 def test_where_etcd_is_not_installed_its_rows_are_a_notice(monkeypatch: pytest.MonkeyPatch) -> None:
