@@ -23,6 +23,7 @@ from bloomish import ir
 from bloomish.analysis.services.compiler import indexes, pages
 from bloomish.ir.limits import tick_limit
 from bloomish.ir.service import Written
+from bloomish.ir.walk import variables_of
 from bloomish.runtime.evaluate.evaluator import TickFailed
 from bloomish.runtime.evaluate.plan import data, joins, order, planner
 from tests.services.composed_rules import FIRST, TABLES, Case
@@ -361,9 +362,15 @@ def unnoted_calls(seed, counts):
     noted = {name for note in notes_of(cls) for name in note.operations}
     first = {name: table.ordered() for name, table in machine.first.tables.items()}
 
+    drops = (rule for rule in service.program.rules if rule.op == "<-" and len(rule.body) == 2)
+    # A table that a call empties may never get large.
+    emptied = {
+        one.head for one in drops if not variables_of(one.body[0]) & variables_of(one.body[1])
+    }
+
     def padded(likes, kept, side, count):
         rows = dict(first)
-        for table, like in likes.items():
+        for table, like in (pair for pair in likes.items() if pair[0] not in emptied):
             added = padding(service.collections[table].columns, kept, like, side, count)
             size = service.key_size(table)
             rows[table] = [*{row[:size]: row for row in (*added, *rows[table])}.values()]

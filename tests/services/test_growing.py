@@ -9,6 +9,8 @@ from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services import growing
 
 pytestmark = needs_engine
+ONCE_MISSED = (203, 256)
+"""Seeds whose growth is rare: a second row under `notin`, and a lookup in a scratch of the call."""
 
 
 def failures(test, seeds, counts):
@@ -16,7 +18,7 @@ def failures(test, seeds, counts):
 
 
 @pytest.mark.slow(quick=1)
-@pytest.mark.parametrize("seeds", [range(1), range(1, 14), range(14, 42)], ids=str)
+@pytest.mark.parametrize("seeds", [range(1), range(1, 14), range(14, 42), ONCE_MISSED], ids=str)
 def test_each_rule_whose_cost_grows_has_a_note_in_each_order_of_its_literals(seeds):
     counts = Counter()
     assert not failures(growing.unnoted, seeds, counts)
@@ -26,7 +28,9 @@ def test_each_rule_whose_cost_grows_has_a_note_in_each_order_of_its_literals(see
 @pytest.mark.slow
 def test_each_call_of_a_composed_service_whose_cost_grows_has_a_note():
     counts = Counter()
-    assert not failures(growing.unnoted_calls, range(5), counts) and counts["calls that grow"]
+    assert (
+        not failures(growing.unnoted_calls, (*range(5), 120), counts) and counts["calls that grow"]
+    )
 
 
 @pytest.mark.slow

@@ -201,19 +201,8 @@ class _Notes:
         return likely_first(sorted(best, key=lambda one: (one.span.file, one.span.line)))
 
     def _identity(self, waste: Waste) -> object:
-        """Return what is equal for the reads of a statement that became several rules."""
-        if waste.step is None or not waste.rule.each_tick or waste.why == "bound":
-            return waste
-        place = _place(self._rule_of(waste))
-        if waste.rule.name == self._own.get(place, waste.rule).name:
-            return waste
-        return (
-            place,
-            self._operations(waste),
-            waste.relation,
-            tuple(waste.step.columns),
-            waste.stops,
-        )
+        """Return what is equal for reads of the same rows.  If one is needed, none is waste."""
+        return waste
 
     def _rule_of(self, waste: Waste) -> ir.Rule:
         """Return the rule that a plan comes from.  For a copy, that is a rule of its view."""
@@ -345,6 +334,19 @@ class _OfService(_Notes):
         is_write = bool(write) and table in self._service.tables
         return is_write or rest in ("violation", DUE_ROWS)
 
+    def _identity(self, waste: Waste) -> object:
+        """The compiler may repeat the reads of a call's rule.  Each copy of a view has its own."""
+        rule = self._own.get(_place(self._rule_of(waste)))
+        if (
+            rule is None
+            or rule.head in self._service.views
+            or not waste.step
+            or waste.why == "bound"
+        ):
+            return waste
+        lookup = (waste.relation, *waste.step.columns, waste.stops)
+        return rule.span, self._operations(waste), lookup
+
     def _is_demanded(self, relation: int) -> bool:
         rest = self._split(self._plan.relations[relation].name)[1]
         return rest.removeprefix("after.") in (*self._service.views, *self._service.tables)
@@ -372,7 +374,7 @@ class _OfService(_Notes):
 
     def _name(self, relation: int) -> str:
         owner, rest = self._split(self._plan.relations[relation].name)
-        name = rest.removeprefix("after.").removeprefix("before__.")
+        name = rest.removeprefix("after.").removeprefix("before__.").partition(".")[0]
         return name if owner and name in self._service.collections else super()._name(relation)
 
     def _when(self, waste: Waste) -> str:

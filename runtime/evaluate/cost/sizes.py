@@ -96,7 +96,7 @@ def _is_register(rules: Sequence[ir.Rule]) -> bool:
 
     clearing = [cause(rule) for rule in rules if clears(rule) and not _filters(rule)]
     puts = [cause(rule) for rule in rules if rule.op != "<-"]
-    return bool(clearing) and all(any(one and one <= put for one in clearing) for put in puts)
+    return bool(puts) and all(any(one and one <= put for one in clearing) for put in puts)
 
 
 def _filters(rule: ir.Rule) -> bool:

@@ -158,10 +158,7 @@ def _of_change(sizes: Sizes, rule: RulePlan, delta: DeltaPlan, aggregates: set[s
         given += (value for _, value in cells(change))
     places = sizes.determined(delta.steps, given).places
     # A match may derive a row that the view has already, or leave an extreme as it was.
-    if aggregates:
-        is_news = bool(aggregates & {"count", "sum", "avg", "index"})
-    else:
-        is_news = delta.negated or start in places
+    is_news = bool(aggregates & {"count", "sum", "avg", "index"}) if aggregates else start in places
     for many in join.open:
         if not is_news or many.place not in places:
             many.drop("aggregate" if aggregates else "repeats")
@@ -178,6 +175,24 @@ class _Events:
         """For each event: the reads for whose rows it has a row."""
         self.varying: dict[int, set[int]] = {}
         """For each event: the columns that have many values."""
+        self._copied: dict[tuple[int, int], set[tuple[int, int]]] = {}
+        """For each column of an event: the columns of earlier events from which it is copied."""
+
+    def sources(self, relation: int, column: int) -> set[tuple[int, int]]:
+        """Return a column of an event, and those from which it is copied."""
+        return {(relation, column), *self._copied.get((relation, column), ())}
+
+    def sources_of(self, value: Data, steps: Sequence[Step]) -> set[tuple[int, int]]:
+        """Return the columns of events from which some steps take a value as it is."""
+        relations = self._sizes.plan.relations
+        atoms = (one for one in steps if isinstance(one, AtomStep) and one.kind == "rows")
+        return {
+            source
+            for step in atoms
+            for column, cell in cells(step)
+            if cell == value and relations[step.relation].ephemeral
+            for source in self.sources(step.relation, column)
+        }
 
     def follow(self, rule: RulePlan) -> None:
         """Add the reads of a rule, and pass on to its head those that it does not drop."""
@@ -194,6 +209,10 @@ class _Events:
             given = [*given, *(rule.args[place].value for place in lists)]
         join = _Join(sizes, rule, steps, None, self)
         self.wastes += join.wastes
+        for column, value in enumerate(given):
+            self._copied.setdefault((rule.head, column), set()).update(
+                self.sources_of(value, steps)
+            )
         if not join.open:
             return
         places, same = sizes.determined(steps, given).places, sizes.determined(steps, ()).registers
@@ -376,11 +395,15 @@ class _Join:
     def _read_event(self, place: int, step: AtomStep, has_filtered: bool) -> None:
         if self._events is None or not (found := self._events.carried.get(step.relation)):
             return
-        tested = {*step.columns, *(column for column, _ in step.checks)}
-        needs_some = bool(step.equal or tested & self._events.varying[step.relation])
-        # All rows of the event were computed, although an earlier step may have ended the join.
-        may_need_none = has_filtered and not self._events.is_demanded(step.relation)
-        if not (needs_some or may_need_none):
+        events, tested = self._events, [*zip(step.columns, step.key, strict=True), *step.checks]
+        if step.equal or events.varying[step.relation] & {column for column, _ in tested}:
+            return
+        # All rows of the event have been computed, but the join may end before it reads them.
+        finds_them = not has_filtered and all(
+            events.sources(step.relation, column) & events.sources_of(value, self._steps[:place])
+            for column, value in tested
+        )
+        if finds_them or events.is_demanded(step.relation):
             self._open(place, step, found)
 
 

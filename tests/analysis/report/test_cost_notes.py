@@ -54,6 +54,7 @@ NOTED = {
 }
 CHEAP = {
     "a large result": "out(k, n) <= ask(t) & tickets(k, t, n)",
+    "steps": "h(t, k) <= ask(t) & tickets(k, t, _); out(t, k) <= ask(t) & h(t, k)",
     "by key": "out(k, n) <= tickets(k, 7, n) & ask(k) & (n > 3)",
     "total": "out(t, sum_(n)) <= ask(t) & tickets(_, t, n)",
     "view of totals": "out(n // 60, avg(k)) <= tickets(k, _, n)",
