@@ -115,16 +115,17 @@ async def _run(file: ClusterFile, action: str, name: str, patience: float, force
                 + (empty if action == "replace" else "")
             )
         for log in logs:
-            if action != "list":
-                try:
-                    async with asyncio.timeout(patience) as limit:
-                        if action == "remove":
-                            await remove_member(file, log, name, force)
-                        else:
-                            advances = partial(renew, limit)
-                            await add_member(file, log, name, action == "replace", advances)
-                except TimeoutError:
-                    return _not_done(patience)
+            try:
+                async with asyncio.timeout(patience) as limit:
+                    advances = partial(renew, limit)
+                    if action == "remove":
+                        await remove_member(file, log, name, force)
+                    elif action != "list":
+                        await add_member(file, log, name, action == "replace", advances)
+                    advances()
+                    names = await log.members()
+            except TimeoutError:
+                return _not_done(patience)
             title = log.group or (log.path if len(logs) > 1 else "") or "members"
-            click.echo(f"{title}: {', '.join(await log.members())}")
+            click.echo(f"{title}: {', '.join(names)}")
     return 0

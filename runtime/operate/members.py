@@ -108,10 +108,11 @@ async def find_logs(
     If no member answers at once, the silent nodes get `patience` seconds.
     """
     nodes: dict[str, RemoteNode] = {}
+    seconds = max(patience, GLANCE)
 
     async def ask(name: str) -> None:
         with suppress(RequestFailed, TimeoutError):  # try another member instead
-            async with time_for_answer(seconds := max(patience, GLANCE)):
+            async with time_for_answer(seconds):
                 longest = seconds + 2 * OWN_DELAY
                 opening = as_operator(name, cluster=file.path, timeout=longest, wait=False)
                 nodes[name] = await stack.enter_async_context(opening)
@@ -125,7 +126,7 @@ async def find_logs(
             silent = {task for task in asking if not task.done()}
             for task in asking - silent:
                 task.result()
-            if (logs := await _logs_at(file, nodes, leave_out, say)) or not silent:
+            if (logs := await _logs_at(file, nodes, leave_out, say, seconds)) or not silent:
                 return logs
             say("waiting for a replica to answer")
             await asyncio.wait(silent, return_when=asyncio.FIRST_COMPLETED)
@@ -135,7 +136,11 @@ async def find_logs(
 
 
 async def _logs_at(
-    file: ClusterFile, nodes: Mapping[str, RemoteNode], leave_out: str, say: Callable[[str], None]
+    file: ClusterFile,
+    nodes: Mapping[str, RemoteNode],
+    leave_out: str,
+    say: Callable[[str], None],
+    seconds: float,
 ) -> list[RunningLog]:
     found: dict[tuple[str, str, str], RunningLog] = {}
     fellows = (one for name, one in nodes.items() if role_name(name) == role_name(leave_out))
@@ -148,8 +153,10 @@ async def _logs_at(
         for collection in node.collections:
             if collection == NEW_DISK or collection.endswith(f".{NEW_DISK}"):
                 log = RunningLog(node, collection.removesuffix(NEW_DISK), say, group)
-                if name in await log.members():
-                    found.setdefault((node.program, group, log.path), log)
+                with suppress(TimeoutError):  # the node has stopped since it answered
+                    async with time_for_answer(seconds):
+                        if name in await log.members():
+                            found.setdefault((node.program, group, log.path), log)
     return list(found.values())
 
 
