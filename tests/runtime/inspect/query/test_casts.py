@@ -16,6 +16,7 @@ from bloomish.ir.scalars import BY_CLASS
 from bloomish.lattices.values import Values
 from bloomish.runtime.inspect.query.dialect import statements_in, text_of
 from bloomish.runtime.inspect.query.sql import Select
+from tests.pages import ROOT
 from tests.runtime.inspect.query.test_types import ROWS, THINGS, answer, at, table
 from tests.runtime.operate.edits.sites import site_of
 
@@ -190,6 +191,68 @@ def test_no_cast_or_function_takes_a_time_for_a_number(server):
                 assert are_same(ours, ask(text)), text
             except asyncpg.PostgresError:
                 pytest.fail(f"only PostgreSQL refuses {text}")
+
+
+REFUSED = "an error"
+LATE = "CAST('2030-01-31T23:00:00Z' AS TIMESTAMPTZ)"
+NOON = "(SELECT min(day) + CAST('PT12H' AS INTERVAL) FROM t)"
+DIFFERENCES = [
+    ("CAST(2.7 AS INTEGER)", 2, 3),
+    ("CAST('12 kg' AS INTEGER)", 12, REFUSED),
+    ("CAST('coffee' AS VARCHAR(3))", "coffee", "cof"),
+    (f"CAST({LATE} AS DATE)", "2030-01-31", date(2030, 2, 1)),
+    ("CAST(CAST('P1DT9H' AS INTERVAL) AS TEXT)", "P1DT9H", "1 day 09:00:00"),
+    ("CAST(CAST(2 AS REAL) AS TEXT)", "2.0", "2"),
+    ("round(CAST(2.5 AS REAL))", 3.0, 2.0),
+    ("(SELECT sum(CAST(id AS BIGINT)) / count(*) FROM t)", 11, 11.5),
+    ("'1' || 3 * 2", 26, "16"),
+    ("(SELECT 1 UNION ALL SELECT 2)", 1, REFUSED),
+    ("450 * 1.1 > 495", True, False),
+    ("(SELECT count(*) FROM (SELECT 1 UNION SELECT 2 INTERSECT SELECT 2) AS s)", 1, 2),
+    ("1 / 0", None, REFUSED),
+    ("CAST(5.5 AS REAL) % 2", 1.0, REFUSED),
+    ("(SELECT max(day) - min(day) FROM t)", "P32D", 32),
+    (NOON, "2029-12-31", datetime(2029, 12, 31, 12)),
+    ("'A' LIKE 'a'", True, False),
+    (r"'50%' LIKE '50\%'", False, True),
+    ("round(45, -1)", 45, 50),
+    ("substr('tea', -2)", "ea", "tea"),
+    ("left('tea', 1)", REFUSED, "t"),
+    ("(SELECT x FROM (SELECT 1 AS x UNION SELECT NULL) AS s ORDER BY x LIMIT 1)", None, 1),
+    ("max(1, NULL)", None, REFUSED),
+    ("'2030-01-31'::date", REFUSED, date(2030, 1, 31)),
+    ("to_char(1, '9')", REFUSED, " 1"),
+]
+"""An example for each row of the guide's table, with its value here and in PostgreSQL."""
+BY_LOCALE = 2
+"""The rows on case and on the order of texts have no example: they need a server with a locale."""
+
+
+@pytest.mark.slow
+def test_the_differences_that_the_guide_lists_are_real(server):
+    import asyncpg
+
+    def value(ask, text, refusal):
+        try:
+            return ask(f"SELECT {text}")[0][0]
+        except refusal:
+            return REFUSED
+
+    def here(query):
+        return answer(query, TABLE, rows)
+
+    rows, ask = server
+    section = (ROOT / "docs/how-to/query.md").read_text().split("### Where PostgreSQL differs")[1]
+    assert section.split("\n\n")[1].count("\n| ") == len(DIFFERENCES) + BY_LOCALE
+    ask("SET TIME ZONE 'Europe/Berlin'")
+    try:
+        found = [
+            (text, value(here, text, BloomishError), value(ask, text, asyncpg.PostgresError))
+            for text, _, _ in DIFFERENCES
+        ]
+    finally:
+        ask("SET TIME ZONE 'UTC'")
+    assert [one for one in found if one not in DIFFERENCES] == []
 
 
 @pytest.mark.parametrize(
