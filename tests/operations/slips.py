@@ -93,10 +93,11 @@ def despite_kills(*words, every=1):
         pass
 
 
-def each_full_disk(site, name, command):
+def each_full_disk(site, name, command, is_done=lambda: False):
     """Run a command while a node's disk fills at its first commit, then at its second, and so on.
 
-    Start the node again, and yield the command's result.  Stop when it has succeeded.
+    Start the node again, and yield the command's result.  Stop when it has succeeded, or when a
+    failed run has had the whole effect, so that `is_done()`.
     """
     write, lock = Journal.write, threading.Lock()
 
@@ -120,8 +121,8 @@ def each_full_disk(site, name, command):
                 site.stop(name)
             site.start(name)
         yield result
-        if result[0] == 0:
-            assert commits
+        if result[0] == 0 or is_done():
+            assert commits or left < 0
             return
     pytest.fail("the command never succeeds")
 

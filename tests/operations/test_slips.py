@@ -147,6 +147,8 @@ def test_no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store(kept, t
             ("load", "payments", rows),
             ("exec", "DELETE FROM payments WHERE owner = 'ann'", "--yes"),
             ("drop-hidden", "payments"),
+            ("source", f"payments={rows}", "--until-quiet"),
+            ("sink", f"payments={kept / 'nightly.backup'}", "--until-quiet"),
         ):
             assert site.run(*words_)[0] in (1, 2), words_
         for words_ in (
@@ -491,47 +493,86 @@ def test_an_output_is_the_old_one_or_the_new_one_and_never_a_foreign_file(
         assert found[0] == old != found[-1] and len({*found}) == 2
 
 
+@FAULTS
+def test_a_history_is_the_old_one_or_the_new_one_and_never_a_foreign_file(
+    tmp_path, monkeypatch, fault
+):
+    async def no_processes(*arguments):
+        """Start no nodes.  They would take seconds, and write only to a temporary folder."""
+
+    def torture(_):
+        status = command("torture", f"{ONE_PLACE}:durable", "--histories", tmp_path)[0]
+        return (0 if status in (1, 3) else status,)
+
+    monkeypatch.setattr("bloomish.runtime.simulation.torture.run._run", no_processes)
+    (history := tmp_path / "1-nodes-seed-0-register.jsonl").write_text("mine")
+    assert torture(0) == (2,) and files(tmp_path) == {history: b"mine"}
+    history.write_bytes(old := b'{"type": "history", "old": true}')
+    found = [history.read_bytes() for _ in each_fault(fault, tmp_path, torture)]
+    assert found[0] == old != found[-1] and len({*found}) == 2
+
+
 # -- no command is forgotten
 
 FOREIGN = "no_command_takes_rows_from_a_foreign_cluster_or_a_foreign_store"
 WRONG = "a_wrong_folder_or_a_foreign_cluster_costs_no_file"
 OUTPUT = "an_output_is_the_old_one_or_the_new_one_and_never_a_foreign_file"
 STEPS = "a_fault_at_any_step_of_a_backup_or_a_restore_costs_no_file"
-DISKS = (
-    "a_node_whose_disk_is_full_says_so_and_goes_on_when_there_is_space",
-    "a_node_that_is_killed_at_any_commit_has_its_long_values",
-)
+NODES = "nor_at_any_step_of_a_backup_of_all_nodes"
+EXPORTS = "certificates_and_exports_can_be_repeated_after_any_fault"
+IMPORT = "an_import_leaves_the_old_rows_or_the_new_ones"
+EXEC = "an_exec_in_several_parts_changes_all_its_rows_or_none"
+LOAD = "a_load_keeps_whole_steps_and_can_be_repeated"
+NEW = "a_new_project_is_finished_after_any_fault_and_takes_no_used_folder"
+SINK = "a_sink_has_each_result_once_after_any_fault"
+HISTORY = "a_history_is_the_old_one_or_the_new_one_and_never_a_foreign_file"
+ORDER = "an_order_changes_nothing_else_and_can_be_repeated"
+MEMBERS = "a_change_of_members_loses_no_call_whenever_it_fails"
+DISK = "a_node_whose_disk_is_full_says_so_and_goes_on_when_there_is_space"
+COMMITS = "a_node_that_is_killed_at_any_commit_has_its_long_values"
 PIPES = "each_process_is_killed_and_a_second_reader_adds_nothing"
+DROPPED = "hidden_rows_survive_backups_and_exports_until_they_are_dropped"
+
+
+class Exempt(str):
+    """Why a fault cannot apply to a command."""
+
+
+NO_FILE = Exempt("it writes no file of its own")
+NO_CLUSTER = Exempt("it reaches no cluster that it has not started itself")
 WRITERS = {
-    "accept-version": (FOREIGN, "each_group_remembers_and_accepts"),
-    "backup": (WRONG, STEPS, "nor_at_any_step_of_a_backup_of_all_nodes"),
-    "book": (OUTPUT,),
-    "certificates": (WRONG, "certificates_and_exports_can_be_repeated_after_any_fault"),
-    "check": (OUTPUT,),
-    "coordinate": (OUTPUT,),
-    "data": (FOREIGN, "an_import_leaves_the_old_rows_or_the_new_ones"),
-    "drop-hidden": (FOREIGN, "hidden_rows_survive_backups_and_exports_until_they_are_dropped"),
-    "exec": (FOREIGN, "an_exec_in_several_parts_changes_all_its_rows_or_none"),
-    "export": (WRONG, "certificates_and_exports_can_be_repeated_after_any_fault"),
-    "found": (FOREIGN, "lost_disks_begin_no_empty_cluster_and_take_a_restore"),
-    "give-up": (FOREIGN, "a_log_goes_on_after_commands_that_fail_or_hang"),
-    "idle": (FOREIGN, "bad_rows_and_silent_inputs_are_named"),
-    "ldfi": (OUTPUT,),
-    "load": (FOREIGN, "a_load_keeps_whole_steps_and_can_be_repeated"),
-    "members": (FOREIGN, "a_change_of_members_loses_no_call_whenever_it_fails"),
-    "new": ("a_new_project_is_finished_after_any_fault_and_takes_no_used_folder",),
-    "node": (WRONG, *DISKS),
-    "repair": (FOREIGN, "the_operator_chooses_among_replicas_that_differ"),
-    "reset-time": (FOREIGN, "status_reports_the_time_and_names_the_command_that_cures_it"),
-    "restore": (WRONG, STEPS, "nor_at_any_step_of_a_backup_of_all_nodes"),
-    "run": ("a_slip_costs_no_file", *DISKS),
-    "sim": (OUTPUT,),
-    "sink": ("a_sink_has_each_result_once_after_any_fault", PIPES),
-    "source": (PIPES,),
-    "torture": ("a_foreign_file_with_the_name_of_a_history_stays",),
-    "trace": (OUTPUT,),
+    "accept-version": (NO_FILE, FOREIGN, ORDER, "each_group_remembers_and_accepts"),
+    "backup": (WRONG, WRONG, f"{STEPS} {NODES}", f"{STEPS} {NODES}"),
+    "book": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),
+    "certificates": (WRONG, WRONG, EXPORTS, EXPORTS),
+    "check": (OUTPUT, Exempt("it only reads a cluster"), OUTPUT, OUTPUT),
+    "coordinate": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),
+    "data": (IMPORT, FOREIGN, IMPORT, IMPORT),
+    "drop-hidden": (NO_FILE, FOREIGN, ORDER, DROPPED),
+    "exec": (NO_FILE, FOREIGN, EXEC, EXEC),
+    "export": (WRONG, WRONG, EXPORTS, EXPORTS),
+    "found": (NO_FILE, FOREIGN, ORDER, ORDER),
+    "give-up": (NO_FILE, FOREIGN, ORDER, ORDER),
+    "idle": (NO_FILE, FOREIGN, ORDER, ORDER),
+    "ldfi": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),
+    "load": (Exempt("it writes only a temporary file"), FOREIGN, LOAD, LOAD),
+    "members": (NO_FILE, FOREIGN, f"{MEMBERS} {ORDER}", f"{MEMBERS} {ORDER}"),
+    "new": (NEW, NO_CLUSTER, NEW, NEW),
+    "node": (WRONG, WRONG, DISK, COMMITS),
+    "repair": (NO_FILE, FOREIGN, ORDER, "the_operator_chooses_among_replicas_that_differ"),
+    "reset-time": (NO_FILE, FOREIGN, ORDER, ORDER),
+    "restore": (WRONG, FOREIGN, f"{STEPS} {NODES}", f"{STEPS} {NODES}"),
+    "run": ("a_slip_costs_no_file", NO_CLUSTER, DISK, COMMITS),
+    "sim": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),
+    "sink": (SINK, FOREIGN, SINK, f"{SINK} {PIPES}"),
+    "source": (NO_FILE, FOREIGN, ORDER, PIPES),
+    "torture": (HISTORY, NO_CLUSTER, HISTORY, HISTORY),
+    "trace": (OUTPUT, NO_CLUSTER, OUTPUT, OUTPUT),
 }
-"""The commands that write or delete files or rows, each with the tests in which it meets faults."""
+"""The commands that write or delete files or rows.
+
+Each has the tests in which it meets a wrong folder, a foreign cluster, a full disk and a kill.
+"""
 READERS = (
     "ask call client demo explore history maelstrom prove query rejected repl serve show status "
     "why why-not"
@@ -541,17 +582,13 @@ READ = re.compile(r"cluster_file|file|feeds|store|trace|(api|web)_(cert|cert_key
 """The parameters with which they name a file to read."""
 
 
-def test_a_foreign_file_with_the_name_of_a_history_stays(tmp_path):
-    (own := tmp_path / "1-nodes-seed-0-register.jsonl").write_text("mine")
-    assert command("torture", f"{ONE_PLACE}:durable", "--histories", tmp_path)[0] == 2
-    assert files(tmp_path) == {own: b"mine"}
-
-
 def test_each_command_that_writes_or_deletes_meets_faults():
     assert sorted([*WRITERS, *READERS]) == [*COMMANDS], "give a new command a sweep, and list it"
     sources = (path.read_text() for path in (ROOT / "tests").rglob("test_*.py"))
     tests = {name for text in sources for name in re.findall(r"def test_(\w+)", text)}
-    assert {test for some in WRITERS.values() for test in some} - tests == set()
+    for name, faults in WRITERS.items():
+        named = {test for one in faults if not isinstance(one, Exempt) for test in one.split()}
+        assert len(faults) == 4 and named <= tests, name
     for name in READERS:
         for one in bloomish.get_command(None, name).params:
             is_path = isinstance(one.type, click.Path | click.File)

@@ -8,6 +8,7 @@ checked for linearizability.
 from __future__ import annotations
 
 import asyncio
+import io
 import itertools
 import random
 import shutil
@@ -18,6 +19,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
+from bloomish.runtime.network.files import replace_file
 from bloomish.runtime.operate.cluster.cluster import RunningCluster
 from bloomish.runtime.operate.cluster.launcher import StartFailed
 from bloomish.runtime.operate.replacing import begins_with, require_replaceable
@@ -348,9 +350,11 @@ def _keep(
             "faults": format_schedule(outcome.schedule),
         }
         path = _file(kept, settings, outcome.seed, section.model, "jsonl")
-        with HistoryFile.at(path, HistoryHeader(section.model, section.initial, about)) as file:
-            for line in recorder.lines:
-                file.write(line)
+        text = io.StringIO()
+        file = HistoryFile(text, HistoryHeader(section.model, section.initial, about))
+        for line in recorder.lines:
+            file.write(line)
+        replace_file(path, text.getvalue().encode())  # a part of a history could pass its check
         outcome.histories[section.model] = path
 
 

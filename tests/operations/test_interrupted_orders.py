@@ -1,0 +1,224 @@
+"""A command that changes a running cluster meets a node's full disk, or a kill, at each step.
+
+No other row may change, and the same command must then finish the change.
+"""
+
+import shutil
+import time
+from collections.abc import Callable
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from bloomish import BloomishError
+from bloomish.programs.log.interface import Configuration
+from bloomish.runtime.node.replica import stalls
+from bloomish.runtime.node.start import NodeOptions
+from bloomish.runtime.operate.pipes import nodes
+from tests.operations.cashbook import until, version, words
+from tests.operations.slips import each_full_disk, each_kill
+from tests.runtime.operate.continuous.test_continuous import pay
+from tests.runtime.operate.edits.sites import Site, site_of
+from tests.runtime.operate.pipes.test_pipelines import PROGRAM
+from tests.services.test_history import CENTS, EUROS, UNDECLARED, WARNING, bank_of
+from tests.services.test_rollbacks import FIRST, SECOND
+
+HERE = Path(__file__).parent
+COORDINATED = "coordinate = true"
+
+
+class Order(NamedTuple):
+    site: Site
+    words: str
+    node: str
+    """The node whose disk fills."""
+    kept: Callable[[], object]
+    """Return what the command must not change."""
+    is_done: Callable[[], bool] = lambda: False
+    """Needed for a command that fails if nothing is left to do."""
+
+
+# Each scene yields an order, and checks afterwards that the order has had its effect.
+
+
+def found(folder, patch):
+    patch.setattr(
+        "bloomish.runtime.node.join.NodeOptions", partial(NodeOptions, waits_for_founding=True)
+    )
+    with site_of(folder, version(folder), "book-0", "book-1") as site:
+        (own := folder / "book-0" / "notes").write_text("mine")
+        yield Order(site, "found", "book-0", own.read_text)
+        pay(site, "first")
+        until(lambda: words(site) == ["first", "first"])
+
+
+def give_up(folder, patch):
+    def positions():
+        logs = (node.status()["logs"][0] for node in site.nodes.values())
+        return [stall["position"] for log in logs for stall in log["stalls"]]
+
+    def lengths():
+        return [site.rows("lengths", name) for name in names]
+
+    names = "replica-0", "replica-1"
+    patch.setattr(stalls, "FIRST_TRY", 0.1)
+    with site_of(folder, HERE / "endless.py", *names, settings=COORDINATED) as site:
+        site.nodes[names[0]].insert("take", [("1", "old")])
+        until(lambda: all(lengths()))
+        patch.setattr(stalls, "BEAT_SECONDS", 0.0001)  # no pause ends from here on
+        site.nodes[names[0]].insert("take", [("2", "spin inf")])
+        until(lambda: len(positions()) == 2)
+        yield Order(site, f"give-up {positions()[0]}", names[0], lengths, lambda: not positions())
+        site.nodes[names[0]].insert("take", [("3", "new")])
+        until(lambda: [sorted(rows) for rows in lengths()] == [[("new", 4), ("old", 3)]] * 2)
+
+
+def reset_time(folder, patch):
+    def agreed():
+        return site.nodes["book-0"].status()["clock"]["agreed"]
+
+    clock, hour = time.time, 3600
+    patch.setattr("bloomish.runtime.node.status.clocks.NOTICED", 600)
+    more = "paid = table(word=str, at=float); paid(word, now()) <+ pay(_, _, word, _)"
+    with site_of(folder, version(folder, more=more), "book-0", begins=False) as site:
+        with patch.context() as wrong:
+            wrong.setattr(time, "time", lambda: clock() + 8 * hour)
+            site.start("book-0")
+            pay(site, "old")
+        assert agreed() > clock() + hour
+        yield Order(site, "reset-time", "book-0", lambda: site.rows("paid"))
+        pay(site, "new")
+        assert abs(dict(site.rows("paid"))["new"] - clock()) < hour  # it has gone back only once
+
+
+@contextmanager
+def windows(folder):
+    """Run a node that counts the rows of two inputs in windows, beside a file with 30 rows."""
+    more = "other = input(id=int, key=int, time=int); rows <= other"
+    (program := folder / "windows.py").write_text(PROGRAM.format(more=more))
+    (folder / "given.jsonl").write_text("".join(f"[{n}, 1, {n}]\n" for n in range(30)))
+    with site_of(folder, program, "node-0", settings=COORDINATED) as site:
+        yield site, f"source given={folder}/given.jsonl --lateness 0 --until-quiet"
+
+
+def frontier(site):
+    return site.nodes["node-0"].status()["frontiers"][0]["number"]
+
+
+def idle(folder, patch):
+    with windows(folder) as (site, feeding):
+        assert site.run(*feeding.split())[0] == 0 and frontier(site) is None
+        # The node forgets the rows of the two windows that the order closes.
+        yield Order(site, "idle other", "node-0", lambda: sorted(site.rows("rows"))[-10:])
+        until(lambda: frontier(site) == 29)
+        assert sorted(site.rows("rows")) == [(n, 1, n) for n in range(20, 30)]
+
+
+def source(folder, patch):
+    def gives_up(notes, subject, why):
+        raise BloomishError("the operator ends a source that waits for its node")
+
+    patch.setattr(nodes, "PATIENCE", 1.0)
+    with windows(folder) as (site, feeding):
+        patch.setattr(nodes.Notes, "waits", gives_up)
+        yield Order(site, feeding, "node-0", (folder / "given.jsonl").read_text)
+        assert sorted(site.rows("rows")) == [(n, 1, n) for n in range(30)]
+        assert not site.nodes["node-0"].rejected_rows()
+
+
+def drop_hidden(folder, patch):
+    patch.setattr("bloomish.runtime.store.hidden.BLOCK", 2)
+    with bank_of(folder, FIRST) as bank:
+        bank.install(SECOND)
+        for number in range(5):
+            bank.site.nodes["bank-0"].ask("pay", f"ref {number}", 1, "memo", timeout=60)
+        bank.site.nodes["bank-0"].ask("note", "ref 0", "tea", timeout=60)
+        bank.install(FIRST)
+        yield Order(bank.site, "drop-hidden --all", "bank-0", lambda: bank.site.rows("paid"))
+        bank.install(SECOND)
+        assert [memo for *_, memo in bank.site.rows("paid")] == [""] * 5
+        assert not bank.site.rows("notes")
+
+
+def repair(folder, patch):
+    names = "replica-0", "replica-1"
+    with site_of(folder, HERE / "stamps.py", *names) as site:
+        site.nodes[names[0]].ask("put", "x", timeout=60)
+        (lost,) = until(lambda: site.rows("stamps", names[1]))
+        yield Order(site, f"repair --from {names[0]}", names[1], lambda: site.rows("stamps"))
+        assert site.rows("stamps", names[1]) == site.rows("stamps") != [lost]
+        assert any(f"- stamps{lost}" in one.read_text() for one in folder.glob("*/*.diff"))
+
+
+def accept_version(folder, patch):
+    with bank_of(folder, EUROS) as bank:
+        bank.site.nodes["bank-0"].ask("pay", "tea", 4, timeout=60)
+        bank.install(CENTS)
+        bank.install(UNDECLARED)
+        assert WARNING in bank.site.run("status", "--patience", 60)[1]
+        yield Order(bank.site, "accept-version", "bank-0", lambda: bank.site.rows("paid"))
+        assert WARNING not in bank.site.run("status", "--patience", 60)[1]
+
+
+def members(action, folder, patch):
+    def disk():
+        ((configuration,),) = site.rows("serving.order.log.roll", "book-0")
+        return dict(Configuration(*configuration).members).get("book-2")
+
+    def is_done():
+        return disk() is None if action == "remove" else disk() not in (old, None)
+
+    with site_of(folder, version(folder), "book-0", "book-1", "book-2") as site:
+        pay(site, "old")
+        if action == "add":
+            assert site.run("members", "remove", "book-2")[0] == 0
+        if action != "remove":
+            site.stop("book-2")
+            shutil.rmtree(folder / "book-2")
+            site.start("book-2")
+        old, order = disk(), f"members {action} book-2"
+        yield Order(site, order, "book-0", partial(site.rows, "payments"), is_done)
+        assert is_done()
+        pay(site, "new")
+        until(lambda: len(site.rows("payments", "book-1" if action == "remove" else "book-2")) == 2)
+
+
+def case(scene, fault, tier, *arguments):
+    name = "-".join([scene.__name__, *arguments, fault])
+    marks = getattr(pytest.mark, tier)
+    return pytest.param(contextmanager(partial(scene, *arguments)), fault, marks=marks, id=name)
+
+
+@pytest.mark.parametrize(
+    ("scene", "fault"),
+    [
+        case(accept_version, "full", "campaign"),
+        case(drop_hidden, "full", "campaign"),
+        case(found, "full", "campaign"),
+        case(found, "killed", "campaign"),
+        case(give_up, "full", "campaign"),
+        case(give_up, "killed", "campaign"),
+        case(idle, "full", "campaign"),
+        case(idle, "killed", "slow"),
+        case(members, "full", "campaign", "add"),
+        case(members, "full", "campaign", "remove"),
+        case(members, "killed", "campaign", "replace"),
+        case(repair, "full", "campaign"),
+        case(reset_time, "full", "campaign"),
+        case(reset_time, "killed", "slow"),
+        case(source, "full", "slow"),
+    ],
+)
+def test_an_order_changes_nothing_else_and_can_be_repeated(tmp_path, monkeypatch, scene, fault):
+    with scene(tmp_path, monkeypatch) as (site, order, node, kept, is_done):
+        before, command = kept(), partial(site.run, *order.split())
+        if fault == "killed":
+            runs = each_kill(command, is_done)
+        else:  # a command would wait for the node that has stopped
+            briefly = () if order.startswith(("idle", "source")) else ("--patience", 2)
+            runs = each_full_disk(site, node, partial(command, *briefly), is_done)
+        for _ in runs:
+            assert kept() == before
