@@ -83,9 +83,11 @@ from bloomish.runtime.node.replica.sessions import insert_start
 from bloomish.runtime.node.replica.transfers import Transfers
 from bloomish.runtime.node.replica.trials import MigrationTrial
 from bloomish.runtime.node.replica.versions import Version, open_version, switch_store, version_of
+from bloomish.runtime.node.status import loading
 from bloomish.runtime.node.status.clock_watch import ClockWatch, timekeepers
 from bloomish.runtime.node.step.added_rules import rules_of_node
 from bloomish.runtime.node.step.suspended import SuspendedViews
+from bloomish.runtime.store.copies import ENDINGS
 from bloomish.runtime.store.errors import StoreError
 from bloomish.runtime.store.store import Store
 from bloomish.runtime.trace.keys import blank_keys_in, new_key
@@ -532,6 +534,8 @@ async def keep_running(
             if role.groups:  # a keeper is not traced, and a seed shows that its group is not empty
                 waits = options.waits_for_founding and seed_of(options.data, group) is None
                 own = replace(options, trace=None, waits_for_founding=waits)
+            if options.data is not None and handover.store is None:
+                await _announce_loading(file, name, options.data)
             node = make_node(
                 file, name, own, loaded, lambda _: stopped.set(), logs, handover, needs
             )
@@ -577,6 +581,18 @@ async def keep_running(
             handover = handover if keeps_store else Handover(tail=handover.tail)
             # Pending timers keep the node alive for a while.  This frees its rows at once.
             begun = partial(node.evaluator.restore, empty)
+
+
+async def _announce_loading(file: ClusterFile, name: str, data: Path) -> None:
+    """Tell the other nodes that this one will be silent while it checks and loads its store."""
+    size = 0
+    for ending in ENDINGS:
+        with suppress(OSError):  # opening the store will report it
+            size += (data / f"{name}{ending}").stat().st_size
+    if size >= loading.LARGE:
+        credentials = Credentials.of(file.tls, name) if file.tls else None
+        context = Context(name, file.directory, 0, Limits(), credentials)
+        await loading.announce(context, loading.STORE, size)
 
 
 def _hosting(
@@ -633,6 +649,9 @@ async def _run(
                 if why := why_slow(options.evaluator):
                     node.log.info("%s", why)
                 node.log.info("ready on %s:%s", *listener.getsockname()[:2])
+                if (store := node.upkeep.store) is not None:
+                    done = loading.announce(node.transport.context, loading.DONE, store.size)
+                    working.append(loop.create_task(done))
             working += [loop.create_task(member.run())] if member else []
         else:
             beginning.cancel()

@@ -25,6 +25,7 @@ from bloomish.runtime.node.replica.peers import why_unreachable
 from bloomish.runtime.node.replica.repairs import RepairFiles
 from bloomish.runtime.node.status.clocks import clock_status
 from bloomish.runtime.node.status.frontiers import frontiers, late_rows
+from bloomish.runtime.node.status.loading import Notices
 from bloomish.runtime.node.status.recorder import Recorder
 from bloomish.runtime.node.status.service_status import service_status
 from bloomish.runtime.node.status.voices import accept_gaps, voice_status
@@ -57,6 +58,7 @@ class Administration:
         self._program, self._node, self._loop, self._clients = program, node, loop, clients
         self._upkeep, self._repair_files, self._recorder = upkeep, repair_files, recorder
         self.followers = Followers(node, upkeep.store.path if upkeep.store else None)
+        self._notices = Notices()
 
     @property
     def verbs(self) -> dict[str, Callable[..., None]]:
@@ -76,6 +78,7 @@ class Administration:
             "origin": self._origin,
             "reach": self._reach,
             "learning": self._learning,
+            "loading": self._notices.take,
             "withheld": self._withheld,
             **self.followers.verbs,
         }
@@ -126,6 +129,7 @@ class Administration:
             "late_rows": late_rows(self._program, evaluator),
             **pipes,
             "snapshot": core.snapshots.status(),
+            **({"loading": loading} if (loading := self._notices.status()) else {}),
             "suspended": sorted(core.suspended.views),
             "checksums": core.checksums.sums,
             "checksum_seconds": self.checksum_seconds,

@@ -25,6 +25,7 @@ from bloomish.runtime.node.replica.file_snapshots import FileSnapshots
 from bloomish.runtime.node.replica.learners import KEEP
 from bloomish.runtime.node.replica.peers import Unreachable, ask_all, dialled
 from bloomish.runtime.node.replica.snapshots import Progress
+from bloomish.runtime.node.status import loading
 from bloomish.runtime.node.step.durable_delivery import TABLES
 from bloomish.runtime.store.copies import put_in_place, require_whole, sync_file
 from bloomish.runtime.store.errors import StoreError
@@ -160,12 +161,14 @@ class Transfers:
         except Exception:
             node.stop(f"a snapshot ended in a bug of bloomish:\n{traceback.format_exc()}")
         finally:
+            size = self.progress.total if self.progress else 0
             self.progress = self._taking = None
             if self.arrived is None:
                 self._remove_folders()
         if node.stopped is None:
             self._files.give_up(by_rows)
             node.loop.tick_now()
+            await loading.announce(node.transport.context, loading.DONE, size)
 
     async def _fetch_and_stop(self, giver: str, reached: Reached) -> None:
         from bloomish.runtime.client import copies  # the client takes long to import
@@ -186,6 +189,7 @@ class Transfers:
             node.log.info("taking a snapshot from %s: %s", giver, in_bytes(progress.total))
             path = Path(mkdtemp(prefix=self._prefix, dir=self._store.path.parent), "copy.sqlite")
             await copies.fetch_copy(other, copy, path, self._counter(progress))
+        await loading.announce(context, loading.SNAPSHOT, progress.total)
         began = time.monotonic()
         store = await self._checked(path, giver)
         try:

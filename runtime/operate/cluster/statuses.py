@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from bloomish.ir.errors import BloomishError
+from bloomish.ir.errors import BloomishError, in_bytes
 from bloomish.runtime.client.client import CollectionInfo, RemoteNode, RequestFailed, connect
 from bloomish.runtime.client.dialing import OPERATOR
 from bloomish.runtime.network.cluster_file import ClusterFile
@@ -38,6 +38,10 @@ SLOW = (
     "silent, restart it"
 )
 ASK_AGAIN = "ask again. If that does not help, look at the node's log"
+
+
+class Loading(NoAnswer):
+    """A node is silent, and has told the others that it checks and loads a large store."""
 
 
 class as_operator(connect):
@@ -100,19 +104,35 @@ async def statuses_of(
 
 
 def _with_context(name: str, statuses: Statuses) -> Status | str:
-    """Return a node's answer.  Correct a replica that takes a running log for a new one.
+    """Return a node's answer.  If the node is slow, add what the others know about it.
 
-    A replica with an empty disk cannot tell the two apart until another replica has answered it.
+    They may know that it is loading.  And a replica with an empty disk takes a running log for a
+    new one, until another replica has answered it.
     """
     status = statuses[name]
-    if not (isinstance(status, NoAnswer) and status.startswith(NEW_LOG) and status.cure == SLOW):
+    if not (isinstance(status, NoAnswer) and status.cure == SLOW):
         return status
+    if not status.startswith(NEW_LOG):
+        return _loading(name, statuses) or status
     if all(role != role_name(name) for role, _ in logs_in(statuses)):
         return NoAnswer(status, "start those that are down. If all of them run, ask again")
     return NoAnswer(
         "is starting with an empty disk, and has not joined the running log yet",
         "ask again in a few seconds. If this stays, look at its log, and at its network to the "
         f"other replicas. Then, {lost_disk_cure(name)}",
+    )
+
+
+def _loading(name: str, statuses: Statuses) -> Loading | None:
+    """Return the latest notice of a node that another one has; see `status/loading.py`."""
+    known = (one.get("loading", {}) for one in statuses.values() if not isinstance(one, str))
+    if not (notices := [one[name] for one in known if name in one]):
+        return None
+    last = min(notices, key=lambda one: one["seconds"])
+    return Loading(
+        f"has been checking and loading {last['what']} of {in_bytes(last['bytes'])} for "
+        f"{last['seconds']:.0f} s",
+        "wait, because a restart would begin that work anew. `--patience` waits longer",
     )
 
 
@@ -159,7 +179,9 @@ async def _diagnosis(host: str, port: int, seconds: float) -> NoAnswer:
 
 
 def state_of(status: Status | str) -> str:
-    """Return `down`, `unknown`, `leads`, `no vote` or `up`."""
+    """Return `down`, `unknown`, `loading`, `leads`, `no vote` or `up`."""
+    if isinstance(status, Loading):
+        return "loading"
     if isinstance(status, str):
         return "unknown" if is_unknown(status) else "down"
     if any(log["leads"] for log in status["logs"]):

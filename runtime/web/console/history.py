@@ -24,6 +24,7 @@ OUTCOMES = ("ok", "refused", "failed")
 _BECAME = {
     "down": "does not answer",
     "unknown": "has not answered in time",
+    "loading": "checks and loads its rows",
     "leads": "leads",
     "no vote": "has no vote",
     "up": "is up",

@@ -4,7 +4,7 @@ import { badge, card, el, prose, show, table } from "./dom.js";
 import { bytes, clock, counted, duration, number } from "./format.js";
 import { isSilent } from "./server.js";
 
-const TONES = { down: "bad", unknown: "warn", "no vote": "warn", leads: "accent", up: "good" };
+const TONES = { down: "bad", unknown: "warn", loading: "warn", "no vote": "warn", leads: "accent", up: "good" };
 const sentence = (text) => text.replace(/^[a-z](?=[a-z]*[ ,;])/, (first) => first.toUpperCase());
 
 // Nodes with the same finding share one entry.

@@ -1,7 +1,7 @@
 // Asks the console's server: see app.py.
 
 /** Return whether a node has given no status. One that is "unknown" may only be slow. */
-export const isSilent = (node) => node.state === "down" || node.state === "unknown";
+export const isSilent = (node) => ["down", "unknown", "loading"].includes(node.state);
 
 export const root = document.body.dataset.root;
 

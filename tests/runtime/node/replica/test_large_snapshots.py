@@ -1,6 +1,7 @@
 """A large state travels as a file, and a new member counts only when it has that state."""
 
 import logging
+import re
 import shutil
 import threading
 import time
@@ -14,7 +15,9 @@ import pytest
 from bloomish import connect, join
 from bloomish.runtime.client import copies as fetching
 from bloomish.runtime.client.errors import NodeUnavailable
+from bloomish.runtime.node import start
 from bloomish.runtime.node.replica import snapshots, transfers
+from bloomish.runtime.node.status import loading
 from bloomish.runtime.node.status.health import health
 from bloomish.runtime.store import copies
 from tests.runtime.node.replicas import free_port
@@ -93,6 +96,45 @@ def test_the_log_waits_for_a_taker_whose_start_is_slow(site, caplog, monkeypatch
         starting.result()
     until(lambda: is_equal(site))
     assert installs(caplog) == 1
+
+
+@pytest.mark.parametrize(
+    ("what", "owner", "work"),
+    [("its store", start, "open_version"), ("a snapshot", transfers.Transfers, "_checked")],
+    ids=["store", "snapshot"],
+)
+def test_status_tells_a_node_that_loads_from_one_that_hangs(site, monkeypatch, what, owner, work):
+    is_silent, may_go_on, real = threading.Event(), threading.Event(), getattr(owner, work)
+
+    def slowly(*arguments):
+        is_silent.set()
+        may_go_on.wait(120)
+        return real(*arguments)
+
+    def says(pattern):
+        status, said = site.run("status", "--patience", 0.5)
+        assert status == 1
+        return re.search(pattern, said, re.DOTALL)
+
+    leave_behind(site)
+    monkeypatch.setattr(loading, "LARGE", 1)
+    monkeypatch.setattr(loading, "DELAY", 60)
+    monkeypatch.setattr(loading, "START", 600)
+    monkeypatch.setattr("bloomish.runtime.node.replica.peers.REACH", 60)
+    monkeypatch.setattr(owner, work, slowly)
+    with ThreadPoolExecutor(1) as thread:
+        starting = thread.submit(site.start, "replica-2")
+        try:
+            assert is_silent.wait(60)
+            until(lambda: says(f"replica-2 +loading.*checking and loading {what} of "))
+            with monkeypatch.context() as patch:
+                patch.setattr(loading, "START", -600)
+                assert says("replica-2 +unknown")
+        finally:
+            may_go_on.set()
+        starting.result()
+    until(lambda: is_equal(site))
+    until(lambda: not any("loading" in site.nodes[name].status() for name in THREE[:2]))
 
 
 @pytest.mark.parametrize("fault", ["giver stops", "taker stops", "damaged row", "full disk"])

@@ -1,0 +1,73 @@
+"""Lets `bloomish status` tell a node that checks or loads a large store from one that hangs.
+
+Such a node cannot answer until it is done.  So it tells the other nodes beforehand, and their
+statuses pass that *notice* on.  A notice ends when the node withdraws it, or when even a slow
+machine would have finished the work.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from bloomish.runtime.network.context import ClientConnection, Context
+from bloomish.runtime.node.clients.reading import RequestError
+from bloomish.runtime.node.clients.replies import reply
+from bloomish.runtime.node.replica.peers import ask_all
+
+if TYPE_CHECKING:
+    from bloomish.runtime.client.client import RemoteNode
+
+STORE, SNAPSHOT, DONE = "its store", "a snapshot", ""
+"""What a node loads.  DONE withdraws its notice."""
+LARGE = 32 << 20
+"""Fewer bytes load so quickly that they need no notice."""
+START, SLOWEST = 30.0, 2e6
+"""A notice lasts for START seconds, plus the time that its bytes take at SLOWEST bytes a second."""
+DELAY = 0.5
+"""A notice delays the work by at most this many seconds, because the others may be loading, too."""
+
+
+async def announce(context: Context, what: str, size: int) -> None:
+    """Tell the other nodes that this one begins to check and load `size` bytes, or is DONE."""
+    if size < LARGE:
+        return
+    from bloomish.runtime.client.copies import request  # the client takes long to import
+
+    async def tell(other: RemoteNode) -> None:
+        await request(other, "loading", context.address, what, size)
+
+    others = [name for name in context.directory.nodes if name != context.address]
+    with suppress(TimeoutError):
+        async with asyncio.timeout(DELAY if what else None):
+            await ask_all(context, others, tell)
+
+
+class Notices:
+    """The notices that one node has got from the others."""
+
+    def __init__(self) -> None:
+        self._notices: dict[str, tuple[str, int, float]] = {}
+
+    def take(self, client: ClientConnection, request: int, node: str, what: str, size: int) -> None:
+        """Answer the request of `announce`."""
+        if not (isinstance(node, str) and what in (STORE, SNAPSHOT, DONE) and type(size) is int):
+            raise RequestError("a notice has a node, what it loads, and a number of bytes")
+        self._notices[node] = what, size, time.monotonic()
+        self._forget_ended()
+        reply(client, request, None)
+
+    def status(self) -> dict[str, dict[str, Any]]:
+        """Return what each node loads, and for how many seconds it has done so."""
+        self._forget_ended()
+        return {
+            node: {"what": what, "bytes": size, "seconds": time.monotonic() - since}
+            for node, (what, size, since) in self._notices.items()
+        }
+
+    def _forget_ended(self) -> None:
+        for node, (what, size, since) in [*self._notices.items()]:
+            if what == DONE or time.monotonic() - since > START + size / SLOWEST:
+                del self._notices[node]
