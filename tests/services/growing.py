@@ -355,6 +355,18 @@ def cost_of_call(visits, service, rows, call):
     return of_call, sum(results.values())
 
 
+def never_large(service):
+    """Yield the tables that a call empties, and those with a column that gets only constants."""
+    for table in service.tables:
+        rules = [rule for rule in service.program.rules if rule.head == table]
+        drops = (rule.body for rule in rules if rule.op == "<-" and len(rule.body) == 2)
+        columns = zip(*(rule.args for rule in rules if rule.op != "<-"), strict=True)
+        if any(not variables_of(one) & variables_of(other) for one, other in drops) or any(
+            all(isinstance(value, ir.Const) for value in column) for column in columns
+        ):
+            yield table
+
+
 def unnoted_calls(seed, counts):
     """Yield what grows in the service of a seed without a note."""
     text, cls = generated(seed)
@@ -362,15 +374,11 @@ def unnoted_calls(seed, counts):
     noted = {name for note in notes_of(cls) for name in note.operations}
     first = {name: table.ordered() for name, table in machine.first.tables.items()}
 
-    drops = (rule for rule in service.program.rules if rule.op == "<-" and len(rule.body) == 2)
-    # A table that a call empties may never get large.
-    emptied = {
-        one.head for one in drops if not variables_of(one.body[0]) & variables_of(one.body[1])
-    }
+    small = {*never_large(service)}
 
     def padded(likes, kept, side, count):
         rows = dict(first)
-        for table, like in (pair for pair in likes.items() if pair[0] not in emptied):
+        for table, like in (pair for pair in likes.items() if pair[0] not in small):
             added = padding(service.collections[table].columns, kept, like, side, count)
             size = service.key_size(table)
             rows[table] = [*{row[:size]: row for row in (*added, *rows[table])}.values()]

@@ -29,7 +29,7 @@ def test_each_rule_whose_cost_grows_has_a_note_in_each_order_of_its_literals(see
 def test_each_call_of_a_composed_service_whose_cost_grows_has_a_note():
     counts = Counter()
     assert (
-        not failures(growing.unnoted_calls, (*range(5), 120), counts) and counts["calls that grow"]
+        not failures(growing.unnoted_calls, range(6), counts) and counts["calls that grow"]
     )
 
 

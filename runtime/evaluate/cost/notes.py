@@ -335,7 +335,7 @@ class _OfService(_Notes):
         return is_write or rest in ("violation", DUE_ROWS)
 
     def _identity(self, waste: Waste) -> object:
-        """The compiler may repeat the reads of a call's rule.  Each copy of a view has its own."""
+        """Match the reads that the compiler repeats.  Each copy of a view has reads of its own."""
         rule = self._own.get(_place(self._rule_of(waste)))
         if (
             rule is None
