@@ -323,6 +323,9 @@ class Evaluator(Protocol):
     def visited(self) -> Mapping[str, int]:
         """Return for each rule how many rows it has read, if this evaluator counts them."""
 
+    def seconds(self) -> Mapping[str, float]:
+        """Return for each rule about how long it has run, if this evaluator measures that."""
+
     def hide(self, outputs: Set[str]) -> None:
         """From now on, let ticks report only that these outputs have changed, without rows."""
 

@@ -8,7 +8,7 @@ reference evaluator, so both evaluators accept the same rows and report the same
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from functools import partial
 
@@ -180,6 +180,13 @@ class NativeEvaluator:
         found = Counter[str]()
         for rule, rows in self.engine.visited():
             found[rule.removeprefix(PART_OF).removeprefix(TOTALS_OF)] += rows
+        return found
+
+    def seconds(self) -> Mapping[str, float]:
+        """Return for each rule about how long its joins and functions have run."""
+        found = defaultdict[str, float](float)
+        for rule, seconds in self.engine.seconds():
+            found[rule.removeprefix(PART_OF).removeprefix(TOTALS_OF)] += seconds
         return found
 
     def restore(self, snapshot: object) -> None:

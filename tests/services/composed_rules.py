@@ -122,10 +122,19 @@ class Case:
         self._widths = {name: len(columns) for name, columns in TABLES.items()}
         self.helpers, self.helper_type = [], "p=int, q=int"
         self.helper_asks = self.kind != "view" and chance.random() < 0.1
-        if self.helper_asks or chance.random() < 0.35:
+        has_top = seed % 11 == 9  # the rule reads the first ranks of `h`
+        if has_top:
+            self._add_ranking()
+        elif self.helper_asks or chance.random() < 0.35:
             self._add_helpers()
         body = self._body(asks=self.kind != "view")
-        body.atom("h" * bool(self.helpers), by_test=chance.random() < 0.3)
+        if has_top:
+            first = (
+                chance.choice(body.bound) if body.bound and chance.random() < 0.6 else body.new()
+            )
+            body.literals += (f"h({first}, {(rank := body.new())})", f"({rank} < 3)")
+        else:
+            body.atom("h" * bool(self.helpers), by_test=chance.random() < 0.3)
         body.grow(chance.choice((1, 2, 3, 3, 3, 4)))
         self.rule = body.rule(chance.choice((2, 3)), AGGREGATES)
         self.by = chance.choice(((), (), ("c0",), ("-c0",), ("c0", "c1")))
@@ -144,18 +153,24 @@ class Case:
             body.literals.append(f"ask({body.new()}, {body.new()})")
         return body
 
-    def _helper(self, asks, aggregates=()):
+    def _helper(self, asks):
         body = self._body(asks)
         body.atom(self.chance.choice([*TABLES]))
         body.grow(self.chance.choice((1, 1, 2, 3)) + asks)
-        return body.rule(2, aggregates)
+        return body
+
+    def _add_ranking(self):
+        body = self._helper(self.helper_asks)
+        shown, ranked, other = (self.chance.choice(body.bound) for _ in range(3))
+        per = self.chance.choice(("", f", per={shown}", f", per={shown}", f", per={other}"))
+        self.helpers.append(Rule([shown, f"index(0 - {ranked}{per})"], body.literals))
 
     def _add_helpers(self):
         shape = self.chance.choice(["plain"] * 5 + ["recursive"] * 3 + ["union", "lattice"])
-        self.helpers.append(self._helper(self.helper_asks, OF_INTS * (shape == "plain")))
+        self.helpers.append(self._helper(self.helper_asks).rule(2, OF_INTS * (shape == "plain")))
         if shape == "union":
             asks = self.helper_asks or (self.kind == "event" and self.chance.random() < 0.5)
-            self.helpers.append(self._helper(asks))
+            self.helpers.append(self._helper(asks).rule(2))
         if shape == "lattice" and self.kind == "view":
             self.helper_type = "p=Key(int), q=Max(int)"
         self._widths = self._widths | {"h": 2}

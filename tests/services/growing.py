@@ -224,6 +224,7 @@ SWITCHES = {
     "offsets": [(joins, "solved", _none), (order, "solved", _none)],
     "short ranges": [(joins, "short_range", _none)],
     "split recursions": [(planner, "split_chain", lambda rule, *_: [rule])],
+    "first ranks": [(planner, "cuts_of", lambda *_: {})],
     "ordered indexes": [(indexes, "_advised", _none), (pages, "by_several", lambda *_: [])],
 }
 """For each optimisation: the attributes of modules that switch it off."""

@@ -28,9 +28,7 @@ def test_each_rule_whose_cost_grows_has_a_note_in_each_order_of_its_literals(see
 @pytest.mark.slow
 def test_each_call_of_a_composed_service_whose_cost_grows_has_a_note():
     counts = Counter()
-    assert (
-        not failures(growing.unnoted_calls, range(6), counts) and counts["calls that grow"]
-    )
+    assert not failures(growing.unnoted_calls, range(6), counts) and counts["calls that grow"]
 
 
 @pytest.mark.slow
@@ -48,7 +46,7 @@ def test_growth_is_found_if_the_engine_keeps_no_state(monkeypatch):
 
 KEEPING = range(0, 70, 7)
 """Seeds of views, among which one needs the state that the engine keeps."""
-SWITCHING = (*range(13), 16, 33, 101, 120)
+SWITCHING = (*range(13), 16, 31, 33, 101, 120)
 """Seeds among which each optimisation is used."""
 
 

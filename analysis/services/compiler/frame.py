@@ -232,6 +232,11 @@ def add_facts(
     out.state("rules_mark", (rules_mark(service.program),))
     out.state("lifetime", (True, service.service.hours * 3600))
     out.state("capacity", (service.service.ids,))
+    add_budget(out)
+
+
+def add_budget(out: Builder) -> None:
+    """Add the limit on the rows of an ordered call."""
     # A call gets a third of a tick's limit.  The rest is for the copies of its writes: see
     # `runtime/evaluate/budget.py`.
     out.declare(ir.Collection(BUDGET, "const", (ir.Column("values", INT),)))

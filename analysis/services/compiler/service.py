@@ -112,6 +112,7 @@ def compile_calls(source: Compiled) -> Compiled:
     ours[AS_SENT] = lambda value: value
     externals = Externals({**ours, **source.externals.functions}, source.externals.lattices)
     out = Builder(start, Values(start.lattices, externals.lattices))
+    frame.add_budget(out)  # it decides which rankings an ordered call may cut
     compiler = _Compiler(out, service, frozenset(), frozenset())
     for name, operation in service.operations.items():
         is_query = operation.kind == "query"
@@ -121,7 +122,8 @@ def compile_calls(source: Compiled) -> Compiled:
             compiler.scan(name)
     scratches = {name for name, one in out.collections.items() if one.kind == "scratch"}
     rules = tuple(rule for rule in out.rules if rule.head in scratches)
-    return Compiled(replace(out.program(), rules=rules, facts=source.program.facts), externals)
+    facts = tuple(one for one in out.program().facts if one.collection in out.collections)
+    return Compiled(replace(out.program(), rules=rules, facts=facts), externals)
 
 
 def _refusals_of_arguments(service: Written, operation: str) -> list[ir.Rule]:

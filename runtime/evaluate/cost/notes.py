@@ -94,7 +94,7 @@ OTHERS = {
     ),
     "ranks": (
         "{head} renumbers all later rows of a group when {table} changes",
-        "use `min_` or `argmax` if only the best row counts, or rank within smaller groups",
+        "rank in a scratch, and bound the rank in each rule that reads it, as in `place < 3`",
     ),
     "collect": (
         "{head} builds the whole tuple of a group when {table} changes",

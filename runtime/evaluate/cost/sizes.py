@@ -259,8 +259,19 @@ class Sizes:
 
     def _derives_few(self, rule: RulePlan, columns: frozenset[int]) -> bool:
         values = self.shown(rule)[: self.plan.relations[rule.head].key]
-        known = self.determined(rule.full, (v for n, v in enumerate(values) if n in columns))
-        return registers(values) <= known.registers
+        given = [value for column, value in enumerate(values) if column in columns]
+        known = self.determined(rule.full, given).registers
+        if (aggregate := rule.aggregate) and aggregate.cut and not rule.each_tick:
+            if registers(values[: aggregate.group]) <= known:  # few values have the first ranks
+                known = self.determined(rule.full, (*given, values[-1])).registers
+        return registers(values) <= known
+
+    def is_cut(self, relation: int, column: int) -> bool:
+        """Return whether a column has ranks, of which the engine derives only the first."""
+        cuts = (one for one in self.plan.cuts if one.relation == relation)
+        return any(
+            one.columns[column] == len(self.shown(self.plan.rules[one.rule])) - 1 for one in cuts
+        )
 
     def shown(self, rule: RulePlan) -> list[Data]:
         """Return the values that tell the rows of a rule's result apart, in the head's order."""

@@ -132,7 +132,7 @@ def _of_view(sizes: Sizes, rule: RulePlan, is_recursive: bool) -> Iterator[Waste
         for place, step in enumerate(rule.full)
         if isinstance(step, AtomStep) and step.kind == "rows" and place not in group.places
     ]
-    if large and "index" in names:
+    if large and rule.aggregate and "index" in names and not rule.aggregate.cut:
         yield Waste(rule, large[0], why="ranks")
     elif large and "collect" in names:
         yield Waste(rule, large[0], why="collect")
@@ -218,8 +218,10 @@ class _Events:
         places, same = sizes.determined(steps, given).places, sizes.determined(steps, ()).registers
         varying = {place for place, value in enumerate(given) if not registers(value) <= same}
         self.varying.setdefault(rule.head, set()).update(varying)
+        # An event gets only its first ranks from totals.  Without these, it ranks all rows.
+        ranks_all = bool(rule.aggregate and rule.aggregate.cut) and steps is rule.full
         for many in (one for one in join.open if not one.wastes[0].stops):
-            if many.place not in places:
+            if ranks_all or many.place not in places:
                 many.drop("aggregate" if rule.aggregate else "repeats")
                 continue
             self.carried.setdefault(rule.head, []).extend(many.wastes)
@@ -294,6 +296,11 @@ class _Join:
         if test[0] != "binary":
             return False
         _, op, left, right = test
+        ranks = [
+            value for column, value in cells(step) if self._sizes.is_cut(step.relation, column)
+        ]
+        if registers(test) == registers(ranks):
+            return True  # the relation has only the first ranks
         if self._rule.lenient and op in _ORDERING and step.order and step.order.most:
             # The compiler has solved a test of a `due` rule, such as `now() - at > 60`, for `at`.
             own = {register for column, register in step.binds if column == step.order.column}

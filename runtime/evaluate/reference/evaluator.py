@@ -319,6 +319,9 @@ class ReferenceEvaluator:
     def visited(self) -> Mapping[str, int]:
         return {}
 
+    def seconds(self) -> Mapping[str, float]:
+        return {}
+
     def hide(self, outputs: Set[str]) -> None:
         self._hidden = outputs
 

@@ -58,6 +58,7 @@ class _Reading(NamedTuple):
     status: dict[str, Any]
     program: ir.Program
     visited: Mapping[str, int]
+    seconds: Mapping[str, float]
     table_sizes: Mapping[str, int]
     latencies: Latencies
 
@@ -133,6 +134,7 @@ class HttpServer:
                 one.administration.status(),
                 one.evaluator.program,
                 one.evaluator.visited(),
+                one.evaluator.seconds(),
                 one.administration.table_sizes(),
                 deepcopy(one.latencies),
             )
@@ -214,7 +216,10 @@ def _metrics(reading: _Reading) -> Iterator[Metric]:
 def _of_rules(reading: _Reading) -> Iterator[CounterMetricFamily]:
     """Yield the work of each rule.  The rules that one statement became have the same `source`."""
     spans = {rule.name: rule.span for rule in reading.program.rules}
-    for name, text, values in (("rows_read", "Rows read", reading.visited),):
+    for name, text, values in (
+        ("seconds", "Time in joins and functions", reading.seconds),
+        ("rows_read", "Rows read", reading.visited),
+    ):
         family = CounterMetricFamily(f"bloomish_rule_{name}", text, labels=["rule", "source"])
         for rule, value in values.items():
             span = spans.get(written_names(rule)[0], ir.Span())

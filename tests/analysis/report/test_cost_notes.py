@@ -1,18 +1,23 @@
 """`check` names the rules that get slow, and `show` and the metrics lead to the same line."""
 
 import json
+import time
 
 import pytest
 
-from bloomish import check
+from bloomish import Program, check, compile, function, input, output, variables
 from bloomish.analysis.loading import loaded
 from bloomish.analysis.report.fields import height
 from bloomish.cli.main import run
 from bloomish.runtime.evaluate.cost.notes import cost_notes, notes_on
+from bloomish.runtime.evaluate.evaluators import make_evaluator
+from bloomish.runtime.node.status import http
 from tests.runtime.evaluate.randomprograms import Features, case
+from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services.random_services import loaded as loaded_class
 from tests.services.visits import notes_of
 
+n = variables("n")
 SOURCE = """\
 from typing import Any
 from bloomish import *
@@ -49,12 +54,14 @@ NOTED = {
         "h reads all rows of tickets with one tenant",
         True,
     ),
+    "ranks": ("out(k, index(n)) <= tickets(k, _, n)", "renumbers all later rows", True),
     "collect": ("out(t, collect(k)) <= tickets(k, t, _)", "whole tuple", False),
     "copy": ("h(k, k) <= closed(k); h(k, k) <= ask(k)", "each tick copies", True),
 }
 CHEAP = {
     "a large result": "out(k, n) <= ask(t) & tickets(k, t, n)",
     "steps": "h(t, k) <= ask(t) & tickets(k, t, _); out(t, k) <= ask(t) & h(t, k)",
+    "first ranks": "h(k, index(n)) <= tickets(k, _, n); out(k, n) <= ask(_) & h(k, n) & (n < 3)",
     "by key": "out(k, n) <= tickets(k, 7, n) & ask(k) & (n > 3)",
     "total": "out(t, sum_(n)) <= ask(t) & tickets(_, t, n)",
     "view of totals": "out(n // 60, avg(k)) <= tickets(k, _, n)",
@@ -126,6 +133,34 @@ def test_show_prints_the_plan_of_one_line_with_its_note(said):
     status, text = said(SEARCH, "show", "--format", "plan", "--rule", f"other.py:{LINE}")
     assert status == 2 and "has no rule" in text
     assert said(SEARCH, "show", "--rule", "out")[0] == 2
+
+
+@function
+def dawdling(n: int) -> int:
+    time.sleep(0.01)
+    return n
+
+
+class Dawdling(Program):
+    put = input(n=int)
+    quick, slow = output(n=int), output(n=int)
+    quick(n + 1) <= put(n)
+    slow(dawdling(n)) <= put(n)
+
+
+@needs_engine
+def test_the_metric_names_the_line_whose_function_takes_the_time():
+    made = compile(Dawdling)
+    node = make_evaluator(made.program, made.externals, which="engine")
+    for number in range(5):
+        node.insert("put", [(number,)])
+        node.tick()
+    reading = http._Reading({}, made.program, node.visited(), node.seconds(), {}, None)
+    seconds, rows = (
+        {tuple(s.labels.values()): s.value for s in one.samples} for one in http._of_rules(reading)
+    )
+    labels = ("slow_1", f"test_cost_notes.py:{made.program.rules[1].span.line}")
+    assert seconds[labels] >= 0.05 and rows.keys() <= seconds.keys()  # it sleeps at least so long
 
 
 @pytest.mark.slow
