@@ -57,7 +57,7 @@ def insert_voice(
         deployed = _heard(deployed, system, role, reasons, path)
     size = system.sizes[speaker]
     what = f"what the {size} replicas send arrives once, in the order of their log"
-    return _one_voice(before, deployed, speaker, reasons, what, prices.voice(size))
+    return one_voice(before, deployed, speaker, reasons, what, prices.voice(size))
 
 
 def insert_speech(before: CompiledCluster, system: System, speech: Speech) -> Inserted:
@@ -83,19 +83,21 @@ def insert_speech(before: CompiledCluster, system: System, speech: Speech) -> In
     if not speech.is_in_unison:
         what = f"what some of the {size} replicas send to {to} counts once"
     price = prices.voice(size, listener) if speech.is_to_a_log else prices.sieve(size)
-    return replace(_one_voice(before, deployed, speaker, channels, what, price), carried=carried)
+    return replace(one_voice(before, deployed, speaker, channels, what, price), carried=carried)
 
 
 def with_slots(deployed: CompiledCluster, role: str, log: str) -> CompiledCluster:
     """Tell the modules that stamp a role's rows which slot the log at the path `log` delivers."""
-    for module in role_of(deployed, role).program.modules:
-        if module.source.startswith(f"{SIEVE}:Stamping"):
+    program = role_of(deployed, role).program
+    for module in program.modules:
+        is_told = any(rule.head == f"{module.path}.delivered" for rule in program.rules)
+        if module.source.startswith(f"{SIEVE}:Stamping") and not is_told:
             slots = filled(templates.Slots, module.path, {"deliver": f"{log}.deliver"})
             deployed = insert(deployed, role, (), slots.rules, ONE_VOICE)
     return deployed
 
 
-def _one_voice(
+def one_voice(
     before: CompiledCluster,
     after: CompiledCluster,
     speaker: str,
@@ -103,6 +105,7 @@ def _one_voice(
     what: str,
     price: Price,
 ) -> Inserted:
+    """Return the insertion that has made `after` of `before`.  `reasons` has its channels."""
     rules = tuple(dict.fromkeys(new_rules(before, after)))
     insertion = Insertion("one voice", speaker, (), (), tuple(reasons), (), what, price, rules)
     return Inserted(after, (replace(insertion, reasons=tuple(reasons.values())),))

@@ -149,6 +149,20 @@ class Ladder:
                     if rules := reasons_by_rule(ways, visits):
                         yield Speech(speaker, listener, rules, is_in_unison, is_to_a_log)
 
+    def echoed(self, role: str, logs: Logs, channels: Collection[str]) -> list[str]:
+        """Return those channels on which several replicas of a role send one row for one command.
+
+        The result is empty if the role also sends on one of the channels beside its log.
+        """
+        ways = self.copies(logs).ways
+        causes = (c for v in ways.visits if v.arrival in channels for c in v.causes)
+        if self.system.sizes[role] == 1 or not all(
+            ways.is_logged(c) for c in causes if c.role == role
+        ):
+            return []
+        spoken = (visit for visit in from_replicas(ways, role) if visit.arrival in channels)
+        return [*dict.fromkeys(v.arrival for v in spoken if not self._has_one_sender(v, role))]
+
     def _by_some(self, ways: Ways, role: str) -> list[Visit]:
         """Return the messages on channels that are not in unison, if two replicas may send one."""
         unison = in_unison(ways, role)

@@ -22,6 +22,7 @@ from collections.abc import Set
 
 from bloomish.analysis.coordination.attempt import LOSSES, Attempt, place_of
 from bloomish.analysis.coordination.commit.commit import insert_transactions
+from bloomish.analysis.coordination.commit.spoken import with_one_submitter
 from bloomish.analysis.coordination.cut import is_private, placement
 from bloomish.analysis.coordination.delivery import insert_deliveries
 from bloomish.analysis.coordination.ladder import logs_of
@@ -241,5 +242,6 @@ def with_commits(attempt: Attempt) -> Attempt:
     step = insert_transactions(
         now.deployed, now.inference, points, attempt.transactions, request.log, request.proved
     )
+    step = with_one_submitter(step, now.inference, attempt.ladder, attempt.insertions)
     attempt.take(step, points)
     return attempt

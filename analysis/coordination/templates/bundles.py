@@ -3,9 +3,9 @@
 In these templates, `row` stands for the columns of the user's channel, and "entry" for its name.
 """
 
-from bloomish import Address, Any, Program, _, channel, field, here, scratch, variables
+from bloomish import Address, Any, Program, _, channel, field, here, index, scratch, variables
 
-item, node, row, slot = variables("item node row slot")
+item, node, parts, rank, row, slot, tag = variables("item node parts rank row slot tag")
 
 
 class Bundle(Program):
@@ -38,6 +38,34 @@ class Slots(Program):
     delivered = scratch(slot=int)
 
     delivered(slot) <= deliver(slot, _)
+
+
+class Commit(Bundle):
+    """What the module for transactions offers."""
+
+    submit = scratch(tag=Any, parts=Any)
+    coordinator = scratch(node=Address)
+
+
+class Proposed(Commit):
+    """A replica derives `transaction` instead of submitting it.
+
+    A tag may hold the replica's address.  So a rank tells transactions with equal parts apart.
+    """
+
+    transaction = scratch(tag=Any, parts=Any)
+    ranked = scratch(parts=Any, rank=int)
+
+    ranked(parts, index(tag, per=parts)) <= transaction(tag, parts)
+    Bundle.say(node, ("begin", rank, parts)) <= ranked(parts, rank) & Commit.coordinator(node)
+
+
+class Resubmitted(Commit):
+    """The coordinator submits the transactions of the replicas."""
+
+    Commit.submit(field(item, 1, Any), field(item, 2, Any)) <= (
+        Bundle.take(_, item) & (field(item, 0, str) == "begin")
+    )
 
 
 class Unpacked(Program):

@@ -157,7 +157,8 @@ class Ledger:
                 continue
             role, name = found[0].role, found[1].name
             sent = len(senders)
-            if name in role.heard:  # all replicas together send each message once
+            is_of_replicas = name in role.voted_on and any(s.role.shared_logs for s, _ in senders)
+            if name in role.heard or is_of_replicas:  # all replicas together send each message once
                 sent = max(Counter(sender for sender, _ in senders).values())
             if name not in role.never_lost:
                 sent = self._is_calm and any(entry.what == "sent" for _, entry in senders)

@@ -450,3 +450,31 @@ def test_a_plan_fails_if_a_refused_part_changes_copies():
 def test_one_voice_is_no_reason_for_a_refusal(text):
     made = coordinate(cluster(text))
     assert not made.status and "one voice" in {one.mechanism for one in made.plan.insertions}
+
+
+@pytest.mark.slow
+def test_a_transaction_that_three_replicas_start_takes_effect_once():
+    """Equal commands all count, and the transfers go on while a replica is down."""
+    text = """  server * 3:
+    assume("copies", other); assume("together", b, c)
+    rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= workers(x)
+    other(k, v) <+- a(_, k, v)
+    b(x, k, v) <~ a(_, k, v) & rank(k % 2, x)
+    c(x, k + 1, v) <~ a(_, k, v) & rank((k + 1) % 2, x)
+  worker * 2:
+    assume("varies", value)
+    value <= [(0, 10), (1, 0)]
+    value(k, n - v) <+- b(_, k, v) & value(k, n) & (n >= v)
+    value(k, n + v) <+- c(_, k, v) & value(k, n)
+  client:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+    made = coordinate(cluster(text))
+    assert not (made.status or made.plan.warnings)
+    outages = [NodeFault("restart", "server-0", 1, 12 * SECOND)]
+    world = World(simulated(made.deployed), 1, parse_rates(FAULTS), outages)
+    put(world, (1, 1, 20, 1, 2))
+    for moment in (12 * SECOND - 1, 18 * SECOND):
+        world.run(moment)
+        assert (0, 5) in world.rows("worker-0", "value")
+        assert (1, 5) in world.rows("worker-1", "value")
