@@ -9,8 +9,8 @@ from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services import growing
 
 pytestmark = needs_engine
-ONCE_MISSED = (203, 256)
-"""Seeds whose growth is rare: a second row under `notin`, and a lookup in a scratch of the call."""
+ONCE_MISSED = (108, 203, 256)
+"""Seeds whose growth is rare: first ranks and a second row under `notin`; a lookup in an event."""
 
 
 def failures(test, seeds, counts):

@@ -323,7 +323,9 @@ class _OfService(_Notes):
         for path in filter(name.startswith, (*METERED, TIMED, SCANNING)):
             owners = (one for one in self._service.operations if name.startswith(f"{path}{one}."))
             owner = max(owners, key=len)
-            return owner, re.sub(r"_\d+$", "", name.removeprefix(f"{path}{owner}."))
+            rest = name.removeprefix(f"{path}{owner}.")
+            is_declared = rest in self._service.collections  # further copies have a number
+            return owner, rest if is_declared else re.sub(r"_\d+$", "", rest)
         return "", name
 
     def _is_result(self, relation: int) -> bool:

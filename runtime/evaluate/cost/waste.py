@@ -158,7 +158,9 @@ def _of_change(sizes: Sizes, rule: RulePlan, delta: DeltaPlan, aggregates: set[s
         given += (value for _, value in cells(change))
     places = sizes.determined(delta.steps, given).places
     # A match may derive a row that the view has already, or leave an extreme as it was.
-    is_news = bool(aggregates & {"count", "sum", "avg", "index"}) if aggregates else start in places
+    is_news = start in places
+    if rule.aggregate is not None:
+        is_news = bool(aggregates & {"count", "sum", "avg", "index"}) and not rule.aggregate.cut
     for many in join.open:
         if not is_news or many.place not in places:
             many.drop("aggregate" if aggregates else "repeats")
