@@ -100,6 +100,10 @@ OTHERS = {
         "{head} builds the whole tuple of a group when {table} changes",
         "keep one row for each value, and `collect` only where the tuple is asked for",
     ),
+    "nothing": (
+        "{head} tests all its rows of {table} {when}, as long as no row of {table} passes",
+        _LOOK_UP,
+    ),
     "copy": (
         "{head} has rows from events and from tables, so each tick copies all of the latter",
         "give these two kinds of rules a collection each",

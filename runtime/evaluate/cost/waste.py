@@ -32,6 +32,7 @@ from bloomish.runtime.evaluate.plan.data import (
 Why = Literal[
     "test", "inequality", "comparison", "negation", "join", "ties", "bound", "aggregate", "repeats",
     "unused", "search", "recursion", "traversal", "rebuild", "lattice", "ranks", "collect", "copy",
+    "nothing",
 ]  # fmt: skip
 _ORDERING = ("<", "<=", ">", ">=")
 
@@ -206,6 +207,9 @@ class _Events:
             # The engine uses totals only while each row of the result comes from one total.
             if _atoms(reading.full) <= sizes.determined(reading.full, plain).places:
                 steps, given = reading.full, plain
+                keeping = sizes.plan.rules[rule.totals.keeping]
+                if len(keeping.full) > 1:  # it tests rows, and the engine keeps no empty totals
+                    self.wastes.append(Waste(rule, keeping.reads[0], why="nothing"))
         if rule.aggregate is not None and steps is rule.full:
             lists = (one.value for one in rule.aggregate.columns if one.name == "collect")
             given = [*given, *(rule.args[place].value for place in lists)]
