@@ -208,7 +208,7 @@ class Ladder:
                 senders = [
                     cause
                     for cause in hop.causes
-                    if hop.is_signed or not ways.is_logged(cause) or misses_replicas(cause)
+                    if hop.is_signed or not _is_at_replicas(ways, cause) or misses_replicas(cause)
                 ]
                 if is_free and senders and not hop.is_repeated:
                     if hop.arrival not in needs or (rung, needs[hop.arrival].rung) == (
@@ -219,7 +219,7 @@ class Ladder:
                         needs[hop.arrival] = Need(hop.arrival, senders[0].role, rung, reason)
 
         for visit in sorted(ways.visits, key=lambda one: len(one.way)):
-            has_order = any(map(is_queued, _back(ways, visit, taken)))
+            has_order = any(is_queued(v) or ways.is_logged(v) for v in _back(ways, visit, taken))
             if is_queued(visit):
                 climb(visit, "fifo", f"the queue at {visit.role} takes each row once, and in order")
                 if has_order and _may_go_back(ways, visit):
@@ -334,7 +334,12 @@ def _back(ways: Ways, visit: Visit, taken: Collection[str] = ()) -> list[Visit]:
         ends = one.is_repeated or one.arrival in taken or (one is not visit and ways.is_logged(one))
         return () if ends and one is not visit else one.causes
 
-    return [one for one in reach([visit], causes)[1:] if not ways.is_logged(one)]
+    return [one for one in reach([visit], causes)[1:] if not _is_at_replicas(ways, one)]
+
+
+def _is_at_replicas(ways: Ways, visit: Visit) -> bool:
+    """Return whether a row passes a log of several nodes.  A log of one node sends like a queue."""
+    return ways.is_logged(visit) and ways.system.sizes[visit.role] > 1
 
 
 def _is_a_stored_result(ways: Ways, visit: Visit, decided: Collection[str]) -> bool:

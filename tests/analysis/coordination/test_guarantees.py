@@ -478,3 +478,28 @@ def test_a_transaction_that_three_replicas_start_takes_effect_once():
         world.run(moment)
         assert (0, 5) in world.rows("worker-0", "value")
         assert (1, 5) in world.rows("worker-1", "value")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("intent", ["varies", "copies"], ids=["to queues", "to a log"])
+def test_the_order_of_a_log_of_one_node_is_kept(intent):
+    text = f"""  server:
+    assume("copies", value)
+    value(k, v) <+- a(_, k, v)
+    {TO_ALL}
+  worker * 2:
+    assume("{intent}", value)
+    value(k, v) <+- b(_, k, v)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+
+    @simulate(cluster(text), coordinate=True, seeds=4, faults=FAULTS)
+    def writes(run):
+        for number in range(8):
+            run.insert(f"client-{number % 2}", "put", (0, number))
+            run.go(0.002)
+        run.quiet()
+        assert run.rows("worker-0", "value") == run.rows("server-0", "value")
+
+    writes()
