@@ -9,8 +9,8 @@ from tests.runtime.evaluate.test_agreement import needs_engine
 from tests.services import growing
 
 pytestmark = needs_engine
-ONCE_MISSED = (108, 203, 256, 638)
-"""Seeds whose growth is rare: first ranks, a second row under `notin`, an event, empty totals."""
+ONCE_MISSED = (108, 203, 256, 638, 1042)
+"""Seeds whose growth is rare, such as that of a second row under `notin`, or of empty totals."""
 
 
 def failures(test, seeds, counts):

@@ -350,7 +350,8 @@ class _OfService(_Notes):
             or waste.why == "bound"
         ):
             return waste
-        lookup = (waste.relation, *waste.step.columns, waste.stops)
+        variables = (waste.rule.names.get(register) for _, register in waste.step.binds)
+        lookup = (waste.relation, *waste.step.columns, *variables, waste.stops)
         return rule.span, self._operations(waste), lookup
 
     def _is_demanded(self, relation: int) -> bool:
