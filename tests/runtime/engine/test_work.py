@@ -108,6 +108,16 @@ def test_a_popular_node_does_not_make_triangles_quadratic(tmp_path, body):
     assert node.count("out") == many
 
 
+@pytest.mark.parametrize("body", ["b(x, y) & a(_, n, y)", "a(_, n, y) & b(x, y)"])
+def test_a_large_change_of_a_view_takes_the_smaller_of_two_small_buckets(tmp_path, body):
+    rules = f"c = table(x=int, n=int); c <+ ask; out(x, n) <= c(x, n) & {body}"
+    node, many = evaluator(tmp_path, rules), 300
+    buckets = [(20 * n + y, n, y) for n in range(many) for y in range(20)]
+    work(node, put_a=buckets, put_b=[(x, 7) for x in range(many)], ask=[(-1, -1)])
+    assert work(node, ask=[(n, n) for n in range(many)]) < 6 * many
+    assert node.count("out") == many
+
+
 # -- views
 
 

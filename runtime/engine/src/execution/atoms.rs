@@ -180,7 +180,8 @@ impl<'a> Exec<'a, '_> {
         branches: &[Branch],
         batch: &mut Batch,
     ) -> Run<Option<Lanes>> {
-        let (steps, relations, few) = (self.job.steps, self.relations, self.env.few);
+        let (steps, relations) = (self.job.steps, self.relations);
+        let few = self.env.small_bucket(self.job.is_bulk);
         let (usual, mut staying) = (steps.atom(at + 1), batch.lanes);
         let needs_one_row = usual.binds.is_empty() && !self.job.counts;
         if needs_one_row || usual.most_rows(relations) <= few {

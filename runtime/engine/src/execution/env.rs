@@ -102,6 +102,16 @@ impl Callbacks for Merges<'_> {
 }
 
 impl Env<'_> {
+    /// Return the size up to which a bucket is read without a look at the branches of a fork.
+    #[inline(always)]
+    pub fn small_bucket(&self, is_bulk: bool) -> usize {
+        if is_bulk {
+            self.few / 8
+        } else {
+            self.few
+        }
+    }
+
     /// May a tick derive this many values?
     ///
     /// The limit is `allowed` plus the number of values that the node holds. So a node can always

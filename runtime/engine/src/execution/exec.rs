@@ -149,6 +149,8 @@ pub struct Job<'a> {
     pub lenient: bool,
     /// The run fails soon after it has derived more words than this.
     pub most: usize,
+    /// Set if the run is a part of much work, in which even a few spared rows for each match add up.
+    pub is_bulk: bool,
 }
 
 impl<'a> Job<'a> {
@@ -163,6 +165,7 @@ impl<'a> Job<'a> {
             driver: None,
             loses: false,
             most: usize::MAX,
+            is_bulk: false,
             caps: &[],
             rank: u64::MAX,
             exists: false,

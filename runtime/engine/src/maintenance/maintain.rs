@@ -45,6 +45,8 @@ const BATCH: usize = 1 << 13;
 const AT_ONCE: usize = 1 << 8;
 /// How many delta rows are processed at once.
 pub const CHUNK: u32 = 1 << 10;
+/// A view that follows this many rows at once looks for smaller buckets sooner: see `Job::is_bulk`.
+const BULK: usize = 1 << 8;
 
 pub struct Fixpoint<'a, 'e> {
     pub plan: &'a Plan,
@@ -262,11 +264,11 @@ impl Fixpoint<'_, '_> {
 
     /// Build the indexes that a plan reads. If `lone` is set, skip relations with at most one row.
     pub fn prepare(&mut self, steps: &Steps, lone: bool) {
-        self.prepare_branch(steps, &steps.main, lone);
+        self.prepare_branch(steps, &steps.main, lone, false);
     }
 
     /// Build the indexes of a branch, and of its own branches if a match could take them.
-    fn prepare_branch(&mut self, steps: &Steps, branch: &Branch, lone: bool) {
+    fn prepare_branch(&mut self, steps: &Steps, branch: &Branch, lone: bool, is_bulk: bool) {
         for index in &branch.indexes {
             let relation = &self.relations[index.relation];
             if lone && (relation.is_empty() || relation.lone().is_some()) {
@@ -279,9 +281,12 @@ impl Fixpoint<'_, '_> {
             }
         }
         for &at in &branch.forks {
-            let may_divert = steps.atom(at + 1).most_rows(self.relations) > self.plan.few;
+            let may_divert =
+                steps.atom(at + 1).most_rows(self.relations) > self.env.small_bucket(is_bulk);
             if let (Step::Fork(branches), true) = (&steps[at], may_divert) {
-                branches.iter().for_each(|branch| self.prepare_branch(steps, branch, false));
+                branches
+                    .iter()
+                    .for_each(|branch| self.prepare_branch(steps, branch, false, is_bulk));
             }
         }
     }
@@ -333,10 +338,17 @@ impl Fixpoint<'_, '_> {
         let Some(caps) = self.caps(steps, caps) else {
             return Ok(());
         };
-        self.prepare(steps, !steps.recursive);
         let plan = self.plan;
+        let is_large = match source {
+            Source::All => true,
+            Source::Ids(ids) => ids.len() >= BULK,
+            Source::Range(from, to) => (from..to).len() >= BULK,
+        };
+        let is_bulk = steps.recursive || is_large && !plan.rules[rule].each_tick;
+        self.prepare_branch(steps, &steps.main, !steps.recursive, is_bulk);
         let mut buffer = self.work.buffer();
-        let mut job = Job { driver, caps: &caps, ..Job::new(rule, &plan.rules[rule], steps) };
+        let mut job =
+            Job { driver, caps: &caps, is_bulk, ..Job::new(rule, &plan.rules[rule], steps) };
         let mut failures = Failures::default();
         match source {
             Source::All => self.gather(&job, &mut buffer)?,
