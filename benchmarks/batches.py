@@ -24,7 +24,8 @@ from bloomish import compile, ir
 
 log = logging.getLogger(__name__)
 TIMES_ASCENT, TIMES_BEST_ORDER = 1.5, 2
-REORDERED = ("andersen", "borrows", "triangles")
+REORDERED = {"andersen": 1, "borrows": 5, "triangles": 5}
+"""The workloads that run in each order of their literals, and by how much their inputs shrink."""
 
 
 def run(quick: bool) -> Iterator[Row]:
@@ -37,8 +38,8 @@ def run(quick: bool) -> Iterator[Row]:
         batch_inputs.make(folder, 4 if quick else 1)
         for key in WORKLOADS:
             yield _beside_ascent(key, folder, turns)
-        batch_inputs.make(folder, 20 if quick else 5)
-        for key in REORDERED:
+        for key, divisor in REORDERED.items():
+            batch_inputs.make(folder, divisor * (4 if quick else 1))
             yield _worst_order(WORKLOADS[key], folder, turns)
 
 
