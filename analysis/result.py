@@ -305,6 +305,7 @@ class Report(Displayed):
     `harms` has the runs that are wrong by themselves, the worst first.
     `convergent_races` has two runs for each `convergent` collection whose rows a timer decides.
     `costs` has the rules that may read many more rows than they derive, the likely ones first.
+    Each has a `head`, a `table`, a `span`, a `text`, a `fix`, `is_likely` and its `operations`.
     `services` has the reports on the services, whose operations also have verdicts.
     `source` has the other roles as data, from which a notebook draws the picture.
     """

@@ -23,7 +23,7 @@ OF_INTS += ("argmin({}, by={})", "argmax({}, by={})", "index({})", "index(0 - {}
 AGGREGATES = (*OF_INTS, "avg({})", "collect({})")
 RELATIONS = (
     *("({0} < {1})", "({0} <= {1})", "({0} >= {1})", "({0} == {1})", "({0} == {1} + 1)"),
-    *("({1} <= {0}) & ({0} < {1} + 4)", "({0} >= {1} - 2) & ({0} <= {1} + 2)"),
+    *("({1} <= {0}) & ({0} <= {1} + 3)", "({0} >= {1} - 2) & ({0} <= {1} + 2)"),
     *("({1} <= {0}) & ({0} <= {2})", "({0} == {1} * 2)", "({0} // 6 == {1})"),
 )
 """The tests that can join two atoms."""
@@ -192,7 +192,8 @@ class Case:
                 ", ".join(("x0", "x1", "x2")[: len(columns)]),
             )
             yield f"{name} = table({given.replace('k=int', 'k=Key(int)')})"
-            for verb, operator in (("put", "<+"), ("drop", "<-")):
+            verbs = {"put": "<+", "drop": "<-"} | ({"swap": "<+-"} if "k" in columns else {})
+            for verb, operator in verbs.items():
                 yield f"{verb}_{name} = {'operation' if self.is_service else 'input'}({given})"
                 yield f"{name}({row}) {operator} {verb}_{name}({row})"
         yield from ["ask = input(one=int, other=int)"] * (self.kind == "event")

@@ -125,6 +125,9 @@ class Trial:
                     yield [self.change(verb, table, row) for verb in ("put", "drop")]
                 for row in stored[:2]:
                     yield [self.change(verb, table, row) for verb in ("drop", "put")]
+                    for place in range(1, len(row)) if table != "b" else ():
+                        other = (*row[:place], row[place] + 1, *row[place + 1 :])
+                        yield [self.change("swap", table, one) for one in (other, row)]
         calls = ((0, 0), (0, 1), (1, 0), (-FAR, 3 * FAR), (0, 3 * FAR), (3 * FAR, 0), (0, -FAR))
         yield from ([self.call(args)] for args in calls * (self.case.kind != "view"))
 

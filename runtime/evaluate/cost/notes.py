@@ -30,11 +30,11 @@ READS = {
     "inequality": ("and tests each", "look up the values that pass, or delete the other rows"),
     "comparison": (
         "and compares each",
-        "bound the column from both sides, or keep its `min_` or `max_` in a scratch and test that",
+        "give one column two bounds, as in `(t - 60 <= at) & (at <= t)`, or test its kept `min_`",
     ),
     "range": (
         "and compares each",
-        "an index serves one column, alone on one side of a test such as `at > mark`",
+        "an index serves one column that is compared with an argument, as in `at > mark`",
     ),
     "negation": (
         "and tests each against {other}",
@@ -56,6 +56,10 @@ READS = {
     "repeats": (
         "although many may give the same row",
         "put the key into the head, or keep the different values of {table} in a table",
+    ),
+    "unchanged": (
+        "although the result may stay the same",
+        "select what the rule needs of {other} in a scratch, with its tests, and read that",
     ),
     "unused": (
         "although the result needs few of them",
@@ -299,6 +303,8 @@ class _Notes:
         """Return whether a read is a scan of a whole table, or a search that an event starts."""
         if waste.has_fork:
             return False
+        if reason == "unchanged" and waste.driver is not None:
+            return self._sizes.has_totals(waste.driver)  # each row of a group replaces its total
         if reason == "repeats" and (len(step.binds) > 1 or not waste.rule.each_tick):
             return False  # rows seldom agree in several columns
         if not step.columns and step.order is None:

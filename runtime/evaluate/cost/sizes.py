@@ -40,6 +40,8 @@ class Tables(NamedTuple):
     """The collections that have only the rows which the program states."""
     shrinking: set[str]
     """The collections that lose rows, although no rule of the plan shows that."""
+    updated: set[str]
+    """The tables in which one tick may replace a row by another."""
     narrow: set[tuple[str, int]]
     """The columns that have few values."""
     references: set[tuple[str, str, tuple[tuple[int, int], ...]]]
@@ -51,9 +53,8 @@ def tables_of(program: ir.Program) -> Tables:
     writing: dict[str, list[ir.Rule]] = {one.name: [] for one in program.collections}
     for rule in program.rules:
         writing[rule.head].append(rule)
-    found = Tables(
-        {one.name: one.columns for one in program.collections}, set(), set(), set(), set()
-    )
+    columns = {one.name: one.columns for one in program.collections}
+    found = Tables(columns, set(), set(), set(), set(), set())
     for one in program.collections:
         # An operator can load rows into any table of a service.
         is_open = one.kind == "table" and program.service is not None
@@ -63,6 +64,10 @@ def tables_of(program: ir.Program) -> Tables:
             found.fixed.add(one.name)
         if is_open or any(rule.op in ("<-", "<+-") for rule in writing[one.name]):
             found.shrinking.add(one.name)
+        drops = (_causes(rule) for rule in writing[one.name] if rule.op == "<-")
+        dropping = set[str]().union(*drops)
+        if any(rule.op == "<+-" or _causes(rule) & dropping for rule in puts):
+            found.updated.add(one.name)
         is_register = one.kind == "table" and _is_register(writing[one.name])
         for place, column in enumerate(one.columns):
             values = [rule.args[place] for rule in puts] if one.kind == "table" else []
@@ -82,11 +87,13 @@ def _has_few_values(type_: ir.Type) -> bool:
     return type_.name in ("bool", "Address") or bool(type_.choices)
 
 
+def _causes(rule: ir.Rule) -> set[str]:
+    """Return the collections that a rule joins, apart from its own head."""
+    return {one.collection for one in filter(is_positive, rule.body)} - {rule.head}
+
+
 def _is_register(rules: Sequence[ir.Rule]) -> bool:
     """Return whether each event that adds a row to a table also deletes all its older rows."""
-
-    def cause(rule: ir.Rule) -> set[str]:
-        return {one.collection for one in filter(is_positive, rule.body)} - {rule.head}
 
     def clears(rule: ir.Rule) -> bool:
         old = [one for one in atoms_of(rule) if one.collection == rule.head]
@@ -94,8 +101,8 @@ def _is_register(rules: Sequence[ir.Rule]) -> bool:
         is_whole = bool(old) and all(isinstance(arg, ir.Var) for arg in old[0].args)
         return rule.op == "<-" and is_whole and not variables_of(old[0]) & {*()}.union(*others)
 
-    clearing = [cause(rule) for rule in rules if clears(rule) and not _filters(rule)]
-    puts = [cause(rule) for rule in rules if rule.op != "<-"]
+    clearing = [_causes(rule) for rule in rules if clears(rule) and not _filters(rule)]
+    puts = [_causes(rule) for rule in rules if rule.op != "<-"]
     return bool(puts) and all(any(one and one <= put for one in clearing) for put in puts)
 
 
@@ -135,19 +142,19 @@ def cells(step: AtomStep) -> Iterator[tuple[int, Data]]:
     yield from ((column, ("reg", register)) for column, register in step.binds)
 
 
-def _revealed(value: Data, known: set[int]) -> set[int]:
+def revealed(value: Data, known: set[int]) -> set[int]:
     """Return the registers whose values follow from the value of an expression."""
     match value:
         case ("reg", register):
             return {register}
         case ("conform", _, _, inner) | ("neg", inner):
-            return _revealed(inner, known)
+            return revealed(inner, known)
         case ("tuple", items):
-            return set[int]().union(*(_revealed(item, known) for item in items))
+            return set[int]().union(*(revealed(item, known) for item in items))
         case ("binary", "+" | "-" | "*", left, right):
             for one, other in ((left, right), (right, left)):
                 if registers(other) <= known:
-                    return _revealed(one, known)
+                    return revealed(one, known)
     return set()
 
 
@@ -235,6 +242,17 @@ class Sizes:
             for delta in one.deltas
         )
 
+    def has_totals(self, relation: int) -> bool:
+        """Return whether the rows of a relation follow from an aggregate."""
+        rules = (rule for one in self._below(relation) for rule in self.filling.get(one, ()))
+        return any(rule.aggregate is not None for rule in rules)
+
+    def is_updated(self, relation: int) -> bool:
+        """Return whether one change may replace a row of a relation by another."""
+        specs = (self.plan.relations[one] for one in self._below(relation))
+        is_replaced = any(one.merges or one.name in self.tables.updated for one in specs)
+        return is_replaced or self.has_totals(relation)
+
     def _narrow(self, relation: int) -> set[int]:
         name = self.plan.relations[relation].name
         return {n for n in range(len(self.columns(relation))) if (name, n) in self.tables.narrow}
@@ -299,7 +317,7 @@ class Sizes:
             for pair in equations:
                 for one, other in (pair, pair[::-1]):
                     if registers(one) <= known:
-                        known |= _revealed(other, known)
+                        known |= revealed(other, known)
             for place in atoms.keys() - found.places:
                 step = atoms[place]
                 columns = {column for column, value in cells(step) if registers(value) <= known}

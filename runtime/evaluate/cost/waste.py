@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
-from bloomish.runtime.evaluate.cost.sizes import Sizes, cells, registers
+from bloomish.runtime.evaluate.cost.sizes import Sizes, cells, registers, revealed
 from bloomish.runtime.evaluate.plan.data import (
     DELTA,
     AtomStep,
@@ -32,7 +32,7 @@ from bloomish.runtime.evaluate.plan.data import (
 Why = Literal[
     "test", "inequality", "comparison", "negation", "join", "ties", "bound", "aggregate", "repeats",
     "unused", "search", "recursion", "traversal", "rebuild", "lattice", "ranks", "collect", "copy",
-    "nothing",
+    "nothing", "unchanged",
 ]  # fmt: skip
 _ORDERING = ("<", "<=", ">", ">=")
 
@@ -159,13 +159,26 @@ def _of_change(sizes: Sizes, rule: RulePlan, delta: DeltaPlan, aggregates: set[s
         given += (value for _, value in cells(change))
     places = sizes.determined(delta.steps, given).places
     # A match may derive a row that the view has already, or leave an extreme as it was.
-    is_news = start in places
-    if rule.aggregate is not None:
-        is_news = bool(aggregates & {"count", "sum", "avg", "index"}) and not rule.aggregate.cut
+    counts = aggregates & {"count", "sum", "avg", "index"}
+    changes_results = rule.aggregate is None or (bool(counts) and not rule.aggregate.cut)
+    # Another row of the changed relation may have the same matches, or replace this one.
+    has_twin = rule.aggregate is None and start not in places
     for many in join.open:
-        if not is_news or many.place not in places:
+        if not changes_results or many.place not in places:
             many.drop("aggregate" if aggregates else "repeats")
+        elif has_twin or _may_cancel(sizes, rule, change, delta.steps[many.place]):
+            many.drop("unchanged", delta.relation)
     return join
+
+
+def _may_cancel(sizes: Sizes, rule: RulePlan, change: AtomStep, step: Step) -> bool:
+    """Return whether a row may be replaced by one that differs neither for a step nor the head."""
+    assert isinstance(step, AtomStep)
+    values = [*(arg.value for arg in rule.args), *step.key]
+    shown = set[int]().union(*(revealed(value, set()) for value in values))
+    seen = {column for column, value in cells(change) if registers(value) <= shown}
+    hides_a_column = len(seen) < sizes.plan.relations[change.relation].arity
+    return hides_a_column and sizes.is_updated(change.relation)
 
 
 class _Events:
@@ -323,7 +336,8 @@ class _Join:
             if op in _ORDERING and order and order.column == column:
                 end = order.most if is_upper else order.least
                 if end and self._origin(end) == self._origin(other):
-                    if op in ("<", ">") and not is_unique:
+                    # Beside a range with two ends, the rows at one end count as few.
+                    if op in ("<", ">") and not is_unique and not (order.least and order.most):
                         many.drop("bound")
                     return True
         return False

@@ -55,6 +55,16 @@ NOTED = {
         True,
     ),
     "ranks": ("out(k, index(n)) <= tickets(k, _, n)", "renumbers all later rows", True),
+    "replaced total": (
+        "h(t, count()) <= tickets(_, t, _); out(k, 0) <= tickets(k, t, _) & h(t, n) & (n > 9)",
+        "for each change of h, although the result may stay the same",
+        True,
+    ),
+    "replaced row": (
+        "tickets(k).set(n=0) <+ close(k); out(k, x) <= closed(k) & tickets(7, x, _)",
+        "although the result may stay the same",
+        False,
+    ),
     "collect": ("out(t, collect(k)) <= tickets(k, t, _)", "whole tuple", False),
     "copy": ("h(k, k) <= closed(k); h(k, k) <= ask(k)", "each tick copies", True),
 }
@@ -62,6 +72,7 @@ CHEAP = {
     "a large result": "out(k, n) <= ask(t) & tickets(k, t, n)",
     "steps": "h(t, k) <= ask(t) & tickets(k, t, _); out(t, k) <= ask(t) & h(t, k)",
     "first ranks": "h(k, index(n)) <= tickets(k, _, n); out(k, n) <= ask(_) & h(k, n) & (n < 3)",
+    "half-open": "out(k, x) <= ask(x) & tickets(k, _, n) & (x <= n) & (n < x + 5)",
     "by key": "out(k, n) <= tickets(k, 7, n) & ask(k) & (n > 3)",
     "total": "out(t, sum_(n)) <= ask(t) & tickets(_, t, n)",
     "view of totals": "out(n // 60, avg(k)) <= tickets(k, _, n)",
