@@ -27,8 +27,8 @@ NO_RELATION = -1
 """The relation number of a literal that reads no relation."""
 FEW = 32
 """Reading this many rows is cheaper than any way around it.  Up to this size of a bucket or a
-group, the engine takes no branch of a plan, and keeps no state for a rule.  In a recursion, and for a
-large change of a view, it takes branches from an eighth of this size on."""
+group, the engine takes no branch of a plan, and keeps no state for a rule.  In a recursion, and for
+a large change of a view, it takes branches from an eighth of this size on."""
 
 # ------------------------------------------------------------------------ steps
 

@@ -181,6 +181,8 @@ class _Steps:
         self._steps: list[Step] = []
         self._is_in_loop = False
         """Whether the next step may run several times."""
+        self._has_read_many = False
+        """Whether an earlier step may have read many stored rows."""
         self._reads_ranges = not planned.is_recursive
         """Whether an atom whose column is bounded from both sides reads an ordered index."""
         self._later: list[tuple[int, ir.Expr, ir.Type | None]] = []
@@ -207,16 +209,27 @@ class _Steps:
         for number, place in enumerate(places):
             self._compare()
             before = self._copy() if widths and place in atoms[:-1] else None
-            start = len(self._steps)
             self._literal(place)
-            usual = self._steps[start]
-            if before and isinstance(usual, AtomStep) and self._may_read_many(usual):
-                joined = (*done, *places[:number])
-                others = before._branches(joined, places[number:], usual, widths[1:])
-                if branches := [*islice(others, widths[0])]:
-                    self._steps.insert(start, ForkStep("fork", branches))
+            usual = self._steps[-1]
+            if isinstance(usual, AtomStep) and self._may_read_many(usual):
+                if before:
+                    joined = (*done, *places[:number])
+                    others = before._branches(joined, places[number:], usual, widths[1:])
+                    self._fork([*islice(others, widths[0])])
+                self._has_read_many = True
         self._compare(all_rows=True)
         return self._steps
+
+    def _fork(self, branches: list[list[Step]]) -> None:
+        """Put a fork before the last step.
+
+        The engine compares lookups, so the values that a branch looks up are computed before it.
+        """
+        starts = [next(n for n, s in enumerate(one) if isinstance(s, AtomStep)) for one in branches]
+        values = [step for one, start in zip(branches, starts, strict=True) for step in one[:start]]
+        rests = [one[start:] for one, start in zip(branches, starts, strict=True)]
+        if branches:
+            self._steps[-1:-1] = [*values, ForkStep("fork", rests)]
 
     def _copy(self) -> _Steps:
         """Return a plan that begins where this one ends."""
@@ -245,14 +258,19 @@ class _Steps:
         """Yield the remaining steps for each atom that could run in place of the `usual` step.
 
         A scan of stored rows is no rival of a lookup.  It is mostly a table of one row, such as a
-        setting, which narrows nothing and would only cost another index.
+        setting, which narrows nothing and would only cost another index.  A lookup by a computed
+        value is a rival only while there are few matches, because each of them computes that value.
         """
         for rival in rivals(self._planned, waiting[0], waiting, self._bound):
             branch = self._copy()
             branch._reads_ranges = False  # the engine sorts no index for a branch
             branch._literal(rival)
-            first = branch._steps[0]
-            if isinstance(first, AtomStep) and (usual.access == SCAN or not self._scans(first)):
+            branch._has_read_many = True
+            *values, first = branch._steps
+            assert isinstance(first, AtomStep)
+            if values and self._has_read_many:
+                continue
+            if usual.access == SCAN or not self._scans(first):
                 yield branch._finish((*done, rival), widths)
 
     def given(self, variable: ir.Var, register: int) -> None:

@@ -74,8 +74,17 @@ def assert_flat(cost):
         ("ask(k, _)", "a(k, g, v)", "(g == 7)"),
         ("ask(x, g)", "a(k, g, v)", "b(x, v)"),
         ("ask(x, _)", "a(k, 7, v)", "b(x, v)"),
+        ("ask(x, g)", "a(k, g, v)", "b(x * 2, v)"),
+        ("ask(x, g)", "a(k, g * 1, v)", "b(x, v)"),
     ],
-    ids=["constant", "equality", "buckets", "constant and buckets"],
+    ids=[
+        "constant",
+        "equality",
+        "buckets",
+        "constant and buckets",
+        "computed",
+        "computed and large",
+    ],
 )
 def test_a_call_reads_the_smallest_bucket_in_any_order_of_literals(tmp_path, body, order):
     def cost(size):
@@ -233,6 +242,7 @@ MORE = {
     "failing column": "out(600 // (k - 77), 0) <= a(k, _, _)",
     "call for several groups": "out(0, sum_(v)) <= ask(_, g) & a(_, g, v)",
     "call beside failing rows": "out(x, sum_(9 // (k - 77))) <= ask(x, g) & a(k, g, _)",
+    "failing lookup beside a large one": "out(k, x) <= ask(x, g) & a(k, g, _) & b(12 // x, k)",
     "successor of a value": "out(k, n) <= b(k, _) & a(n, _, v) & (v + 1 == k)",
 }
 ALL = VIEWS | AGGREGATES | CALLS | MORE
