@@ -292,7 +292,7 @@ class Ladder:
 
     def _echoes(self, ways: Ways, role: str, voiced: Collection[str]) -> Iterator[str]:
         """Warn of rows that count once for each replica of a role."""
-        for visit in (*from_replicas(ways, role), *among_replicas(ways, role)):
+        for visit in (*from_replicas(ways, role), *among_replicas(ways, role, self.ways)):
             matters = any(touch.how == "replace" for touch in visit.touches) or (
                 any(map(misses_replicas, visit.causes)) and why_once(ways, visit)
             )

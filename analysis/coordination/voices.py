@@ -46,10 +46,16 @@ def misses_replicas(command: Visit) -> bool:
     return command.is_for_some and not is_forwarded
 
 
-def among_replicas(ways: Ways, role: str) -> list[Visit]:
-    """Return the unsigned messages that all replicas send to their own role for one command."""
-    sent = _sent_behind_a_log(ways, role)
-    return [v for v, causes in sent if v.role == role and any(one.is_for_all for one in causes)]
+def among_replicas(ways: Ways, role: str, without_logs: Ways) -> Iterator[Visit]:
+    """Yield the unsigned messages that several replicas send to their own role for one command."""
+    for visit, causes in _sent_behind_a_log(ways, role):
+        # Replicas derive such a row from the command itself, once: see `log/forwarding.py`.
+        is_derived = visit.is_for_all and not ways.system.nodes[visit.arrival].collection.durable
+        is_spread = any(without_logs.is_spread(role, one.arrival) for one in causes)
+        if visit.role == role and (
+            any(one.is_for_all for one in causes) or (is_spread and not is_derived)
+        ):
+            yield visit
 
 
 def _sent_behind_a_log(ways: Ways, role: str) -> Iterator[tuple[Visit, list[Visit]]]:

@@ -365,14 +365,16 @@ def test_status_warns_of_a_half_full_outbox_and_fails_for_a_gap():
 
 
 @pytest.mark.slow
-def test_a_plan_warns_if_all_replicas_send_one_row_to_their_own_role():
-    text = """  server * 2:
+@pytest.mark.parametrize("to", [["servers(x)"], ["rank(k % 2, x)", "rank((k + 1) % 2, x)"]])
+def test_a_plan_warns_if_several_replicas_send_one_row_to_their_own_role(to):
+    text = f"""  server * 2:
     first = scratch(x=Address); first(min_(x)) <= servers(x)
     value(k, v) <+- a(_, k, v)
     b(x, k, v) <~ a(_, k, v) & first(x)
     other(k, v) <+- b(_, k, v)
   client * 2:
-    a(x, k, v) <~ put(k, v) & servers(x)
+    rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= servers(x)
+    {"; ".join(f"a(x, k, v) <~ put(k, v) & {one}" for one in to)}
 """
     made = coordinate(cluster(text), "paxos")
     assert made.status == 1 and "takes each row up to 2 times" in made.plan.warnings[0]
