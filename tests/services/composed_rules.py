@@ -122,7 +122,7 @@ class Case:
         self._widths = {name: len(columns) for name, columns in TABLES.items()}
         self.helpers, self.helper_type = [], "p=int, q=int"
         self.helper_asks = self.kind != "view" and chance.random() < 0.1
-        has_top = seed % 11 == 9  # the rule reads the first ranks of `h`
+        self.has_top = has_top = seed % 11 == 9  # the rule reads the first ranks of `h`
         if has_top:
             self._add_ranking()
         elif self.helper_asks or chance.random() < 0.35:

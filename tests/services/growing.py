@@ -147,13 +147,14 @@ class Trial:
     def rows(self, node, probe, of_helper):
         """Return for each step of a probe how many rows its result has.
 
-        For the rule that ranks rows, a row that only gets another rank does not count.
+        For a rule that ranks all rows, a row that only gets another rank does not count.
         """
         case, main = self.case, self.result(self.case.names[0])
         is_view = case.kind == "view"
         widths = {main: -1 if is_view and case.rule.ranks else None}
         if len(probe) > 1 and not case.has_event_helper:
-            widths["h"] = 1 if of_helper and case.helpers[0].ranks else None
+            ranks_all = of_helper and case.helpers[0].ranks and not case.has_top
+            widths["h"] = 1 if ranks_all else None
         widths |= dict.fromkeys(("part0", "part1") * (len(probe) > 1))
         found = []
         for inputs in probe:

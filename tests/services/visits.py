@@ -149,6 +149,13 @@ class Node:
         return {name: self.evaluator.contents(name) for name in names}
 
     def changed(self, name, width=None):
-        """Return how many rows of a watched collection came or went, by their first columns."""
+        """Return how many rows of a watched collection came or went, by their first columns.
+
+        A row counts once for each value that it has collected.
+        """
         before, *after = ({row[:width] for row in one[name]} for one in self.seen)
-        return max(len(before ^ one) for one in after)
+        return max(sum(map(_size, before ^ one)) for one in after)
+
+
+def _size(row):
+    return max([1, *(len(value) for value in row if isinstance(value, tuple))])
