@@ -37,10 +37,11 @@ from bloomish.notation.program import Program
 VOICE, WHOLE_MODULE = "bloomish.programs.log.voice", "bloomish.programs.log.whole"
 GATE, SIEVE = "bloomish.programs.log.gate", "bloomish.programs.log.sieve"
 ONE_VOICE, WHOLE = "coordination: one voice", "coordination: whole messages"
+TO_A_NODE = f"{SIEVE}:StampingForEach", f"{SIEVE}:SievingEar"
 MODULES = {
     (True, True): (f"{GATE}:Numbering", f"{GATE}:Gate"),
     (False, True): (f"{SIEVE}:StampingForAll", f"{SIEVE}:SievingGate"),
-    (False, False): (f"{SIEVE}:StampingForEach", f"{SIEVE}:SievingEar"),
+    (False, False): TO_A_NODE,
 }
 """The modules at both ends of a speech, by its `is_in_unison` and `is_to_a_log`."""
 

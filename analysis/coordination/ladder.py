@@ -155,10 +155,8 @@ class Ladder:
         The result is empty if the role also sends on one of the channels beside its log.
         """
         ways = self.copies(logs).ways
-        causes = (c for v in ways.visits if v.arrival in channels for c in v.causes)
-        if self.system.sizes[role] == 1 or not all(
-            ways.is_logged(c) for c in causes if c.role == role
-        ):
+        causes = (one for visit in ways.visits if visit.arrival in channels for one in visit.causes)
+        if not all(_is_at_replicas(ways, one) for one in causes if one.role == role):
             return []
         spoken = (visit for visit in from_replicas(ways, role) if visit.arrival in channels)
         return [*dict.fromkeys(v.arrival for v in spoken if not self._has_one_sender(v, role))]

@@ -48,6 +48,7 @@ class Stamping(Stamps):
     said = table(slot=Key(int), group=Key(Any), row=Key(Any), times=Max(int), durable=True)
     counted = scratch(slot=int, group=Any, row=Any, times=int)
 
+    latest(here, 0) <= listeners(_)
     latest(here, slot) <= delivered(slot)
     beat(True) <= delivered(slot) & (slot % BEAT == 0)
     counted(slot, group, row, 0) <= (

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
 from bloomish.analysis.coordination import prices
-from bloomish.analysis.coordination.bundles import MODULES, ONE_VOICE, one_voice, with_slots
+from bloomish.analysis.coordination.bundles import ONE_VOICE, TO_A_NODE, one_voice, with_slots
 from bloomish.analysis.coordination.commit.commit import TRANSACTIONS
 from bloomish.analysis.coordination.ladder import Ladder, logs_of
 from bloomish.analysis.coordination.log.behind import goes_on
@@ -51,10 +51,8 @@ def _spoken(
     logs = [*behind_logs(program)]
     if len(logs) != 1:
         return Inserted(before)
-    path, (sending, taking) = (
-        free_path(before, f"voice_{speaker}_to_{commit}"),
-        MODULES[False, False],
-    )
+    path = free_path(before, f"voice_{speaker}_to_{commit}")
+    sending, taking = TO_A_NODE
     deployed = embed(before, speaker, path, sending, {"listener": keeper}, ONE_VOICE)
     deployed = with_slots(deployed, speaker, logs[0])
     deployed = embed(deployed, keeper, path, taking, {"speaker": speaker}, ONE_VOICE)
