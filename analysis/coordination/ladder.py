@@ -156,7 +156,8 @@ class Ladder:
         """
         ways = self.copies(logs).ways
         causes = (one for visit in ways.visits if visit.arrival in channels for one in visit.causes)
-        if not all(_is_at_replicas(ways, one) for one in causes if one.role == role):
+        own = (one for one in causes if one.role == role)
+        if self.system.sizes[role] == 1 or not all(map(ways.is_logged, own)):
             return []
         spoken = (visit for visit in from_replicas(ways, role) if visit.arrival in channels)
         return [*dict.fromkeys(v.arrival for v in spoken if not self._has_one_sender(v, role))]
@@ -206,7 +207,7 @@ class Ladder:
                 senders = [
                     cause
                     for cause in hop.causes
-                    if hop.is_signed or not _is_at_replicas(ways, cause) or misses_replicas(cause)
+                    if hop.is_signed or not _is_at_all_replicas(ways, cause)
                 ]
                 if is_free and senders and not hop.is_repeated:
                     if hop.arrival not in needs or (rung, needs[hop.arrival].rung) == (
@@ -332,12 +333,16 @@ def _back(ways: Ways, visit: Visit, taken: Collection[str] = ()) -> list[Visit]:
         ends = one.is_repeated or one.arrival in taken or (one is not visit and ways.is_logged(one))
         return () if ends and one is not visit else one.causes
 
-    return [one for one in reach([visit], causes)[1:] if not _is_at_replicas(ways, one)]
+    return [one for one in reach([visit], causes)[1:] if not _is_at_all_replicas(ways, one)]
 
 
-def _is_at_replicas(ways: Ways, visit: Visit) -> bool:
-    """Return whether a row passes a log of several nodes.  A log of one node sends like a queue."""
-    return ways.is_logged(visit) and ways.system.sizes[visit.role] > 1
+def _is_at_all_replicas(ways: Ways, visit: Visit) -> bool:
+    """Return whether a log gives a row to all its nodes, and has several.
+
+    Otherwise each node that gets the row sends for itself, like a node with a queue.
+    """
+    has_replicas = ways.is_logged(visit) and ways.system.sizes[visit.role] > 1
+    return has_replicas and not misses_replicas(visit)
 
 
 def _is_a_stored_result(ways: Ways, visit: Visit, decided: Collection[str]) -> bool:

@@ -505,3 +505,19 @@ def test_the_order_of_a_log_of_one_node_is_kept(intent):
         assert run.rows("worker-0", "value") == run.rows("server-0", "value")
 
     writes()
+
+
+@pytest.mark.slow
+def test_one_replica_keeps_its_order_into_a_second_log():
+    text = f"""  server * 2:
+    value(k, v) <+- a(_, k, v)
+    {TO_ALL}
+  worker * 2:
+    value(k, v) <+- b(_, k, v)
+  client * 2:
+    rank = scratch(n=Key(int), x=Address); rank(index(x), x) <= servers(x)
+    a(x, k, v) <~ put(k, v) & rank(k % 2, x)
+"""
+    made = coordinate(cluster(text), "paxos")
+    modules = role_of(made.deployed, "server").program.modules
+    assert any(one.source.endswith(":FifoDetectingOutbox") for one in modules)
