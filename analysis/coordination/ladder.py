@@ -28,6 +28,7 @@ from bloomish.analysis.coordination.splice import label_of
 from bloomish.analysis.coordination.voices import (
     Speech,
     among_replicas,
+    changes_again,
     from_replicas,
     has_the_same_senders,
     in_unison,
@@ -292,7 +293,7 @@ class Ladder:
     def _echoes(self, ways: Ways, role: str, voiced: Collection[str]) -> Iterator[str]:
         """Warn of rows that count once for each replica of a role."""
         for visit in (*from_replicas(ways, role), *among_replicas(ways, role, self.ways)):
-            matters = any(touch.how == "replace" for touch in visit.touches) or (
+            matters = changes_again(ways, visit) or (
                 any(map(misses_replicas, visit.causes)) and why_once(ways, visit)
             )
             if matters and visit.arrival not in voiced and not self._has_one_sender(visit, role):

@@ -97,6 +97,16 @@ def why_once(ways: Ways, first: Visit) -> str:
     return ""
 
 
+def changes_again(ways: Ways, visit: Visit) -> bool:
+    """Return whether a late copy of a row may change a table, although its first copy has come.
+
+    That needs a write which overwrites, or which adds a row that may have been deleted since.
+    """
+    added = (touch.table for touch in visit.writes() if touch.how != "delete")
+    is_deleted = any(one.how == "delete" for table in added for _, one in ways.touches[table])
+    return any(one.how == "replace" for one in visit.touches) or (is_deleted and not visit.is_reply)
+
+
 def has_the_same_senders(ways: Ways, role: str, table: str) -> bool:
     """Return whether the key of a table decides which nodes of a role send the writes to it.
 

@@ -521,3 +521,18 @@ def test_one_replica_keeps_its_order_into_a_second_log():
     made = coordinate(cluster(text), "paxos")
     modules = role_of(made.deployed, "server").program.modules
     assert any(one.source.endswith(":FifoDetectingOutbox") for one in modules)
+
+
+@pytest.mark.slow
+def test_a_plan_warns_if_a_late_copy_may_bring_a_deleted_row_back():
+    text = (
+        BROKERS.partition("  worker:")[0]
+        + """  worker:
+    value(k, v) <+ b(_, k, v) & notin(value(k, _))
+    value(k, v) <- drop(k, _) & value(k, v)
+  client * 2:
+    a(x, k, v) <~ put(k, v) & servers(x)
+"""
+    )
+    made = coordinate(cluster(text), shards=2)
+    assert made.status == 1 and "takes each row up to 3 times" in made.plan.warnings[0]
