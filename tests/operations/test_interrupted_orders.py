@@ -88,10 +88,12 @@ def reset_time(folder, patch):
             wrong.setattr(time, "time", lambda: clock() + 8 * hour)
             site.start("book-0")
             pay(site, "old")
+            until(lambda: agreed() and site.rows("paid"))  # a status may lag by a tick
         assert agreed() > clock() + hour
         yield Order(site, "reset-time", "book-0", lambda: site.rows("paid"))
         pay(site, "new")
-        assert abs(dict(site.rows("paid"))["new"] - clock()) < hour  # it has gone back only once
+        paid = until(lambda: dict(site.rows("paid")).get("new"))
+        assert abs(paid - clock()) < hour  # the time has gone back only once
 
 
 @contextmanager
