@@ -118,8 +118,9 @@ def in_one_tick(points: Sequence[Point], forced: str) -> Iterator[str]:
 def warnings(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
     """Yield what the author may not expect of a plan."""
     yield from dict.fromkeys(_copies_without_rows(ladder, logs_of(insertions)))
-    yield from ignored_guards(ladder, insertions)
-    for commit in (one for one in insertions if one.mechanism == "atomic commit"):
+    commits = [one for one in insertions if one.mechanism == "atomic commit"]
+    yield from ignored_guards(ladder, commits) if commits else ()
+    for commit in commits:
         for role in sorted(Transactions(ladder).claim.roles):
             listed = (v.arrival for v in ladder.ways.at(role, commit.entries) if v.at.has("each"))
             tables = ladder.copies({}).touched(role, {*commit.entries} - {*listed})

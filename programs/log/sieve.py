@@ -6,15 +6,17 @@ other rows.  But all replicas know the slot of each command.
 
 - A row is stamped with the slot of the latest command.  If a command takes several ticks, and
   sends one row again, the stamp also counts these repetitions.
-- The channel is FIFO.  So rows of the same replicas first arrive in the order of the log.
+- The channel is FIFO.  So if the same replicas send two rows, these keep the order of the log.
 - The receiver remembers the stamped rows that it has seen, and lets only the first copy pass.
 - Every `BEAT` slots, each replica tells all receivers how far it has come.  A receiver forgets the
   slots that all replicas have passed.  So it remembers more rows while a replica is down.
 """
 
+from typing import NamedTuple
+
 from bloomish import (
-    Address, Any, Key, Max, Program, _, channel, collect, each, field, here, min_, notin, protocol,
-    roster, scratch, table, variables,
+    Address, Any, Key, Max, Program, _, as_record, channel, collect, each, field, here, min_, notin,
+    protocol, roster, scratch, table, variables,
 )
 
 group, least, node, row, rows, slot, stamped, times = variables(
@@ -25,8 +27,15 @@ BEAT = 64
 """After how many slots a replica sends a message, even if it has no row."""
 
 
+class Counted(NamedTuple):
+    """A row, and how often its command has sent that row before."""
+
+    times: int
+    row: Any
+
+
 class Stamps(Program):
-    """The message from each replica.  `rows` has pairs of a count and a row."""
+    """The message from each replica.  `rows` is a tuple of `Counted` rows."""
 
     copy = channel(to=Address, speaker=Address, slot=int, rows=Any, fifo=True)
 
@@ -43,7 +52,8 @@ class Stamping(Stamps):
     message = scratch(slot=int, group=Any, rows=Any)
     beat = scratch(yes=bool)
 
-    # A command may fail at only some replicas.  So this row differs, and must be in no snapshot.
+    # A command may fail at only some replicas, so their latest slots differ.  The address keeps
+    # this table out of snapshots.
     latest = table(replica=Key(Address), slot=Max(int), durable=True)
     said = table(slot=Key(int), group=Key(Any), row=Key(Any), times=Max(int), durable=True)
     counted = scratch(slot=int, group=Any, row=Any, times=int)
@@ -57,7 +67,7 @@ class Stamping(Stamps):
     counted(slot, group, row, times + 1) <= (
         unstamped(group, row) & latest(_, slot) & said(slot, group, row, times)
     )
-    message(slot, group, collect((times, row))) <= counted(slot, group, row, times)
+    message(slot, group, collect(Counted(times, row))) <= counted(slot, group, row, times)
     said(slot, group, row, times) <+ counted(slot, group, row, times)
     said(slot, group, row, times) <- (
         delivered(least) & said(slot, group, row, times) & (slot < least)
@@ -106,7 +116,9 @@ class Sieve(Stamps):
         Stamps.copy(_, _, slot, rows) & each(stamped, rows) & floor(least) & (slot >= least)
         & notin(seen(slot, stamped))
     )
-    first(slot, field(stamped, 0, int), field(stamped, 1, Any)) <= fresh(slot, stamped)
+    first(slot, as_record(stamped, Counted).times, as_record(stamped, Counted).row) <= (
+        fresh(slot, stamped)
+    )
     seen(slot, stamped) <+ fresh(slot, stamped)
     passed(node, slot) <+ Stamps.copy(_, node, slot, _)
     seen(slot, stamped) <- (
