@@ -71,6 +71,9 @@ class JoinedNode(RemoteNode):
         options, told = replace(options, task_loop=loop), self._told_to_stop
         node = keep_running(self._file, self._name, options, self._listener, told, starts, program)
         running = asyncio.wrap_future(self._thread.start(node))
+        # The program may go on after its node has failed.  With an open port, peers and operators
+        # would take the node for busy, and wait for it.
+        running.add_done_callback(lambda _: self._listener.close())
         try:
             return await asyncio.shield(running)
         except asyncio.CancelledError:
