@@ -20,7 +20,7 @@ from dataclasses import dataclass, replace
 
 from bloomish.analysis.checking import Checkable, deployed_of
 from bloomish.analysis.coordination.attempt import Request, analysed
-from bloomish.analysis.coordination.commit.doubts import diverging_copies
+from bloomish.analysis.coordination.commit.doubts import about_votes, diverging_copies
 from bloomish.analysis.coordination.groups import with_groups
 from bloomish.analysis.coordination.guesses import broken, guesses, in_one_tick, warnings
 from bloomish.analysis.coordination.log.order import with_unproved_tables
@@ -125,20 +125,22 @@ def coordinated_as(deployed: CompiledCluster, request: Request) -> Coordinated:
     best.result = replace(best.result, report=best.result.whole)
     after = best.result.report
     gaps = (one for one in after.verdicts if one.collection in after.only_unproved)
+    transactions, insertions = best.transactions, best.insertions
+    guessed = () if option else tuple(guesses(transactions, insertions))
     broken_by = [
-        *best.ladder.gaps(best.insertions),
-        *diverging_copies(best.ladder, best.insertions),
+        *best.ladder.gaps(insertions),
+        *diverging_copies(best.ladder, insertions),
         *in_one_tick(best.interfering, option),
     ]
     plan = Plan(
         start.report.name,
         tuple(with_groups(one, start.inference.system) for one in with_warnings(best)),
-        (*best.all_refusals(), *dict.fromkeys(broken(best.ladder, best.insertions, option))),
+        (*best.all_refusals(), *dict.fromkeys(broken(transactions, insertions, option))),
         tuple(best.proposals),
         tuple(Unproved(one.collection, one.proof) for one in gaps),
-        guesses=() if option else tuple(guesses(best.ladder, best.insertions)),
+        guesses=(*guessed, *about_votes(transactions, insertions)),
         breaks_a_guarantee=bool(broken_by),
-        warnings=tuple(dict.fromkeys((*broken_by, *warnings(best.ladder, best.insertions)))),
+        warnings=tuple(dict.fromkeys((*broken_by, *warnings(transactions, insertions)))),
     )
     deployed = with_unproved_tables(best.result.deployed, best.result.inference.system, after)
     return Coordinated(plan, with_marks(start.deployed, deployed), start.report, after)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from bloomish.analysis.coordination.commit.claims import Group, Transactions
-from bloomish.analysis.coordination.commit.doubts import ignored_guards
 from bloomish.analysis.coordination.copies import Table
 from bloomish.analysis.coordination.groups import as_groups
 from bloomish.analysis.coordination.intent import line_text, written
@@ -19,9 +18,9 @@ TOGETHER = "two-phase commit: they take effect at all nodes or at none, and wait
 APART = "no commit: one may take effect although another is refused"
 
 
-def guesses(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[Guess]:
+def guesses(transactions: Transactions, insertions: Sequence[Insertion]) -> Iterator[Guess]:
     """Yield the questions whose other answer would change the plan."""
-    system, logs = ladder.system, logs_of(insertions)
+    ladder, system, logs = transactions.ladder, transactions.system, logs_of(insertions)
     for role in dict.fromkeys(one.role for one in insertions if one.layout):
         copies = ladder.copies(logs, role)
         entries = [e for one in insertions if one.role == role and one.layout for e in one.entries]
@@ -36,7 +35,7 @@ def guesses(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[Guess]:
         if found := [one for one in tables if one not in logged]:
             yield _about_tables(system, role, found, "varies", found[0].reason)
     has_commit = any(one.mechanism == "atomic commit" for one in insertions)
-    groups = (one for one in Transactions(ladder).groups if one.guessed)
+    groups = (one for one in transactions.groups if one.guessed)
     about = (_about_messages(system, one) for one in groups if has_commit or not one.is_transaction)
     yield from {one.taken.line: one for one in about if insertions}.values()
 
@@ -80,12 +79,14 @@ def _about_messages(system: System, group: Group) -> Guess:
     return Guess(role, program.name, question, group.guessed, *answers, between)
 
 
-def broken(ladder: Ladder, insertions: Sequence[Insertion], forced: str) -> Iterator[Refusal]:
+def broken(
+    transactions: Transactions, insertions: Sequence[Insertion], forced: str
+) -> Iterator[Refusal]:
     """Yield a refusal for each way in which a plan goes against the intent.
 
     `forced` is the value of `--with`.
     """
-    logs = logs_of(insertions)
+    ladder, logs = transactions.ladder, logs_of(insertions)
     for role in logs:
         for table, write in ladder.copies(logs, role).misled(role):
             rule = write.unit.rule
@@ -96,7 +97,7 @@ def broken(ladder: Ladder, insertions: Sequence[Insertion], forced: str) -> Iter
             )
             yield Refusal("", rule.name, rule.span, why)
     ordered = {entry for one in insertions if one.layout for entry in one.entries}
-    for group in Transactions(ladder).groups if forced else ():
+    for group in transactions.groups if forced else ():
         if group.is_transaction and not ordered.isdisjoint(group.collections):
             sender = next(part.sender for part in group.parts if part.sender)
             apart = _about_messages(ladder.system, group).other.line
@@ -115,13 +116,12 @@ def in_one_tick(points: Sequence[Point], forced: str) -> Iterator[str]:
         yield f"two rows that reach {point.rule} in one tick do not see each other: {cure}"
 
 
-def warnings(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
+def warnings(transactions: Transactions, insertions: Sequence[Insertion]) -> Iterator[str]:
     """Yield what the author may not expect of a plan."""
+    ladder = transactions.ladder
     yield from dict.fromkeys(_copies_without_rows(ladder, logs_of(insertions)))
-    commits = [one for one in insertions if one.mechanism == "atomic commit"]
-    yield from ignored_guards(ladder, commits) if commits else ()
-    for commit in commits:
-        for role in sorted(Transactions(ladder).claim.roles):
+    for commit in (one for one in insertions if one.mechanism == "atomic commit"):
+        for role in sorted(transactions.claim.roles):
             listed = (v.arrival for v in ladder.ways.at(role, commit.entries) if v.at.has("each"))
             tables = ladder.copies({}).touched(role, {*commit.entries} - {*listed})
             if names := ", ".join(one.id for one in tables if one.has_copies and one.spread):

@@ -1,7 +1,8 @@
 """What the author has said about copies and transactions, and what is guessed instead.
 
 The rules do not say whether "store it, and send it to a peer" makes a replica or a spare copy.  So
-there are two questions, and each has two answers of one line: see `ir.Intent`.
+the author answers such questions with one line each: see `ir.Intent`.  `commit/effects.py` reads
+the lines that say what decides a vote.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ class Stated:
                 ids = [system.id(name, one) for one in line.collections if one in declared]
                 if line.kind in ("copies", "varies"):
                     self._add_tables(ids, line)
-                else:
+                elif line.kind in ("together", "apart"):
                     self._add_messages(frozenset(ids), line)
 
     def says(self, table: str) -> str:

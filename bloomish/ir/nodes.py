@@ -513,9 +513,10 @@ class Intent:
     - "varies": each node may hold its own rows in these tables.
     - "together": the messages that one row causes on these channels form a transaction.
     - "apart": they do not.
+    - "decides": a node votes yes for a part of a transaction if the part changes these tables.
     """
 
-    kind: OneOf["copies", "varies", "together", "apart"]
+    kind: OneOf["copies", "varies", "together", "apart", "decides"]
     collections: tuple[str, ...]
     span: Span = field(default=Span(), compare=False)
 

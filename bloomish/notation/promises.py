@@ -21,7 +21,7 @@ from bloomish.notation.recorded import Boundary
 from bloomish.notation.source import fail, span_at, user_frame
 
 KINDS = ("fd", "sealed", "injective", "ends")
-OF_TABLES, OF_MESSAGES = ("copies", "varies"), ("together", "apart")
+OF_TABLES, OF_MESSAGES = ("copies", "varies", "decides"), ("together", "apart")
 
 
 def protocol(
@@ -120,6 +120,8 @@ def assume(
       were one node.  `assume("varies", inbox, ...)` says that each node may hold its own rows.
     - `assume("together", debit, credit, ...)`: the messages that one row causes on these channels
       take effect at all their nodes, or at none.  `assume("apart", ...)` says that they need not.
+    - `assume("decides", balance, ...)`: a node refuses its part of a transaction unless the part
+      changes one of these tables, whatever else it changes.
     - `assume("fd", put, key="request", value="client value")`: the key determines the value.
     - `assume("injective", ...)`: also, each value belongs to one key only.
     - `assume("sealed", item, key="batch")`: a rule that reads a batch finds all of its rows.
@@ -146,7 +148,8 @@ def assume(
             f"`assume({kind!r}, ...)`: there is no such assumption",
             'write "fd" (the key determines the value), "sealed" (complete for each key), '
             '"injective" (one value for each key, and one key for each value) or "ends" (the '
-            'client has no more rows of the key); or "copies", "varies", "together" or "apart"',
+            'client has no more rows of the key); or "copies", "varies", "together", "apart" or '
+            '"decides"',
         )
     if not isinstance(collection, Collection):
         fail(

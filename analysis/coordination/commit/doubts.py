@@ -2,24 +2,68 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
+from bloomish import ir
 from bloomish.analysis.coordination.commit.claims import Transactions
 from bloomish.analysis.coordination.commit.effects import Effects
+from bloomish.analysis.coordination.intent import line_text, written
 from bloomish.analysis.coordination.ladder import Ladder
-from bloomish.analysis.coordination.plan import Insertion
+from bloomish.analysis.coordination.plan import Answer, Guess, Insertion
 
 
-def ignored_guards(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
-    """Yield a warning for each rule whose refusal of a part would not abort the transaction."""
-    parts = Transactions(ladder).claim.channels
+def about_votes(transactions: Transactions, insertions: Sequence[Insertion]) -> Iterator[Guess]:
+    """Yield a guess for each role at which one effect of a part may hold without another.
+
+    A counter of attempts beside a debit must not decide the vote.  But neither must a highest
+    amount beside a credit, and there it is the side effect that has the condition.
+    """
+    ladder = transactions.ladder
+    doubts: dict[str, list[_Doubt]] = {}
     for role, effects, name, entry in _entries(ladder, insertions):
-        for guarded, other in effects.outvoted(name) if entry in parts else ():
-            yield (
-                f"{role} votes yes for {entry} if {other.name} applies, even if {guarded.name} "
-                f"does not. If {guarded.name} alone must decide, give {other.name} its conditions, "
-                f"or let {other.name} only add a row for each message, with `<+`"
-            )
+        pairs = [*effects.outvoted(name)] if entry in transactions.claim.channels else []
+        if pairs:
+            guarded, other = max(pairs, key=lambda pair: effects.keeps_to_its_row(pair[0]))
+            tables = [rule.head for rule in effects.by_entry(name)]
+            doubts.setdefault(role, []).append(_Doubt(name, tables, guarded, other))
+    for role, found in doubts.items():
+        yield _guess(role, ladder.system.program(role), found)
+
+
+class _Doubt(NamedTuple):
+    """The part `entry` changes some `tables`, and `other` may apply although `guarded` does not."""
+
+    entry: str
+    tables: Sequence[str]
+    guarded: ir.Rule
+    other: ir.Rule
+
+
+def _guess(role: str, program: ir.Program, doubts: Sequence[_Doubt]) -> Guess:
+    declared = {one.name: written(program, one) for one in program.collections}
+
+    def names(collections: Iterable[str]) -> list[str]:
+        return [declared[name] for name in dict.fromkeys(collections)]
+
+    every = names(table for one in doubts for table in one.tables)
+    guarded, first = names(one.guarded.head for one in doubts), doubts[0]
+    return Guess(
+        role,
+        program.name,
+        f"which tables must {' and '.join(names(one.entry for one in doubts))} change, for "
+        f"{role} to vote yes?",
+        f"{first.other.name} may apply although {first.guarded.name} does not. Name the tables "
+        "whose change is the purpose of the message",
+        Answer(
+            line_text("decides", every),
+            f"any of them: the transaction commits even if {first.guarded.name} does not apply",
+        ),
+        Answer(
+            line_text("decides", guarded),
+            f"the transaction aborts unless {first.guarded.name} applies",
+        ),
+    )
 
 
 def diverging_copies(ladder: Ladder, insertions: Sequence[Insertion]) -> Iterator[str]:
@@ -43,7 +87,7 @@ def _entries(
     """Yield each role that votes, its effects, and an entry's name in the role and in the graph."""
     system = ladder.system
     entries = {e for one in insertions if one.mechanism == "atomic commit" for e in one.entries}
-    for role in system.roles:
+    for role in system.roles if entries else ():
         program = system.program(role)
         ids = {one.name: system.id(role, one.name) for one in program.collections}
         voted = [name for name, id in ids.items() if id in entries and ladder.ways.at(role, [id])]

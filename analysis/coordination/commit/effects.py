@@ -88,21 +88,26 @@ class Effects:
             if rule in self.changing or (rule.head in self.views and rule.op == "<=")
         )
 
+    @cached_property
+    def stated(self) -> frozenset[str]:
+        """Return the tables whose change decides a vote, as far as the author has named them."""
+        lines = (line for line in self.program.intents if line.kind == "decides")
+        return frozenset(name for line in lines for name in line.collections)
+
     def by_entry(self, entry: str) -> tuple[ir.Rule, ...]:
         """Return the rules that are the effect of one entry's messages.
 
         These are the rules that overwrite or delete rows, or that write to a table which a guard
         reads.  If there are no such rules, every rule that changes a table is an effect.  If some
-        rule is guarded, a rule that records every message is not an effect.
+        rule is guarded, a rule that records every message is not an effect.  The author may name
+        the tables instead, with `assume("decides", ...)`.
         """
-        mine = Effects(self.program, frozenset({entry})).of_messages
-        rules = [
-            rule
-            for rule in self.changing
-            if self.reads(rule, mine) and (rule.op in ("<+-", "<-") or rule.head in self.watched)
-        ]
-        if not rules:
-            rules = [rule for rule in self.changing if self.reads(rule, mine)]
+        mine = Effects(self.program, frozenset({entry})).changing
+        rules = (
+            [rule for rule in mine if rule.head in self.stated]
+            or [rule for rule in mine if rule.op in ("<+-", "<-") or rule.head in self.watched]
+            or [*mine]
+        )
         if any(self.is_guarded(rule) for rule in rules):
             rules = [rule for rule in rules if not self.is_certain(rule)]
         return tuple(rules)
@@ -121,7 +126,8 @@ class Effects:
         """
         by_table: dict[str, list[ir.Rule]] = {}
         for rule in self.by_entry(entry):
-            by_table.setdefault(rule.head, []).append(rule)
+            if rule.head not in self.stated:
+                by_table.setdefault(rule.head, []).append(rule)
         for table, rules in by_table.items():
             # An update and an insertion for a missing key together take every message.
             if all(map(self.is_guarded, rules)):

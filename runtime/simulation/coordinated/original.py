@@ -385,7 +385,8 @@ class ChangedRole:
 
     def intent_of(self, table: str) -> str:
         """Return "copies" or "varies", or "" if the author has not said which a table is."""
-        return next((one.kind for one in self.before.intents if table in one.collections), "")
+        lines = (one for one in self.before.intents if one.kind in ("copies", "varies"))
+        return next((one.kind for one in lines if table in one.collections), "")
 
     def _triggers(self, effect: str) -> set[str]:
         """Return the wire names of the arrivals that can fire a rule, or send on a channel."""

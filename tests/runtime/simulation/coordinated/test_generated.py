@@ -18,7 +18,7 @@ FEATURES = {
     *("plain", "durable", "fifo", "durable_table", "volatile_table", "show", "answer", "next_tick"),
     *("receipt", "lease", "draw", "sweep", "divide", "failing_view", "final", "sent_total"),
     *("copies", "varies", "some copies", "together", "apart", "relay", "renamed", "equal rows"),
-    "keyed channel",
+    *("keyed channel", "decides"),
 }
 
 
